@@ -36,6 +36,7 @@ async fn memory_and_clients_of_a_real_server_are_told_and_its_end_too() {
             "",
         ])
         .args(["--requirepass", "opensesame", "--maxmemory", "100mb"])
+        .args(["--replicaof", "127.0.0.1", "1"])
         .current_dir(directory.path())
         .stdout(Stdio::null())
         .spawn();
@@ -71,6 +72,12 @@ async fn memory_and_clients_of_a_real_server_are_told_and_its_end_too() {
     assert!(value(&found, "used_memory_bytes") > Some(100_000.0));
     assert_eq!(value(&found, "connected_clients"), Some(1.0));
     assert_eq!(value(&found, "evicted_keys"), Some(0.0));
+
+    // Nobody is where its master should be: that is told once it lasts.
+    assert_eq!(value(&found, "master_link_up"), Some(1.0));
+    let later = redis.read(Timestamp::from_secs(10)).await;
+    assert_eq!(value(&later, "master_link_up"), Some(0.0));
+    assert!(later.events[0].message.contains("master_link_status:down"));
 
     let mut stranger = Redis::new(RedisConfig {
         password_file: None,

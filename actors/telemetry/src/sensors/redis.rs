@@ -5,18 +5,23 @@ use crate::config::RedisConfig;
 use hale_model::{Event, EventSource, Harm, Level, Sample, SeriesKey, Timestamp};
 use std::collections::HashMap;
 use std::io;
+use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// The longest answer read; a real one has some 6 kB.
 const MAX_INFO_BYTES: usize = 256 << 10;
+/// A master lets a replica that has just come wait five seconds for others (`repl-diskless-sync-delay`).
+const LINKS_WITHIN: Duration = Duration::from_secs(7);
 
 /// One server.
 #[derive(Debug)]
 pub struct Redis {
     config: RedisConfig,
     origin: String,
+    /// Since when it is a replica that gets nothing from its master.
+    unlinked_since: Option<Timestamp>,
 }
 
 impl Redis {
@@ -26,7 +31,11 @@ impl Redis {
             .name
             .clone()
             .unwrap_or_else(|| format!("redis at {}", config.address));
-        Self { config, origin }
+        Self {
+            config,
+            origin,
+            unlinked_since: None,
+        }
     }
 
     /// Asks once, on a connection of its own.
@@ -36,6 +45,7 @@ impl Redis {
             Ok(Ok(text)) => {
                 let mut found = self.tell(&parse(&text));
                 found.events.extend(self.unsaved(at, &text));
+                self.link(at, &text, &mut found);
                 return found;
             }
             Ok(Err(e)) => format!("redis can't be read: {e}"),
@@ -64,6 +74,27 @@ impl Redis {
         let told = "redis can't save its data: rdb_last_bgsave_status:err";
         let (source, service) = (EventSource::Sensor, self.config.service.as_ref());
         failed.then(|| event(at, source, service, Level::Error, told, &self.origin))
+    }
+
+    /// A replica without its master answers on, with what gets ever older.
+    fn link(&mut self, at: Timestamp, info: &str, found: &mut Found) {
+        let says = |line: &str| info.lines().any(|l| l.trim_end() == line);
+        let is_down = says("master_link_status:down")
+            && says("master_sync_in_progress:0")
+            && says("loading:0");
+        self.unlinked_since = is_down.then(|| self.unlinked_since.unwrap_or(at));
+        let is_lost = self
+            .unlinked_since
+            .is_some_and(|since| at.since(since) >= LINKS_WITHIN);
+        if says("role:slave") {
+            let up = self.sample("master_link_up", f64::from(u8::from(!is_lost)));
+            found.samples.push(up.up_to(1.0).harm(Harm::Low));
+        }
+        let told = "the replica has lost its master: master_link_status:down";
+        let (source, service) = (EventSource::Sensor, self.config.service.as_ref());
+        found
+            .events
+            .extend(is_lost.then(|| event(at, source, service, Level::Error, told, &self.origin)));
     }
 
     fn sample(&self, name: &str, value: f64) -> Sample {
