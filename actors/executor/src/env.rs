@@ -2,7 +2,7 @@
 //! everything that is kept.
 
 use hale_model::{Anomaly, Incident};
-use hale_playbooks::Env;
+use hale_playbooks::{Env, Expr};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
@@ -53,6 +53,24 @@ pub fn with_result(env: &Env, result: &Value) -> Env {
     let mut env = env.clone();
     env.insert("result".into(), result.clone());
     env
+}
+
+/// Whether an expectation says that something is absent from an output that was cut: it reads the output,
+/// and holds of none at all. One that reads `result.dropped_bytes` has thought of that itself.
+pub fn rests_on_a_part(expect: &Expr, env: &Env, result: &Value) -> bool {
+    if result["dropped_bytes"].as_u64().unwrap_or(0) == 0 {
+        return false;
+    }
+    let reads = |field: &str| expect.paths().iter().any(|path| *path == ["result", field]);
+    let length = |field: &str| result[field].as_str().map_or(0, str::len);
+    let cut = if length("stderr") > length("stdout") {
+        "stderr"
+    } else {
+        "stdout"
+    };
+    let mut silent = result.clone();
+    silent[cut] = "".into();
+    reads(cut) && !reads("dropped_bytes") && expect.holds(&with_result(env, &silent)) == Ok(true)
 }
 
 /// An incident as expressions see it. What it has no value for is null, never missing.
@@ -164,6 +182,23 @@ mod tests {
     use crate::tests::samples;
     use hale_playbooks::Expr;
     use proptest::prelude::*;
+
+    #[test]
+    fn the_beginning_of_an_output_proves_a_presence_and_no_absence() {
+        let rests = |text: &str, dropped: u64| {
+            let result =
+                json!({"exit": 0, "stdout": "nginx sshd", "stderr": "", "dropped_bytes": dropped});
+            rests_on_a_part(&Expr::parse(text).unwrap(), &Env::new(), &result)
+        };
+        assert!(rests("!result.stdout.contains('pg_dump')", 1));
+        assert!(!rests("!result.stdout.contains('pg_dump')", 0));
+        assert!(!rests("result.stdout.contains('nginx')", 1));
+        assert!(!rests("result.exit == 0 && result.stderr == ''", 1));
+        assert!(!rests(
+            "result.dropped_bytes >= 0 && !result.stdout.contains('x')",
+            1
+        ));
+    }
 
     #[test]
     fn expressions_read_the_incident_its_service_and_earlier_results() {

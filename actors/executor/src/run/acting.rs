@@ -281,6 +281,10 @@ impl Run {
             return result;
         };
         let message = match expect.holds(&env::with_result(&self.setup.env, &result.result)) {
+            Ok(true) if env::rests_on_a_part(expect, &self.setup.env, &result.result) => format!(
+                "the command wrote more than is kept, and what `{}` rules out may be in the rest; have it write less",
+                expect.as_str()
+            ),
             Ok(true) => return result,
             Ok(false) => format!("`{}` does not hold of its result", expect.as_str()),
             Err(e) => e.to_string(),
