@@ -53,6 +53,29 @@ fn what_is_healed_is_recorded_as_success() {
 }
 
 #[test]
+fn what_was_handed_to_a_person_is_mended_once_time_has_made_it_plain() {
+    let scene = scene("tango", "", |s| {
+        let old = s.text_path("old");
+        healing(s, "tango").probe(format!(
+            "name: it_is_old\ntype: command\nargv: [test, -e, {old:?}]\nripens: true"
+        ))
+    });
+    let mut events = scene.break_it();
+    let told = events
+        .recorded("tango", 3 * SOON)
+        .incident
+        .unwrap()
+        .to_string();
+    assert_eq!(status(scene.node.chain().record_of(&told)), "escalated");
+    scene.scratch.write("old", "");
+    hale_tests::wait_until("it is recorded again", SOON, || {
+        scene.node.chain().records_of(&told).len() == 2
+    });
+    assert_eq!(status(scene.node.chain().records_of(&told)[1]), "success");
+    assert_eq!(scene.did(), ["healed"]);
+}
+
+#[test]
 fn a_failing_pre_check_aborts_and_nothing_is_touched() {
     let scene = scene("bravo", "", |s| {
         healing(s, "bravo").pre_check(check("never", "1 > 2"))

@@ -41,6 +41,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("serde_saphyr", &["playbooks/src/"]),
     ("procfs", &["actors/telemetry/src/sensors/"]),
     ("instant_distance", &["actors/decision/src/index.rs"]),
+    ("regex_syntax", &["actors/decision/src/log_pattern.rs"]),
     ("pulp", &["actors/decision/src/embed/avx2.rs"]),
     ("wide", &["actors/decision/src/embed/"]),
     ("rustc_hash", &["actors/decision/src/"]),

@@ -1,27 +1,28 @@
 //! The answers to what operators ask of this node, made of its actors and its ledger.
 
 mod cluster;
+mod notes;
+mod playbooks;
 
 pub(crate) use cluster::alone;
 
 use crate::cluster::Shared;
 use crate::config::Config;
-use crate::levels;
-use crate::library::Library;
+use crate::library::Current;
 use crate::memory::{End, Memory};
 use crate::pipeline::Slots;
 use hale_api::{
     AnswerRequest, BaselineQuery, Consistency, EntryPage, EntryQuery, ExcludeRequest, Excluded,
     ExecutionView, Feed, FreezeRequest, FreezeState, HostView, IncidentFilter, IncidentQuery,
-    IncidentRow, IncidentView, PlaybookRow, Problem, Readiness, SeriesView, Status, Why,
+    IncidentRow, IncidentView, Problem, Readiness, SeriesView, Status, Why,
 };
 use hale_audit::archive::Segments;
 use hale_consensus::{ChainStore, Consensus, Ledger, SegmentChain};
 use hale_model::chain::Entry;
-use hale_model::ledger::{Answer, Approval, ApprovalState, Command, EntryKind, History, Signed};
+use hale_model::ledger::{Answer, Approval, ApprovalState, Command, EntryKind, Signed};
 use hale_model::{
-    ApprovalId, Decision, HostName, Incident, IncidentId, IncidentState, Keypair, PlaybookName,
-    Reading, SeriesKey, Timestamp, canonical,
+    ApprovalId, Decision, HostName, Incident, IncidentId, IncidentState, Keypair, Reading,
+    SeriesKey, Timestamp, canonical,
 };
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -54,7 +55,7 @@ pub(crate) struct Inner {
     pub(crate) http: Option<SocketAddr>,
     pub(crate) chain: Arc<SegmentChain>,
     pub(crate) slots: Slots,
-    pub(crate) library: Arc<Library>,
+    pub(crate) library: Current,
     pub(crate) memory: Arc<Memory>,
     pub(crate) feed: Feed,
     pub(crate) started_at: Timestamp,
@@ -284,7 +285,7 @@ impl Inner {
             incidents_open: open(&incidents) as u64,
             approvals_waiting: approvals,
             executions_running: self.executions().await.unwrap_or_default().len() as u64,
-            playbooks: self.library.playbooks().len() as u64,
+            playbooks: self.library.now().all().len() as u64,
             freeze,
             ledger: self.ledger_status().await,
         })
@@ -490,54 +491,6 @@ impl Inner {
             .ledger(Consistency::Linearizable, |l| l.approval(&id).cloned())
             .await?;
         found.ok_or_else(unknown)
-    }
-
-    pub(crate) fn playbook_row(
-        &self,
-        name: &PlaybookName,
-        histories: &[(PlaybookName, History)],
-    ) -> Option<PlaybookRow> {
-        let known = self.library.get(name)?;
-        let p = &known.playbook;
-        let mut history = History::default();
-        for (_, h) in histories.iter().filter(|(n, _)| n == name) {
-            history = history.plus(*h);
-        }
-        let asked = levels::Asked {
-            playbook: &p.name,
-            service: None,
-            history,
-        };
-        let (level, policy) = levels::of(&self.config, &self.library, &asked);
-        Some(PlaybookRow {
-            name: p.name.clone(),
-            version: p.version.clone(),
-            description: p.description.clone(),
-            tags: p.tags.clone(),
-            services: p.services.clone(),
-            idempotent: p.idempotent,
-            max_route: p.max_route,
-            proof: known.proof().as_str().into(),
-            level: level.as_str().into(),
-            level_reason: policy.level,
-            digest: p.digest,
-            source: known.source.clone(),
-            history,
-        })
-    }
-
-    pub(crate) async fn histories(
-        &self,
-        fresh: Consistency,
-    ) -> Result<Vec<(PlaybookName, History)>, Problem> {
-        self.ledger(fresh, |l| {
-            let all = l.histories();
-            let is_ours = |p: &PlaybookName| !levels::is_of_another_text(l, &self.library, p);
-            all.filter(|(p, ..)| is_ours(p))
-                .map(|(p, _, h)| (p.clone(), h))
-                .collect()
-        })
-        .await
     }
 
     pub(crate) async fn entries(&self, query: EntryQuery) -> Result<EntryPage, Problem> {

@@ -5,16 +5,17 @@ use crate::backup;
 use crate::chain;
 use crate::cluster::remote::Request;
 use hale_api::{
-    AnswerRequest, Backend, BaselineQuery, BudgetView, ByRequest, Code, Consistency,
-    CreateTokenRequest, EntryPage, EntryQuery, ExcludeRequest, Excluded, ExecutionView, Feed,
-    FindingView, FreezeRequest, FreezeState, Gathered, HostView, IncidentQuery, IncidentRow,
-    IncidentView, LeaderView, MemberName, MemberView, NewToken, PlaybookRow, PlaybookView, Problem,
-    Readiness, RemoveRequest, Reply, RunRequest, RunView, SetBudgetRequest, States, StatesRequest,
-    Status, TokenView, TransferRequest, Verification, VotersView, WaitView, Why,
+    AnswerRequest, Backend, BaselineQuery, BudgetView, ByRequest, CloseNoteRequest, Code,
+    Consistency, CreateTokenRequest, EntryPage, EntryQuery, ExcludeRequest, Excluded,
+    ExecutionView, Feed, FindingView, FreezeRequest, FreezeState, Gathered, HostView,
+    IncidentQuery, IncidentRow, IncidentView, LeaderView, MemberName, MemberView, NewToken,
+    PlaybookRow, PlaybookView, Problem, Readiness, RemoveRequest, Reply, RunRequest, RunView,
+    SetBudgetRequest, States, StatesRequest, Status, TokenView, TransferRequest, Verification,
+    VotersView, WaitView, Why,
 };
 use hale_consensus::Ledger;
 use hale_model::chain::Entry;
-use hale_model::ledger::{Approval, ApprovalState, Lease, SharedLease};
+use hale_model::ledger::{Approval, ApprovalState, Lease, Note, SharedLease};
 use hale_model::port::Later;
 use hale_model::{ApprovalId, HostName, IncidentId, PlaybookName, Reading, SeriesKey};
 use serde_json::Value;
@@ -197,28 +198,15 @@ impl Backend for NodeBackend {
     }
 
     fn playbooks(&self, consistency: Consistency) -> Reply<Vec<PlaybookRow>> {
-        later(&self.node, |n| async move {
-            let histories = n.histories(consistency).await?;
-            Ok(n.library
-                .names()
-                .iter()
-                .filter_map(|name| n.playbook_row(name, &histories))
-                .collect())
-        })
+        later(
+            &self.node,
+            |n| async move { n.playbooks(consistency).await },
+        )
     }
 
     fn playbook(&self, name: PlaybookName, consistency: Consistency) -> Reply<PlaybookView> {
         later(&self.node, |n| async move {
-            let unknown = || Problem::not_found("playbook", &name, "hale playbook ls");
-            let histories = n.histories(consistency).await?;
-            let row = n.playbook_row(&name, &histories).ok_or_else(unknown)?;
-            let known = n.library.get(&name).ok_or_else(unknown)?;
-            let definition = serde_json::to_value(&known.playbook).unwrap_or_default();
-            Ok(PlaybookView {
-                row,
-                definition,
-                text: known.text.clone(),
-            })
+            n.playbook(&name, consistency).await
         })
     }
 
@@ -403,6 +391,17 @@ impl Backend for NodeBackend {
         later(
             &self.node,
             |n| async move { n.revoke_token(id, request).await },
+        )
+    }
+
+    fn notes(&self, consistency: Consistency) -> Reply<Vec<Note>> {
+        later(&self.node, |n| async move { n.notes(consistency).await })
+    }
+
+    fn close_note(&self, id: IncidentId, request: CloseNoteRequest) -> Reply<Note> {
+        later(
+            &self.node,
+            |n| async move { n.close_note(id, request).await },
         )
     }
 

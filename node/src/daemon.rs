@@ -9,7 +9,7 @@ use crate::cluster::join::{self, JoinError, Joining};
 use crate::cluster::{self, Cluster, ClusterError, Opened, Telling};
 use crate::config::{Config, ConfigError};
 use crate::identity::{self, DataDir, IdentityError};
-use crate::library::Library;
+use crate::library::{Current, Library};
 use crate::memory::Memory;
 use crate::pipeline::{self, Pipeline, PipelineError};
 use crate::store::{HostStore, StoreError};
@@ -413,7 +413,7 @@ impl Node {
             }
         };
 
-        let library = Arc::new(library);
+        let library = Current::new(library);
         let segments = chain.segments().map_err(NodeError::Chain)?;
         let memory = Arc::new(Memory::of_chain(&segments));
         drop(segments);
@@ -424,7 +424,7 @@ impl Node {
             key: key.clone(),
             consensus: Arc::clone(&consensus),
             store: store.clone(),
-            library: Arc::clone(&library),
+            library: library.clone(),
             memory: Arc::clone(&memory),
             feed: feed.clone(),
             log_positions: data.join("log-positions.json"),

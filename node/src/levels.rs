@@ -1,69 +1,134 @@
 //! How much each playbook may do on this node: the operator's rules, the proof that came with it, and
-//! what the ledger says of how it did.
+//! what the ledger says of how it did in this environment. A demotion holds at once, a promotion once it
+//! is signed on the ledger.
 
 use crate::config::Config;
 use crate::library::Library;
 use hale_consensus::Ledger;
-use hale_decision::autonomy::{self, Level, Place};
+use hale_consensus::ledger::RULES_WITH_LEVELS;
+use hale_decision::autonomy::{self, Level, Origin, Place};
 use hale_decision::confidence::Policy;
-use hale_model::ledger::History;
-use hale_model::{PlaybookName, ServiceName};
-use hale_playbooks::Proof;
+use hale_model::ledger::{History, LEVEL_SCHEMA, LevelChange};
+use hale_model::{PlaybookName, ServiceName, Timestamp};
 
-/// A playbook where it would run.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Asked<'a> {
-    pub(crate) playbook: &'a PlaybookName,
-    pub(crate) service: Option<&'a ServiceName>,
-    /// How it did there.
-    pub(crate) history: History,
+/// What levels follow from, as of one moment.
+#[derive(Clone, Copy)]
+pub(crate) struct Levels<'a> {
+    pub(crate) config: &'a Config,
+    pub(crate) library: &'a Library,
+    pub(crate) ledger: &'a Ledger,
 }
 
-/// How a playbook did, by the text that it has here: what another text earned does not count.
-pub(crate) fn history(
-    ledger: &Ledger,
-    library: &Library,
-    playbook: &PlaybookName,
-    service: Option<&ServiceName>,
-) -> History {
-    match is_of_another_text(ledger, library, playbook) {
-        true => History::default(),
-        false => ledger.history(playbook, service),
+impl Levels<'_> {
+    /// How a playbook did, by the text that it has here: what another text earned does not count.
+    pub(crate) fn history(
+        &self,
+        playbook: &PlaybookName,
+        service: Option<&ServiceName>,
+    ) -> History {
+        match self.is_of_another_text(playbook) {
+            true => History::default(),
+            false => self
+                .ledger
+                .history_in(playbook, service, self.environment()),
+        }
     }
-}
 
-/// Whether the ledger counts for another text of this playbook than the one here.
-pub(crate) fn is_of_another_text(
-    ledger: &Ledger,
-    library: &Library,
-    playbook: &PlaybookName,
-) -> bool {
-    let here = library.get(playbook).map(|k| k.playbook.digest);
-    let counted = ledger.edition(playbook);
-    counted.is_some() && here.is_some() && counted != here
-}
+    /// Whether the ledger counts for another text of this playbook than the one here.
+    pub(crate) fn is_of_another_text(&self, playbook: &PlaybookName) -> bool {
+        let here = self.library.get(playbook).map(|k| k.playbook.digest);
+        let counted = self.ledger.edition(playbook);
+        counted.is_some() && here.is_some() && counted != here
+    }
 
-/// The level and why, with the thresholds that hold there.
-pub(crate) fn of(config: &Config, library: &Library, asked: &Asked<'_>) -> (Level, Policy) {
-    let decision = &config.decision;
-    let place = Place {
-        playbook: asked.playbook.as_str(),
-        service: asked.service.map(ServiceName::as_str),
-        environment: &config.node.environment,
-    };
-    let ruled = autonomy::ruled(&decision.rules, &place);
-    let known = library.get(asked.playbook);
-    let proof = known.map_or(Proof::Linted, |k| k.proof());
-    let (level, why) = autonomy::level(&decision.autonomy, ruled.level, proof, asked.history);
-    let execute = ruled.execute_at.unwrap_or(decision.execute_at);
-    let policy = Policy {
-        execute,
-        ask: ruled.ask_at.unwrap_or(decision.ask_at).min(execute),
-        max_route: level.max_route(),
-        level: format!("{}, {why}", level.as_str()),
-        root_cause_after: decision.autonomy.root_cause_after,
-        learn_first_seconds: decision.learn_first.0.as_secs(),
-        ..Policy::default()
-    };
-    (level, policy)
+    /// The level and why, with the thresholds that hold there.
+    pub(crate) fn of(
+        &self,
+        playbook: &PlaybookName,
+        service: Option<&ServiceName>,
+    ) -> (Level, Policy) {
+        let decision = &self.config.decision;
+        let place = Place {
+            playbook: playbook.as_str(),
+            service: service.map(ServiceName::as_str),
+            environment: self.environment(),
+        };
+        let ruled = autonomy::ruled(&decision.rules, &place);
+        let (level, why) = match ruled.level {
+            Some(level) => (level, "by the operator's rule".to_owned()),
+            None => self.in_force(playbook, service),
+        };
+        let execute = ruled.execute_at.unwrap_or(decision.execute_at);
+        let frozen = self.ledger.frozen();
+        let policy = Policy {
+            execute,
+            ask: ruled.ask_at.unwrap_or(decision.ask_at).min(execute),
+            max_route: level.max_route(),
+            level: format!("{}, {why}", level.as_str()),
+            root_cause_after: decision.autonomy.root_cause_after,
+            learn_first_seconds: decision.learn_first.0.as_secs(),
+            frozen: frozen.map(|f| format!("{}, by {}", f.reason, f.by)),
+            ..Policy::default()
+        };
+        (level, policy)
+    }
+
+    /// The promotions and demotions of a playbook that its evidence calls for, and that are not signed.
+    pub(crate) fn unsigned(&self, playbook: &PlaybookName, at: Timestamp) -> Vec<LevelChange> {
+        let here = self.library.get(playbook).map(|k| k.playbook.digest);
+        let Some(digest) = here.filter(|_| here == self.ledger.edition(playbook)) else {
+            return vec![];
+        };
+        let change = |service: Option<&ServiceName>| {
+            let evidence = self.history(playbook, service);
+            let from = self.signed(playbook, service);
+            let (to, reason) = self.earned(playbook, evidence);
+            (from != to).then(|| LevelChange {
+                schema: LEVEL_SCHEMA.into(),
+                playbook: playbook.clone(),
+                digest,
+                service: service.cloned(),
+                environment: self.environment().to_owned(),
+                from,
+                to,
+                evidence,
+                policy: self.config.decision.autonomy.to_string(),
+                reason,
+                at,
+            })
+        };
+        let services = self.ledger.services_of(playbook);
+        services.into_iter().filter_map(change).collect()
+    }
+
+    fn in_force(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> (Level, String) {
+        let (earned, why) = self.earned(playbook, self.history(playbook, service));
+        let signed = self.signed(playbook, service);
+        if signed < earned && self.ledger.rules() >= RULES_WITH_LEVELS {
+            let earned = earned.as_str();
+            return (
+                signed,
+                format!("until `{earned}` is signed on the ledger; {why}"),
+            );
+        }
+        (earned, why)
+    }
+
+    fn earned(&self, playbook: &PlaybookName, history: History) -> (Level, String) {
+        let origin = self
+            .library
+            .get(playbook)
+            .map_or(Origin::Linted, |k| k.origin());
+        autonomy::level(&self.config.decision.autonomy, origin, history)
+    }
+
+    /// The level that was signed last, or the one that it began with.
+    fn signed(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> Level {
+        let signed = self.ledger.level(playbook, service, self.environment());
+        signed.unwrap_or_else(|| self.earned(playbook, History::default()).0)
+    }
+
+    fn environment(&self) -> &str {
+        &self.config.node.environment
+    }
 }

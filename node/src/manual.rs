@@ -16,7 +16,7 @@ pub(crate) async fn run(
     name: PlaybookName,
     request: RunRequest,
 ) -> Result<RunView, Problem> {
-    if n.library.get(&name).is_none() {
+    if n.library.now().get(&name).is_none() {
         return Err(Problem::not_found("playbook", &name, "hale playbook ls"));
     }
     let manual = |dry_run| Manual {

@@ -6,7 +6,7 @@
 
 use crate::config::NotifyConfig;
 use hale_model::execution::OutcomeStatus;
-use hale_model::ledger::{Approval, EntryRef};
+use hale_model::ledger::{Approval, EntryRef, Note};
 use hale_model::record::Record;
 use reqwest::{StatusCode, header};
 use serde_json::json;
@@ -91,6 +91,11 @@ impl Notifier {
     /// A plan waits for a human.
     pub(crate) fn asked(&self, approval: &Approval) {
         self.tell(|| text_of_approval(approval));
+    }
+
+    /// A root-cause note was opened.
+    pub(crate) fn noted(&self, note: &Note) {
+        self.tell(|| text_of_note(note));
     }
 
     /// A record is on the chain, or (without an entry) waits for the ledger.
@@ -262,6 +267,17 @@ fn text_of_approval(a: &Approval) -> String {
         escaped(a.incident.as_str()),
         a.id,
         a.id,
+    ))
+}
+
+fn text_of_note(note: &Note) -> String {
+    cut(format!(
+        "🔁 *Keeps coming back*: {} on {}\n{} times in thirty days; {} does not reach the cause, and asks from now on. Next: `hale why {id}`, then `hale note close {id} --cause …`",
+        escaped(&note.title),
+        escaped(note.host.as_str()),
+        note.times,
+        escaped(note.playbook.as_str()),
+        id = note.incident,
     ))
 }
 

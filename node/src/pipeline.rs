@@ -1,12 +1,14 @@
 //! The straight line: the one file that knows in which order the actors stand, and gives each the
 //! ports it asks through.
 
+mod earning;
 mod news;
+mod notes;
+mod reload;
 mod unrun;
 
 use crate::config::Config;
-use crate::levels;
-use crate::library::Library;
+use crate::library::Current;
 use crate::memory::Memory;
 use crate::notify::Notifier;
 use crate::secrets::Secrets;
@@ -19,7 +21,6 @@ use hale_baseline::SeriesView;
 use hale_baseline::actor::BaselineActor;
 use hale_consensus::Consensus;
 use hale_decision::actor::{ConsumersAsked, Decided, DecisionActor, DiagnosisAsked, PolicyAsked};
-use hale_decision::confidence::Policy;
 use hale_decision::incident::Change;
 use hale_executor::actor::{self as executor, Executor};
 use hale_executor::journal::{Finished, JournalWrite};
@@ -35,7 +36,7 @@ use ractor::{Actor, ActorRef};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
 use unrun::Unrun;
 
 /// How long one actor waits for the next to take a round.
@@ -61,7 +62,7 @@ pub(crate) struct Parts {
     pub(crate) key: Keypair,
     pub(crate) consensus: Arc<Consensus>,
     pub(crate) store: HostStore,
-    pub(crate) library: Arc<Library>,
+    pub(crate) library: Current,
     pub(crate) memory: Arc<Memory>,
     pub(crate) feed: Feed,
     pub(crate) log_positions: PathBuf,
@@ -90,8 +91,8 @@ pub(crate) struct PipelineError(String);
 pub(crate) struct Pipeline {
     slots: Slots,
     supervisor: ActorRef<crate::supervise::Due>,
-    news: JoinHandle<()>,
-    services: JoinHandle<()>,
+    /// What goes on beside the actors.
+    beside: JoinSet<()>,
     notifier: Notifier,
 }
 
@@ -102,6 +103,10 @@ struct Line {
     secrets: Secrets,
     notifier: Notifier,
     unrun: Unrun,
+    untold: earning::Untold,
+    /// When playbooks got the text that they have, if since the start. Held to replace the library and to
+    /// hand on a decision, so that none runs another text than was decided on.
+    replaced: tokio::sync::Mutex<reload::Replaced>,
 }
 
 impl Pipeline {
@@ -123,6 +128,8 @@ impl Pipeline {
             secrets,
             notifier: notifier.clone(),
             unrun: Unrun::default(),
+            untold: earning::Untold::default(),
+            replaced: tokio::sync::Mutex::default(),
         });
         let children = vec![
             line.audit(),
@@ -131,18 +138,21 @@ impl Pipeline {
             line.baseline(),
             line.telemetry(),
         ];
-        let news = tokio::spawn(Arc::clone(&line).follow_ledger());
-        let services = tokio::spawn(Arc::clone(&line).tell_what_runs());
+        line.untold.texts(line.parts.library.now().editions());
+        let mut beside = JoinSet::new();
+        beside.spawn(Arc::clone(&line).follow_ledger());
+        beside.spawn(Arc::clone(&line).tell_services());
+        beside.spawn(Arc::clone(&line).keep_levels());
         let (supervisor, _) = Supervisor::spawn(None, Supervisor, children)
             .await
             .map_err(|e| PipelineError(e.to_string()))?;
         // What was frozen before the node started is frozen still.
         line.catch_up();
+        beside.spawn(line.follow_playbooks());
         Ok(Self {
             slots,
             supervisor,
-            news,
-            services,
+            beside,
             notifier,
         })
     }
@@ -159,8 +169,7 @@ impl Pipeline {
         self.slots.decision.stop(STOP).await;
         self.slots.executor.stop(STOP).await;
         self.slots.audit.stop(STOP).await;
-        self.news.abort();
-        self.services.abort();
+        drop(self.beside);
         self.notifier.stop(Duration::from_secs(3)).await;
         if self
             .supervisor
@@ -253,12 +262,11 @@ impl Line {
                     changed: through(&line, Self::take_change),
                     history: through(&line, |line, asked: HistoryAsked| async move {
                         let (playbook, service) = asked;
-                        let library = &line.parts.library;
-                        line.parts.consensus.read_stale(|l| {
-                            levels::history(l, library, &playbook, service.as_ref())
-                        })
+                        line.levels(|levels| levels.history(&playbook, service.as_ref()))
                     }),
-                    policy: through(&line, Self::policy),
+                    policy: through(&line, |line, asked: PolicyAsked| async move {
+                        line.levels(|levels| levels.of(&asked.playbook, asked.service.as_ref()).1)
+                    }),
                     diagnose: through(&line, Self::diagnose),
                     consumers: through(&line, Self::consumers),
                     load: through(&line, |line, ()| async move {
@@ -280,7 +288,7 @@ impl Line {
                 hale_decision::actor::Arguments {
                     settings: hale_decision::incident::Settings::default(),
                     software: line.parts.config.software(),
-                    playbooks: line.parts.library.playbooks(),
+                    playbooks: line.parts.library.now().playbooks(),
                     ports,
                 }
             },
@@ -330,7 +338,12 @@ impl Line {
     }
 
     async fn take_decided(self: Arc<Self>, decided: Decided) {
-        let Decided { incident, decision } = decided;
+        let Decided {
+            incident,
+            mut decision,
+        } = decided;
+        let replaced = self.replaced.lock().await;
+        self.hold_to_level(&incident, &mut decision, &replaced);
         for happening in telling::decided(&incident, &decision) {
             self.parts.feed.tell(happening);
         }
@@ -341,27 +354,11 @@ impl Line {
             "{}", decision.rationale
         );
         self.note_unrun(&incident, &decision);
+        self.open_note(&incident, &decision);
         let decided =
             |reply| executor::Message::Decided(Box::new(incident), Box::new(decision), reply);
         if self.slots.executor.ask(HAND_ON, decided).await.is_none() {
             tracing::error!("a decision was not taken by the executor");
-        }
-    }
-
-    async fn policy(self: Arc<Self>, asked: PolicyAsked) -> Policy {
-        let ledger = &self.parts.consensus;
-        let library = &self.parts.library;
-        let history = ledger
-            .read_stale(|l| levels::history(l, library, &asked.playbook, asked.service.as_ref()));
-        let asked = levels::Asked {
-            playbook: &asked.playbook,
-            service: asked.service.as_ref(),
-            history,
-        };
-        let (_, policy) = levels::of(&self.parts.config, &self.parts.library, &asked);
-        Policy {
-            frozen: ledger.read_stale(|l| l.frozen().map(|f| format!("{}, by {}", f.reason, f.by))),
-            ..policy
         }
     }
 
@@ -399,7 +396,7 @@ impl Line {
                     config,
                     host: line.parts.host.clone(),
                     environment: line.parts.config.node.environment.clone(),
-                    playbooks: line.parts.library.playbooks(),
+                    playbooks: line.parts.library.now().playbooks(),
                     keypair: line.parts.key.clone(),
                     ports: line.executor_ports(),
                 }

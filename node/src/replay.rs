@@ -279,7 +279,7 @@ pub(crate) fn decision_command(
 ) -> Result<ExitCode, ReplayError> {
     let bar = bar(json);
     let (library, _) = crate::library::Library::load(&crate::config::PlaybooksConfig::default());
-    let own = library.playbooks().iter().map(Entry::from).collect();
+    let own = library.entries();
     let decided = decisions(incidents, playbooks, own, output, &bar)?;
     let at_a_glance = decided.incidents - decided.both.len();
     let [glance, both] = [decided.glances, decided.both].map(Decided::median);

@@ -71,6 +71,7 @@ pub(crate) async fn executions(n: &Inner) -> Option<Vec<ExecutionView>> {
     let view = |r: hale_executor::Running| ExecutionView {
         version: n
             .library
+            .now()
             .get(&r.playbook)
             .map_or_else(String::new, |k| k.playbook.version.clone()),
         id: r.execution,

@@ -138,6 +138,10 @@ pub struct Probe {
     pub step: Step,
     /// How much it says.
     pub weight: Weight,
+    /// Whether time alone may bring about what it looks for: a session that is not idle for long enough yet.
+    /// Left out where it is false, so that it is no part of the digests of playbooks that do without it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ripens: bool,
 }
 
 /// What is leased while a playbook runs.

@@ -202,6 +202,13 @@ fn sections(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
 /// What a probe may be: a quick look, with something it finds.
 fn probes(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
     for step in steps.iter().filter(|s| s.section != DIAGNOSE) {
+        if let Some(ripens) = step.node.get("ripens") {
+            findings.error(
+                ripens.at,
+                "only a probe ripens",
+                "remove it; a check waits with `fail_action: wait`",
+            );
+        }
         if let Some(weight) = step.node.get("weight") {
             let instead = "move it to `diagnose`, or remove `weight`";
             findings.error(weight.at, "only a probe has a weight", instead);

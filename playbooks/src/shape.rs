@@ -318,6 +318,11 @@ pub(crate) const COMMON: &[Field] = &[
         "In diagnose: how much its finding says. Default `strong`.",
     ),
     may(
+        "ripens",
+        Want::Bool,
+        "In diagnose: time alone may bring about what it looks for, so it looks again while the incident lasts.",
+    ),
+    may(
         "undoes",
         NAME,
         "In rollback: the step it undoes. It runs only if that step was begun.",

@@ -154,7 +154,12 @@ fn probes(root: &Node) -> Result<Vec<Probe>, String> {
             Some("weak") => Weight::Weak,
             _ => Weight::Strong,
         };
-        Ok(Probe { step, weight })
+        let ripens = flag(node, "ripens").unwrap_or(false);
+        Ok(Probe {
+            step,
+            weight,
+            ripens,
+        })
     };
     let items = root.get("diagnose").map_or(&[][..], Node::items);
     items.iter().map(probe).collect()

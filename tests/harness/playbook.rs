@@ -12,7 +12,7 @@ pub struct Playbook {
     idempotent: bool,
     version: &'static str,
     scope: String,
-    sections: [(&'static str, Vec<String>); 4],
+    sections: [(&'static str, Vec<String>); 5],
 }
 
 /// A check or step that runs a program: its name and its arguments.
@@ -32,7 +32,13 @@ pub fn check(name: &str, condition: &str) -> String {
 impl Playbook {
     /// One without any steps yet. It may run unattended.
     pub fn of(name: &str, service: &str) -> Self {
-        let sections = ["pre_execution_checks", "steps", "verification", "rollback"];
+        let sections = [
+            "pre_execution_checks",
+            "steps",
+            "verification",
+            "rollback",
+            "diagnose",
+        ];
         Self {
             name: name.to_owned(),
             service: service.to_owned(),
@@ -85,6 +91,11 @@ impl Playbook {
     /// With one more step that undoes.
     pub fn undo(self, step: impl Into<String>) -> Self {
         self.add(3, step.into())
+    }
+
+    /// With one more probe.
+    pub fn probe(self, step: impl Into<String>) -> Self {
+        self.add(4, step.into())
     }
 
     /// Its YAML.

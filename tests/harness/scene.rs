@@ -43,7 +43,9 @@ impl Scene {
         // None of the library's may act on the machine that runs the tests.
         let disabled = library_names();
         // The test's own playbooks need not earn anything first.
-        sections.push_str("[decision.autonomy]\nnew = \"auto\"\n");
+        if !further.contains("[decision.autonomy]") {
+            sections.push_str("[decision.autonomy]\nnew = \"auto\"\n");
+        }
         writeln!(
             sections,
             "[playbooks]\ndirectory = {directory:?}\ndisabled = {disabled:?}"

@@ -4,9 +4,11 @@
 mod aftermath;
 mod deciding;
 mod known;
+mod passing;
+mod ripening;
 
 use crate::catalogue::Entry;
-use crate::confidence::Policy;
+use crate::confidence::{self, Policy};
 use crate::embed::Embedder;
 use crate::incident::{Change, Correlator, Saved, Settings};
 use crate::rank::Ranker;
@@ -15,13 +17,16 @@ use deciding::Deciding;
 use hale_model::ledger::History;
 use hale_model::port::Port;
 use hale_model::{
-    Anomaly, Consumer, Decision, Diagnosis, Direction, Enough, Incident, IncidentId, Observed,
-    PlaybookName, Reading, Route, SeriesKey, ServiceName,
+    Consumer, Decision, Diagnosis, Digest, Enough, Incident, IncidentId, Observed, PlaybookName,
+    Route, SeriesKey, ServiceName, Timestamp,
 };
 use hale_playbooks::Playbook;
 pub use known::Why;
 use known::{Known, KnownIncidents};
+use passing::{is_filling, may_pass};
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
+pub use ripening::Ripeness;
+use ripening::Ripening;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -102,7 +107,7 @@ pub struct Arguments {
     /// What software services are.
     pub software: BTreeMap<ServiceName, String>,
     /// The playbooks to choose from.
-    pub playbooks: Vec<Playbook>,
+    pub playbooks: Vec<Arc<Playbook>>,
     /// Where it asks and hands on.
     pub ports: Ports,
 }
@@ -112,7 +117,9 @@ pub enum Message {
     /// One round; answered when its signals are taken in.
     Observe(Box<Observed>, RpcReplyPort<()>),
     /// Other playbooks; the old ones stay in use until the new index is built.
-    Reload(Vec<Playbook>),
+    Reload(Vec<Arc<Playbook>>),
+    /// When the causes of kinds of incidents were seen to, by signature: those before count no more.
+    CausesFound(BTreeMap<Digest, Timestamp>),
     /// The incidents that are remembered, newest first.
     ListIncidents(RpcReplyPort<Vec<Incident>>),
     /// One incident.
@@ -128,6 +135,8 @@ pub enum Message {
     GaveUp(IncidentId),
     /// The playbook that was chosen ran and did not help: the host may speak for another.
     RanInVain(IncidentId),
+    /// A person has answered: time alone starts nothing for this incident any more.
+    Answered(IncidentId),
     /// The playbook that was chosen ran, and found what it was to bring about.
     Succeeded(IncidentId),
     /// What a playbook found as it declined may have been in passing: from the actor to itself.
@@ -137,7 +146,7 @@ pub enum Message {
     /// An index was built: from the actor to itself.
     Built(u64, Arc<Ranker>),
     /// A decision was made: from the actor to itself.
-    Made(Box<Decided>),
+    Made(Box<Decided>, Ripeness),
     /// A decision has waited for more evidence: from the actor to itself.
     Settled(IncidentId),
     /// Nothing new has come, and the host may have changed all the same: from the actor to itself.
@@ -170,6 +179,7 @@ pub struct State {
     /// Incidents that wait for the first index.
     waiting: BTreeSet<IncidentId>,
     aftermath: Aftermath,
+    ripening: Ripening,
 }
 
 /// A first decision that asks a human waits so long for what comes a moment later: the log line that
@@ -192,6 +202,9 @@ const SETTLED: Duration = Duration::from_secs(20);
 /// a first guess.
 const FILLS: Duration = Duration::from_secs(12);
 
+/// Where one of the likeliest playbooks may be the one in a moment, nobody is told or asked for so long.
+const RIPENS: Duration = Duration::from_secs(20);
+
 /// What seems to be over is looked at so much later, and told to nobody if it ends.
 const CALMS: Duration = Duration::from_secs(1);
 /// What seems to be over and does not end within this is told all the same.
@@ -209,8 +222,6 @@ const LOOKS_AGAIN: [Duration; 6] = [
     Duration::from_secs(120),
     Duration::from_secs(290),
 ];
-/// What came and went so often is told at once.
-const OFTEN: u32 = 3;
 
 /// So often a decision that was overtaken by a change is made anew before it is handed on.
 const MOST_OVERTAKEN: u32 = 2;
@@ -248,6 +259,10 @@ impl Actor for DecisionActor {
             .open()
             .map(|i| i.id.clone())
             .filter(|id| !known.is_decided(id));
+        let mut ripening = Ripening::default();
+        for incident in correlator.open() {
+            ripening.watch(incident.id.clone(), Instant::now());
+        }
         let state = State {
             waiting: waiting.collect(),
             correlator,
@@ -262,8 +277,9 @@ impl Actor for DecisionActor {
             settling: BTreeMap::new(),
             replaced: BTreeMap::new(),
             aftermath: Aftermath::default(),
+            ripening,
         };
-        build(myself, 1, &playbooks);
+        build(myself, 1, playbooks);
         Ok(state)
     }
 
@@ -284,10 +300,15 @@ impl Actor for DecisionActor {
                     state.known.was_not_helped(&id);
                     state.decide(&myself, &id);
                 }
+                state.look_again(&myself);
             }
             Message::Reload(playbooks) => {
                 state.generation += 1;
-                build(myself, state.generation, &playbooks);
+                build(myself, state.generation, playbooks);
+            }
+            Message::CausesFound(found) => {
+                state.correlator.count_anew(found);
+                state.keep(vec![]).await;
             }
             Message::Declined(id) => {
                 let current = state.current(&id);
@@ -301,6 +322,10 @@ impl Actor for DecisionActor {
                 }
             }
             Message::Succeeded(id) => state.aftermath.begins(id, Instant::now()),
+            Message::Answered(id) => {
+                let kept = state.known.answered(&id);
+                state.keep(kept).await;
+            }
             Message::GaveUp(id) => {
                 state.known.gave_up(&id);
                 myself.send_after(ANOTHER, || Message::Reconsider(id));
@@ -317,7 +342,7 @@ impl Actor for DecisionActor {
                 }
             }
             Message::Built(..) => {}
-            Message::Made(decided) => state.made(&myself, *decided).await,
+            Message::Made(decided, ripeness) => state.made(&myself, *decided, ripeness).await,
             Message::Settled(id) => {
                 let Some((until, _)) = state.settling.get(&id) else {
                     return Ok(());
@@ -337,6 +362,7 @@ impl Actor for DecisionActor {
             }
             Message::Failed(id) => {
                 state.deciding.remove(&id);
+                state.ripening.looking.remove(&id);
                 state.overtaken.remove(&id);
                 match state.replaced.remove(&id) {
                     Some(decided) => state.hand_on(*decided).await,
@@ -436,6 +462,20 @@ impl State {
         })
     }
 
+    /// Looks whether time has brought about what a playbook waits for.
+    fn look_again(&mut self, myself: &ActorRef<Message>) {
+        let is_open = |id: &IncidentId| self.correlator.open().any(|i| i.id == *id);
+        let wanted = |id: &IncidentId| is_open(id) && !self.known.is_answered(id);
+        for id in self.ripening.due(Instant::now(), wanted) {
+            let is_left = !self.deciding.contains_key(&id) && !self.known.was_mended(&id);
+            if is_left && let Some((ranker, incident)) = self.ranker.clone().zip(self.current(&id))
+            {
+                self.ripening.looking.insert(id);
+                self.begin(myself, ranker, incident);
+            }
+        }
+    }
+
     /// Begins a decision beside the mailbox; one at a time for an incident.
     fn decide(&mut self, myself: &ActorRef<Message>, id: &IncidentId) {
         let Some(ranker) = self.ranker.clone() else {
@@ -456,20 +496,25 @@ impl State {
         let replaced = self.settling.remove(id);
         self.replaced.extend(replaced.map(|(_, d)| (id.clone(), d)));
         self.begun.entry(id.clone()).or_insert_with(Instant::now);
+        self.begin(myself, ranker, incident);
+    }
+
+    fn begin(&mut self, myself: &ActorRef<Message>, ranker: Arc<Ranker>, incident: Incident) {
+        let id = incident.id.clone();
         self.deciding.insert(id.clone(), false);
         let deciding = Deciding {
             incident,
-            spent: self.known.spent(id),
+            spent: self.known.spent(&id),
             software: Arc::clone(&self.software),
             ranker,
             ports: self.ports.clone(),
         };
-        let (myself, id) = (myself.clone(), id.clone());
+        let myself = myself.clone();
         tokio::spawn(async move {
             // A task of its own, so that a panic in it is told and not lost.
             let made = tokio::spawn(deciding.run()).await;
             let message = match made {
-                Ok(Ok(decided)) => Message::Made(Box::new(decided)),
+                Ok(Ok((decided, ripeness))) => Message::Made(Box::new(decided), ripeness),
                 Ok(Err(e)) => {
                     tracing::error!(incident = %id, "no decision: {e}");
                     Message::Failed(id)
@@ -483,9 +528,19 @@ impl State {
         });
     }
 
-    async fn made(&mut self, myself: &ActorRef<Message>, decided: Decided) {
+    async fn made(&mut self, myself: &ActorRef<Message>, decided: Decided, ripeness: Ripeness) {
         let id = decided.incident.id.clone();
         let changed = self.deciding.remove(&id).unwrap_or(false);
+        let has_ripened = self.ripening.has_ripened(&id, &ripeness, Instant::now());
+        if self.ripening.looking.remove(&id) {
+            if changed {
+                return self.decide(myself, &id);
+            }
+            if !has_ripened || !self.known.goes_further(&decided) {
+                return;
+            }
+            self.settling.remove(&id);
+        }
         self.correlator
             .enrich(&id, decided.incident.top_consumers.clone());
         let is_open = self.correlator.open().any(|i| i.id == id);
@@ -499,13 +554,14 @@ impl State {
             return;
         }
         let only_deviates = may_pass(&decided.incident);
-        let may_pass = decided.decision.route == Route::Escalate && only_deviates;
+        let may_pass = only_deviates && confidence::is_a_guess(&decided.decision);
         let is_another_mended = self.is_another_mended(&decided);
         let fills = only_deviates || is_filling(&decided.incident);
         let is_declined = self.known.is_declined(&id);
         let settles = match (may_pass, is_another_mended) {
             (true, _) => MAY_PASS,
             (_, true) => OTHERS_FIRST,
+            _ if ripeness.is_likely => RIPENS,
             _ if fills => FILLS,
             _ => SETTLES,
         };
@@ -566,57 +622,11 @@ impl State {
     }
 }
 
-/// What has an end is not near it up to this share of the way: a disk that is busy for a quarter of the
-/// time, a tenth of the memory more.
-const ENOUGH_ROOM: f64 = 0.8;
-
-/// Series that tell whether something works, not how much of something there is.
-const STATES: &[&str] = &[
-    "health.",
-    "check.state",
-    "check.value",
-    "systemd.unit_active",
-    "systemd.unit_restarts",
-    "systemd.units_failed",
-    "process.instances",
-];
-
-/// Whether nothing but values out of the ordinary speaks of it: nothing was logged, no check fails, and
-/// nothing is near its end.
-fn may_pass(incident: &Incident) -> bool {
-    let is_deviation = |a: &Anomaly| {
-        let r = &a.reading;
-        let is_state = STATES.iter().any(|s| r.series.metric.starts_with(s));
-        has_room(r) && r.seconds_to_limit.is_none() && !is_state
-    };
-    let is_new = incident.recurrence_30d < OFTEN;
-    is_new && incident.events.is_empty() && incident.anomalies.iter().all(is_deviation)
-}
-
-/// Whether all that speaks of it is on its way to its end, and not there yet.
-fn is_filling(incident: &Incident) -> bool {
-    let fills = |a: &Anomaly| {
-        let r = &a.reading;
-        r.seconds_to_limit.is_some() && r.bounds.is_some() && has_room(r)
-    };
-    incident.events.is_empty() && incident.anomalies.iter().all(fills)
-}
-
-fn has_room(r: &Reading) -> bool {
-    r.bounds.is_none_or(|b| {
-        let share = (r.value - b.min) / (b.max - b.min);
-        match r.direction() {
-            Direction::Above => share < ENOUGH_ROOM,
-            Direction::Below => share > 1.0 - ENOUGH_ROOM,
-        }
-    })
-}
-
 /// Builds an index beside the mailbox.
-fn build(myself: ActorRef<Message>, generation: u64, playbooks: &[Playbook]) {
-    let entries: Vec<Entry> = playbooks.iter().map(Entry::from).collect();
+fn build(myself: ActorRef<Message>, generation: u64, playbooks: Vec<Arc<Playbook>>) {
     tokio::task::spawn_blocking(move || match Embedder::embedded() {
         Ok(embedder) => {
+            let entries = playbooks.iter().map(|p| Entry::from(&**p)).collect();
             let ranker = Arc::new(Ranker::build(embedder, entries));
             let _ = myself.cast(Message::Built(generation, ranker));
         }

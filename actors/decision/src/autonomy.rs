@@ -2,41 +2,20 @@
 //! verified outcomes. What the evidence is stands on the ledger, signed; the level follows from it
 //! and from the operator's rules alone, so that anyone can work it out again.
 
-use hale_model::Route;
 use hale_model::ledger::History;
-use hale_playbooks::Proof;
+pub use hale_model::ledger::Level;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
-/// How much a playbook may do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Level {
-    /// It says what it would have done, and does nothing.
-    Shadow,
-    /// A human has to agree.
-    Ask,
-    /// It runs alone where the confidence is there.
-    Auto,
-}
-
-impl Level {
-    /// Its name in the configuration and in answers.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Shadow => "shadow",
-            Self::Ask => "ask",
-            Self::Auto => "auto",
-        }
-    }
-
-    /// The most it may do.
-    pub const fn max_route(self) -> Route {
-        match self {
-            Self::Shadow => Route::Escalate,
-            Self::Ask => Route::Ask,
-            Self::Auto => Route::Execute,
-        }
-    }
+/// What is known of a playbook before it has run here.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// Of the library; a test has seen it mend the real fault.
+    Proven,
+    /// Of the library, and never tried on the real software: it earns no more than `ask`.
+    Linted,
+    /// The operator's own: it proves itself on his hosts.
+    Own,
 }
 
 /// When levels are earned and lost.
@@ -63,6 +42,17 @@ impl Default for Autonomy {
             demote_below: 0.8,
             root_cause_after: 10,
         }
+    }
+}
+
+impl fmt::Display for Autonomy {
+    /// What of it decides on levels, as in the configuration.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (new, promote, demote) = (self.new.as_str(), self.promote_after, self.demote_below);
+        write!(
+            f,
+            "new = {new}, promote_after = {promote}, demote_below = {demote}"
+        )
     }
 }
 
@@ -121,16 +111,18 @@ pub fn ruled(rules: &[Rule], place: &Place<'_>) -> Rule {
     said
 }
 
-/// The level, and why.
-pub fn level(
-    autonomy: &Autonomy,
-    ruled: Option<Level>,
-    proof: Proof,
-    history: History,
-) -> (Level, String) {
-    if let Some(level) = ruled {
-        return (level, "by the operator's rule".into());
+/// The level that the evidence earns, and why.
+pub fn level(autonomy: &Autonomy, origin: Origin, history: History) -> (Level, String) {
+    match by_evidence(autonomy, origin, history) {
+        (Level::Ask | Level::Auto, _) if origin == Origin::Linted => {
+            let why = "no test has proven it; a rule under `[[decision.rules]]` can allow more";
+            (Level::Ask, why.into())
+        }
+        earned => earned,
     }
+}
+
+fn by_evidence(autonomy: &Autonomy, origin: Origin, history: History) -> (Level, String) {
     let (right, wrong) = (history.succeeded, history.failed);
     let told = format!("{right} verified successes, {wrong} failures");
     let share = right as f64 / (right + wrong).max(1) as f64;
@@ -139,7 +131,7 @@ pub fn level(
         return (least, format!("lost: {told}"));
     }
     let needed = u64::from(autonomy.promote_after);
-    if proof == Proof::Proven {
+    if origin == Origin::Proven {
         return (Level::Auto, format!("proven by test; {told}"));
     }
     // A failure is made good by many successes, not by time.
@@ -177,31 +169,29 @@ mod tests {
         }
     }
 
-    fn of(proof: Proof, succeeded: u64, failed: u64) -> Level {
-        level(
-            &Autonomy::default(),
-            None,
-            proof,
-            history(succeeded, failed),
-        )
-        .0
+    fn of(origin: Origin, succeeded: u64, failed: u64) -> Level {
+        level(&Autonomy::default(), origin, history(succeeded, failed)).0
     }
 
     #[test]
     fn what_no_test_has_proven_asks_until_it_has_earned_more() {
-        assert_eq!(of(Proof::Linted, 0, 0), Level::Ask);
-        assert_eq!(of(Proof::Linted, 4, 0), Level::Ask);
-        assert_eq!(of(Proof::Linted, 5, 0), Level::Auto);
-        assert_eq!(of(Proof::Linted, 5, 1), Level::Ask, "a failure weighs");
-        assert_eq!(of(Proof::Linted, 25, 1), Level::Auto);
+        assert_eq!(of(Origin::Own, 0, 0), Level::Ask);
+        assert_eq!(of(Origin::Own, 4, 0), Level::Ask);
+        assert_eq!(of(Origin::Own, 5, 0), Level::Auto);
+        assert_eq!(of(Origin::Own, 5, 1), Level::Ask, "a failure weighs");
+        assert_eq!(of(Origin::Own, 25, 1), Level::Auto);
     }
 
     #[test]
     fn what_fails_asks_again_proven_or_not() {
-        assert_eq!(of(Proof::Proven, 0, 0), Level::Auto);
-        assert_eq!(of(Proof::Proven, 0, 1), Level::Auto, "once may be bad luck");
-        assert_eq!(of(Proof::Proven, 1, 2), Level::Ask);
-        assert_eq!(of(Proof::Proven, 9, 2), Level::Auto);
+        assert_eq!(of(Origin::Proven, 0, 0), Level::Auto);
+        assert_eq!(
+            of(Origin::Proven, 0, 1),
+            Level::Auto,
+            "once may be bad luck"
+        );
+        assert_eq!(of(Origin::Proven, 1, 2), Level::Ask);
+        assert_eq!(of(Origin::Proven, 9, 2), Level::Auto);
     }
 
     #[test]
@@ -216,7 +206,7 @@ mod tests {
                 disagreed,
                 ..History::default()
             };
-            level(&autonomy, None, Proof::Linted, history).0
+            level(&autonomy, Origin::Own, history).0
         };
         assert_eq!(of(0, 0), Level::Shadow);
         assert_eq!(of(4, 0), Level::Shadow);
@@ -260,16 +250,15 @@ mod tests {
     proptest! {
         #[test]
         fn more_failures_never_earn_more(right in 0u64..10_000, wrong in 0u64..10_000, proven: bool) {
-            let proof = if proven { Proof::Proven } else { Proof::Linted };
-            prop_assert!(of(proof, right, wrong + 1) <= of(proof, right, wrong));
+            let origin = if proven { Origin::Proven } else { Origin::Own };
+            prop_assert!(of(origin, right, wrong + 1) <= of(origin, right, wrong));
         }
 
         #[test]
-        fn a_rule_is_law(right: u64, wrong: u64) {
-            let wrong = wrong % (u64::MAX / 2);
-            let right = right % (u64::MAX / 2);
-            let told = level(&Autonomy::default(), Some(Level::Shadow), Proof::Proven, history(right, wrong));
-            prop_assert_eq!(told.0, Level::Shadow);
+        fn what_the_library_has_only_linted_never_runs_alone(right: u32, wrong in 0u64..3) {
+            let autonomy = Autonomy { new: Level::Auto, ..Autonomy::default() };
+            let (level, _) = level(&autonomy, Origin::Linted, history(right.into(), wrong));
+            prop_assert_eq!(level, Level::Ask);
         }
     }
 }

@@ -1,13 +1,10 @@
 //! What can be chosen: playbooks as the search sees them, and the entries that stand for "hand it
 //! to a person". Made from parsed playbooks, or from the lines of a catalogue file for a replay.
 
+use crate::log_pattern::LogPattern;
 use hale_model::{Direction, PlaybookName, Route};
 use hale_playbooks::{Playbook, SeriesPattern};
-use regex::{Regex, RegexBuilder};
 use serde::Deserialize;
-
-/// The largest a playbook's log expression may become when compiled, in bytes.
-const MAX_REGEX_BYTES: usize = 1 << 18;
 
 /// One thing that can be chosen.
 #[derive(Debug, Clone)]
@@ -29,13 +26,15 @@ pub struct Entry {
     /// Series that move in an incident that it fits.
     pub series: Vec<SeriesPattern>,
     /// Log lines of an incident that it fits.
-    pub logs: Vec<Regex>,
+    pub logs: Vec<LogPattern>,
     /// Whether it may run again without harm.
     pub idempotent: bool,
     /// The most it may do unattended.
     pub max_route: Route,
     /// Whether the host can be asked whether it fits, and could run there at all.
     pub has_probes: bool,
+    /// The names of its probes that may find later what they do not find now.
+    pub ripening: Vec<String>,
     /// Whether it stands for "hand it to a person".
     pub is_person: bool,
 }
@@ -57,16 +56,6 @@ pub struct CatalogueLine {
 
 impl From<&Playbook> for Entry {
     fn from(p: &Playbook) -> Self {
-        let regex = |text: &String| {
-            let built = RegexBuilder::new(text)
-                .case_insensitive(true)
-                .size_limit(MAX_REGEX_BYTES)
-                .build();
-            // Lint refuses such expressions; one that slips through only loses its evidence.
-            built
-                .inspect_err(|e| tracing::warn!(playbook = %p.name, "log expression left out: {e}"))
-                .ok()
-        };
         Self {
             name: p.name.clone(),
             version: p.version.clone(),
@@ -76,10 +65,21 @@ impl From<&Playbook> for Entry {
             aliases: p.aliases.clone(),
             not_when: p.not_when.clone(),
             series: p.signature.series.clone(),
-            logs: p.signature.logs.iter().filter_map(regex).collect(),
+            logs: p
+                .signature
+                .logs
+                .iter()
+                .map(|l| LogPattern::new(l))
+                .collect(),
             idempotent: p.idempotent,
             max_route: p.max_route,
             has_probes: true,
+            ripening: p
+                .diagnose
+                .iter()
+                .filter(|d| d.ripens)
+                .map(|d| d.step.name.clone())
+                .collect(),
             is_person: false,
         }
     }
@@ -114,6 +114,7 @@ impl Entry {
             idempotent: true,
             max_route: Route::Execute,
             has_probes: false,
+            ripening: vec![],
             is_person: false,
         }
     }

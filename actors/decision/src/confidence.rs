@@ -24,6 +24,10 @@ const THIN_EVIDENCE_AT_MOST: f64 = 0.89;
 /// Where another playbook has a sentence that is nearer to the text, and nothing but the text speaks of
 /// it, a match on a host is at most this likely: it asks. So is what was only glanced at.
 const NOT_NEAREST_AT_MOST: f64 = 0.89;
+/// The first of candidates that the host speaks against is no likelier for being first: at most this
+/// where another of its strong probes speaks for it, so that it asks, and this where none does.
+const DISPUTED_AT_MOST: f64 = 0.75;
+const REFUTED_AT_MOST: f64 = 0.30;
 /// How many kinds of evidence a match needs to run unattended.
 pub const KINDS_NEEDED: u32 = 2;
 /// What is believed of a playbook before it ran: nine of ten runs verified.
@@ -87,6 +91,13 @@ pub fn similarity_of_first(ranking: &Ranking, is_live: bool) -> f64 {
             UNNAMED_PRODUCT_AT_MOST
         });
     }
+    if first.evidence.is_refuted {
+        p = p.min(if first.is_shown() {
+            DISPUTED_AT_MOST
+        } else {
+            REFUTED_AT_MOST
+        });
+    }
     if ranking.danger.is_some() {
         p = p.min(DANGER_AT_MOST);
     }
@@ -102,9 +113,7 @@ pub fn similarity_of_first(ranking: &Ranking, is_live: bool) -> f64 {
 /// Whether the first playbook has the nearest sentence, or a log line of its signature has come, or a
 /// strong probe has found what it is for.
 pub(crate) fn is_told_apart(ranking: &Ranking) -> bool {
-    let is_found = |f: &hale_model::Finding| f.is_strong && f.found == Some(true);
-    let has_evidence =
-        |first: &Candidate| first.evidence.logs > 0 || first.findings.iter().any(is_found);
+    let has_evidence = |first: &Candidate| first.evidence.logs > 0 || first.is_shown();
     ranking.is_nearest_by_sentence || ranking.playbooks.first().is_some_and(has_evidence)
 }
 
@@ -221,6 +230,36 @@ pub fn route(grounds: &Grounds<'_>) -> Decision {
         gates,
         took_us: 0,
     }
+}
+
+/// Lowers a decision's route to the level that holds by now, and has it say so.
+pub fn hold_to(decision: &mut Decision, policy: &Policy) {
+    if decision.route <= policy.max_route {
+        return;
+    }
+    decision.route = policy.max_route;
+    for gate in decision.gates.iter_mut().filter(|g| g.name == gates::LEVEL) {
+        gate.passed = false;
+        gate.value = format!("{}: {}", policy.max_route.as_str(), policy.level);
+    }
+    decision.rationale = rationale(
+        &decision.matches,
+        &decision.confidence,
+        decision.route,
+        &decision.gates,
+    );
+}
+
+/// Whether a playbook fits, and the trouble has come too often to be mended once more without a question.
+pub fn asks_for_the_cause(decision: &Decision) -> bool {
+    let mut held_back = decision.gates.iter().filter(|g| !g.passed);
+    decision.route == Route::Ask && held_back.any(|g| g.name == gates::ROOT_CAUSE)
+}
+
+/// Whether no playbook fits, or too little on the host speaks for the one that would be asked for.
+pub fn is_a_guess(decision: &Decision) -> bool {
+    let mut held_back = decision.gates.iter().filter(|g| !g.passed);
+    decision.route == Route::Escalate || held_back.any(|g| g.name == gates::EVIDENCE)
 }
 
 fn matched(entry: &Entry, candidate: &Candidate, similarity: f64) -> Match {

@@ -3,6 +3,7 @@
 //! cleans up. Text may be vague; these are observations.
 
 use crate::catalogue::Entry;
+use crate::log_pattern::Lines;
 use crate::products;
 use crate::query::Query;
 use crate::words;
@@ -102,8 +103,18 @@ impl Evidence {
     }
 }
 
-/// The evidence for an entry. Only a real host's signals count; a bare text has none.
-pub fn of(query: &Query, entry: &Entry) -> Evidence {
+/// What a query has of evidence, entry by entry. Only a real host's signals count; a bare text has none.
+pub fn of(query: &Query) -> impl Fn(&Entry) -> Evidence {
+    let lines = query
+        .logs
+        .iter()
+        .chain(&query.consumers)
+        .filter(|_| query.is_live);
+    let lines = lines.map(String::as_str).collect();
+    move |entry| for_entry(query, &lines, entry)
+}
+
+fn for_entry(query: &Query, lines: &Lines<'_>, entry: &Entry) -> Evidence {
     if !query.is_live || entry.is_person {
         return Evidence::default();
     }
@@ -114,11 +125,7 @@ pub fn of(query: &Query, entry: &Entry) -> Evidence {
                 && Entry::is_direction(pattern, m.direction)
         })
     });
-    let lines = || query.logs.iter().chain(&query.consumers);
-    let logs = entry
-        .logs
-        .iter()
-        .filter(|regex| lines().any(|line| regex.is_match(line)));
+    let logs = entry.logs.iter().filter(|pattern| pattern.is_in(lines));
     let (series, logs) = (count(series), count(logs));
     // A service's name or a consumer is no evidence alone: it only confirms what was observed.
     let is_observed = series + logs > 0;

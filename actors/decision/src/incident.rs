@@ -48,6 +48,8 @@ impl Default for Settings {
 const MAX_OPEN: usize = 32;
 /// The most evidence of one kind in an incident.
 const MAX_EVIDENCE: usize = 16;
+/// What has ended twice within so many cooldowns flaps.
+const FLAPS_WITHIN: u32 = 5;
 /// The most events that wait to be joined.
 const MAX_RECENT: usize = 256;
 /// The most series that are followed before they open anything.
@@ -143,6 +145,11 @@ impl Correlator {
         self.open.iter().any(|o| o.incident.id == *id && o.fails)
     }
 
+    /// Incidents of these signatures that opened until these times do not count as recurrences.
+    pub fn count_anew(&mut self, since: BTreeMap<Digest, Timestamp>) {
+        self.memory.count_anew(since);
+    }
+
     /// One round of observations.
     pub fn on(&mut self, now: Timestamp, observed: &Observed) -> Vec<Change> {
         self.follow(observed);
@@ -235,9 +242,7 @@ impl Correlator {
         for subject in self.triggered(observed) {
             let signature = signature(&subject, observed, &self.recent);
             let is_open = self.open.iter().any(|o| o.subject == subject);
-            let cools = self
-                .memory
-                .ended_within(&signature, now, self.settings.cooldown);
+            let cools = self.cools(&subject, &signature, now);
             if is_open || cools || self.open.len() >= MAX_OPEN || self.is_taken(&subject, observed)
             {
                 continue;
@@ -247,6 +252,17 @@ impl Correlator {
             self.open.push(open);
         }
         changes
+    }
+
+    /// Whether its like has ended too shortly before. What a check or the service manager finds down again
+    /// is no echo and does not wait, unless it flaps.
+    fn cools(&self, subject: &Subject, signature: &Digest, now: Timestamp) -> bool {
+        let ended = |span| self.memory.ended_within(signature, now, span);
+        let is_down = self.recent.iter().any(|(of, e)| {
+            of == subject && e.source != EventSource::Log && e.level >= Level::Error
+        });
+        let cooldown = self.settings.cooldown;
+        ended(cooldown) > 0 && (!is_down || ended(cooldown.saturating_mul(FLAPS_WITHIN)) > 1)
     }
 
     /// The subjects that this round gives a reason to open an incident for, services first: a host's
@@ -449,7 +465,15 @@ impl Open {
                 };
             }
             None if list.len() < MAX_EVIDENCE => list.push(event.clone()),
-            None => return false,
+            // A chatty log does not keep out what tells more.
+            None => {
+                let tells = |e: &Event| (e.source != EventSource::Log, e.level);
+                let least = list.iter_mut().rev().min_by_key(|e| tells(e));
+                match least.filter(|least| tells(least) < tells(event)) {
+                    Some(least) => *least = event.clone(),
+                    None => return false,
+                }
+            }
         }
         list.sort_by_key(|e| std::cmp::Reverse(e.level));
         self.incident.updated_at = now;

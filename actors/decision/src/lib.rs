@@ -18,6 +18,7 @@ pub mod features;
 pub mod incident;
 pub mod index;
 pub mod lexical;
+pub mod log_pattern;
 pub mod products;
 pub mod profiles;
 pub mod query;

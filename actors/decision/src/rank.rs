@@ -32,7 +32,11 @@ const PROBED_INSTEAD_FROM: f64 = 0.005;
 /// How many candidates each search brings beyond that.
 const SHORTLIST: usize = 64;
 /// Those that restart the incident's service, whatever it is.
-const GENERAL: [&str; 2] = ["service_restart", "systemd_unit_restart"];
+const GENERAL: [&str; 3] = [
+    "service_restart",
+    "systemd_unit_restart",
+    "systemd_failed_reset",
+];
 
 /// From this confidence on a glance at a text alone is enough: measured to be right as often as the
 /// network is where playbooks run unattended.
@@ -97,6 +101,13 @@ pub struct Candidate {
 }
 
 impl Candidate {
+    /// Whether a strong probe has found what it is for.
+    pub(crate) fn is_shown(&self) -> bool {
+        self.findings
+            .iter()
+            .any(|f| f.is_strong && f.found == Some(true))
+    }
+
     /// What speaks for it, in log-odds.
     fn score(&self, stage: Stage) -> f64 {
         stage.coefficients().score(&self.features) + self.evidence.score()
@@ -218,9 +229,10 @@ impl Ranker {
         // Mostly it is not sure, which the scores alone tell: then nothing else is worked out. Words of
         // harm could only make it less sure.
         let coefficients = Stage::Glance.coefficients();
+        let evidence = evidence::of(query);
         let score = |(i, similar): &(usize, Similar)| {
             let features = features::of(&asked, *i, self.profiles.get(*i), *similar);
-            coefficients.score(&features) + evidence::of(query, &self.entries[*i]).score()
+            coefficients.score(&features) + evidence(&self.entries[*i]).score()
         };
         let shares = shares(similar.iter().map(score).collect());
         let persons = similar.partition_point(|(i, _)| !self.profiles.get(*i).is_person);
@@ -229,7 +241,9 @@ impl Ranker {
         if coefficients.calibrate(&signs) < ENOUGH_AT_A_GLANCE {
             return None;
         }
-        let candidates = similar.iter().map(|s| self.candidate(query, &asked, *s));
+        let candidates = similar
+            .iter()
+            .map(|s| self.candidate(&evidence, &asked, *s));
         let ranking = self.weigh(Stage::Glance, query, &asked, candidates.collect());
         Some(ranking).filter(Ranking::is_enough)
     }
@@ -240,7 +254,10 @@ impl Ranker {
         let similar = self
             .similar(Stage::Embedding, &asked, embedding)
             .into_iter();
-        let candidates = similar.map(|s| self.candidate(query, &asked, s)).collect();
+        let evidence = evidence::of(query);
+        let candidates = similar
+            .map(|s| self.candidate(&evidence, &asked, s))
+            .collect();
         self.weigh(Stage::Embedding, query, &asked, candidates)
     }
 
@@ -347,22 +364,28 @@ impl Ranker {
             && lines.any(|line| line.as_str().to_ascii_lowercase().contains(word))
     }
 
-    /// A service's own restart, for which its host speaks, and the one for any service are no rivals: either way
-    /// it is restarted. What the general one has of the shares counts for its own.
+    /// A restart for which the host speaks and those for any service are no rivals: either way it is
+    /// restarted. What the general ones have of the shares counts for the first.
     fn join_restarts(&self, playbooks: &mut [Candidate]) {
+        let is_general = |k: &Candidate| GENERAL.contains(&self.entries[k.entry].name.as_str());
         let is_restart = |k: &Candidate| {
             let mut tags = self.entries[k.entry].tags.iter();
-            !k.evidence.is_refuted && tags.any(|tag| tag == "restart")
+            !k.evidence.is_refuted && (is_general(k) || tags.any(|tag| tag == "restart"))
         };
-        let is_general = |k: &Candidate| GENERAL.contains(&self.entries[k.entry].name.as_str());
         let Some((first, others)) = playbooks.split_first_mut() else {
             return;
         };
         let is_its_own = !self.entries[first.entry].services.is_empty();
-        if first.evidence.found == 0 || !is_restart(first) || !is_its_own {
+        if first.evidence.found == 0 || !is_restart(first) {
             return;
         }
-        for other in others.iter_mut().filter(|k| is_restart(k) && is_general(k)) {
+        // Of two that are for any service the host has to speak for both.
+        let is_shown = first.is_shown();
+        let agrees = |k: &Candidate| is_its_own || is_shown && k.is_shown();
+        for other in others
+            .iter_mut()
+            .filter(|k| is_restart(k) && is_general(k) && agrees(k))
+        {
             first.probability += std::mem::take(&mut other.probability);
         }
         others.sort_by(|a, b| b.probability.total_cmp(&a.probability));
@@ -403,11 +426,16 @@ impl Ranker {
         chosen.into_iter().zip(learned).map(similar).collect()
     }
 
-    fn candidate(&self, query: &Query, asked: &Asked, (i, similar): (usize, Similar)) -> Candidate {
+    fn candidate(
+        &self,
+        evidence: impl Fn(&Entry) -> Evidence,
+        asked: &Asked,
+        (i, similar): (usize, Similar),
+    ) -> Candidate {
         Candidate {
             entry: i,
             features: features::of(asked, i, self.profiles.get(i), similar),
-            evidence: evidence::of(query, &self.entries[i]),
+            evidence: evidence(&self.entries[i]),
             findings: vec![],
             probability: 0.0,
         }

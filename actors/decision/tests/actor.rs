@@ -144,7 +144,7 @@ async fn house_that_shows(
     let arguments = Arguments {
         settings: Settings::default(),
         software: BTreeMap::new(),
-        playbooks: playbooks(),
+        playbooks: playbooks().into_iter().map(Arc::new).collect(),
         ports,
     };
     let (actor, _) = Actor::spawn(None, DecisionActor, arguments).await.unwrap();

@@ -74,7 +74,7 @@ pub struct Arguments {
     /// Its environment: `production`.
     pub environment: String,
     /// The playbooks.
-    pub playbooks: Vec<Playbook>,
+    pub playbooks: Vec<Arc<Playbook>>,
     /// Signs intents and questions.
     pub keypair: Keypair,
     /// Where it asks and hands on.
@@ -103,7 +103,7 @@ pub enum Message {
     /// What runs at the moment.
     Running(RpcReplyPort<Vec<Running>>),
     /// Other playbooks.
-    Reload(Vec<Playbook>),
+    Reload(Vec<Arc<Playbook>>),
     /// What a dead node left was found: from the actor to itself.
     Recovered(Box<Recovered>),
     /// The ledger granted this node a lease.
@@ -129,7 +129,7 @@ impl ractor::Message for Message {}
 /// The actor's state.
 pub struct State {
     shared: Arc<Shared>,
-    playbooks: Arc<BTreeMap<PlaybookName, Playbook>>,
+    playbooks: Arc<BTreeMap<PlaybookName, Arc<Playbook>>>,
     /// Runs that are under way.
     running: BTreeMap<ExecutionId, Handle>,
     /// What is known of this node's grants.
@@ -238,7 +238,7 @@ impl Actor for Executor {
     }
 }
 
-fn by_name(playbooks: Vec<Playbook>) -> BTreeMap<PlaybookName, Playbook> {
+fn by_name(playbooks: Vec<Arc<Playbook>>) -> BTreeMap<PlaybookName, Arc<Playbook>> {
     playbooks.into_iter().map(|p| (p.name.clone(), p)).collect()
 }
 

@@ -133,7 +133,10 @@ async fn a_plan_that_changed_since_it_was_shown_is_not_run() {
     let question = world.question().await;
     let mut edited = playbook("revive", &file);
     edited.digest = Digest::of(b"edited");
-    world.actor.cast(Message::Reload(vec![edited])).unwrap();
+    world
+        .actor
+        .cast(Message::Reload(vec![edited.into()]))
+        .unwrap();
     world.answer(&question, ApprovalState::Approved);
     let finished = world.finished(1).await;
     let outcome = &finished[0].report.outcome;
@@ -297,6 +300,7 @@ async fn probes_look_at_the_host_all_at_once_and_change_nothing() {
             ..step(name, command(argv))
         },
         weight: Weight::Strong,
+        ripens: false,
     };
     let mut known = playbook("revive", &file);
     known.diagnose = vec![
@@ -382,6 +386,7 @@ async fn probes_that_would_change_nothing_are_not_waited_for() {
     let probe = |name: &str, argv: &[&str]| Probe {
         step: step(name, command(argv)),
         weight: Weight::Strong,
+        ripens: false,
     };
     quick.diagnose = vec![probe("there", &["true"])];
     let left = file.to_string_lossy().into_owned();
@@ -418,6 +423,7 @@ async fn probes_that_would_change_nothing_are_not_even_begun() {
     let probe = |name: String, argv: &[&str]| Probe {
         step: step(&name, command(argv)),
         weight: Weight::Strong,
+        ripens: false,
     };
     first.diagnose = vec![probe("there".into(), &["true"])];
     let begins = format!("echo begun >> {}; sleep 3", file.to_string_lossy());
@@ -445,6 +451,7 @@ async fn a_share_whose_grant_is_heard_of_too_late_is_given_back() {
     known.diagnose = vec![Probe {
         step: step("there", command(&["true"])),
         weight: Weight::Strong,
+        ripens: false,
     }];
     let world = World::start(vec![known]).await;
     world.outside.lock().unwrap().look_answered_after = Duration::from_secs(4);
@@ -469,6 +476,7 @@ async fn probes_wait_for_who_acts_there_and_then_look_all_the_same() {
     let is_seen = Probe {
         step: step("there", command(&["true"])),
         weight: Weight::Strong,
+        ripens: false,
     };
     known.diagnose = vec![is_seen];
     known

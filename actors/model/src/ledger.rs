@@ -2,9 +2,11 @@
 //! `node/consensus`; these are its words. They hold no clock, no float and no hash map: applying
 //! the same commands gives the same bytes on every node.
 
+mod autonomy;
 mod policy;
 mod refusal;
 
+pub use autonomy::{Closing, History, LEVEL_SCHEMA, Level, LevelChange, NOTE_SCHEMA, Note};
 pub use policy::{Budget, BudgetLimit, Token, Waiting, WaitsFor};
 pub use refusal::{LedgerError, Refusal};
 
@@ -72,6 +74,10 @@ pub enum EntryKind {
     Budget,
     /// The ledger goes on from one node's copy, after its quorum or all of its nodes were lost.
     Recovery,
+    /// A playbook was promoted or demoted.
+    Level,
+    /// A root-cause note was opened or closed.
+    Note,
 }
 
 impl EntryKind {
@@ -87,6 +93,8 @@ impl EntryKind {
             Self::Token => 6,
             Self::Budget => 7,
             Self::Recovery => 8,
+            Self::Level => 9,
+            Self::Note => 10,
         }
     }
 
@@ -102,6 +110,8 @@ impl EntryKind {
             6 => Self::Token,
             7 => Self::Budget,
             8 => Self::Recovery,
+            9 => Self::Level,
+            10 => Self::Note,
             _ => return None,
         })
     }
@@ -118,6 +128,8 @@ impl EntryKind {
             Self::Token => "token",
             Self::Budget => "budget",
             Self::Recovery => "recovery",
+            Self::Level => "level",
+            Self::Note => "note",
         }
     }
 }
@@ -384,6 +396,23 @@ pub enum Command {
         /// Which.
         fence: Fence,
     },
+    /// Tells a node's environment: what playbooks earn or lose on it counts there alone.
+    Environment {
+        /// Which node.
+        node: NodeId,
+        /// Its environment.
+        environment: String,
+    },
+    /// Promotes or demotes a playbook on a service, in the signer's environment.
+    SetLevel {
+        /// A [`LevelChange`], for the chain.
+        entry: Signed,
+    },
+    /// Opens or closes a root-cause note.
+    Note {
+        /// A [`Note`], for the chain.
+        entry: Signed,
+    },
 }
 
 /// Asks for a share of a scope, to look at it.
@@ -443,6 +472,8 @@ impl Command {
             Self::Enrol { entry, .. }
             | Self::Close { entry, .. }
             | Self::Append { entry }
+            | Self::SetLevel { entry }
+            | Self::Note { entry }
             | Self::Answer { entry, .. }
             | Self::CloseApproval { entry, .. }
             | Self::Freeze { entry, .. }
@@ -461,6 +492,7 @@ impl Command {
             | Self::Services { .. }
             | Self::Rules { .. }
             | Self::Editions { .. }
+            | Self::Environment { .. }
             | Self::Seen { .. }
             | Self::Look(_)
             | Self::EndLook { .. }
@@ -618,38 +650,6 @@ impl From<&Entry> for EntryRef {
             index: e.index,
             hash: e.hash(),
             previous: e.previous,
-        }
-    }
-}
-
-/// How one playbook did on one service, counted by the ledger since its text is what it is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct History {
-    /// Runs that ended with every verification passed.
-    pub succeeded: u64,
-    /// Runs that failed or were rolled back.
-    pub failed: u64,
-    /// Runs that a pre-check stopped.
-    pub aborted: u64,
-    /// Incidents for which it was chosen and that went away before anything was done.
-    pub went_away: u64,
-    /// Incidents for which it was chosen in shadow, and a human had it run with success.
-    pub agreed: u64,
-    /// Incidents for which it was chosen in shadow, and another playbook mended them.
-    pub disagreed: u64,
-}
-
-impl History {
-    /// The sum of both.
-    pub fn plus(self, other: Self) -> Self {
-        Self {
-            succeeded: self.succeeded.saturating_add(other.succeeded),
-            failed: self.failed.saturating_add(other.failed),
-            aborted: self.aborted.saturating_add(other.aborted),
-            went_away: self.went_away.saturating_add(other.went_away),
-            agreed: self.agreed.saturating_add(other.agreed),
-            disagreed: self.disagreed.saturating_add(other.disagreed),
         }
     }
 }

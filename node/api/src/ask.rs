@@ -195,6 +195,16 @@ pub struct FreezeRequest {
     pub reason: String,
 }
 
+/// Closes a root-cause note.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CloseNoteRequest {
+    /// Who.
+    pub by: String,
+    /// What the cause was.
+    pub cause: String,
+}
+
 /// A body that can say what is wrong with itself.
 pub(crate) trait Checked {
     fn check(&self) -> Result<(), Problem>;
@@ -228,6 +238,19 @@ impl Checked for AnswerRequest {
     fn check(&self) -> Result<(), Problem> {
         person(&self.by)?;
         one_line("reason", &self.reason, MAX_REASON_BYTES)
+    }
+}
+
+impl Checked for CloseNoteRequest {
+    fn check(&self) -> Result<(), Problem> {
+        person(&self.by)?;
+        if self.cause.trim().is_empty() {
+            return Err(Problem::invalid(
+                "`cause` is empty: the note is there to tell it",
+                "say what it was: {\"cause\": \"…\"}, or --cause TEXT",
+            ));
+        }
+        one_line("cause", &self.cause, MAX_REASON_BYTES)
     }
 }
 

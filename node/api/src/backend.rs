@@ -1,9 +1,9 @@
 //! What the node answers with. The API knows this trait and nothing of the actors behind it.
 
 use crate::ask::{
-    AnswerRequest, BaselineQuery, ByRequest, Consistency, CreateTokenRequest, EntryQuery,
-    ExcludeRequest, FreezeRequest, IncidentQuery, MemberName, RemoveRequest, RunRequest,
-    SetBudgetRequest, StatesRequest, TransferRequest,
+    AnswerRequest, BaselineQuery, ByRequest, CloseNoteRequest, Consistency, CreateTokenRequest,
+    EntryQuery, ExcludeRequest, FreezeRequest, IncidentQuery, MemberName, RemoveRequest,
+    RunRequest, SetBudgetRequest, StatesRequest, TransferRequest,
 };
 use crate::events::Feed;
 use crate::metrics::Family;
@@ -15,7 +15,7 @@ use crate::view::{
     Why,
 };
 use hale_model::chain::Entry;
-use hale_model::ledger::{Approval, Lease, SharedLease};
+use hale_model::ledger::{Approval, Lease, Note, SharedLease};
 use hale_model::port::Later;
 use hale_model::{ApprovalId, HostName, IncidentId, PlaybookName, Reading, SeriesKey};
 use std::time::Duration;
@@ -136,6 +136,12 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Takes a join token back. Returns it as it was.
     fn revoke_token(&self, id: String, request: ByRequest) -> Reply<TokenView>;
+
+    /// The root-cause notes, the open ones first, and of each kind the newest.
+    fn notes(&self, consistency: Consistency) -> Reply<Vec<Note>>;
+
+    /// Closes the note that an incident opened. Returns it as it is afterwards.
+    fn close_note(&self, id: IncidentId, request: CloseNoteRequest) -> Reply<Note>;
 
     /// The budgets, by name.
     fn budgets(&self, consistency: Consistency) -> Reply<Vec<BudgetView>>;

@@ -224,6 +224,14 @@ pub(crate) async fn verify(c: Call) -> Answered {
     c.json(&c.backend().verify().await?)
 }
 
+pub(crate) async fn notes(c: Call) -> Answered {
+    c.json(&json!({ "notes": c.backend().notes(c.consistency()).await? }))
+}
+
+pub(crate) async fn close_note(c: Call) -> Answered {
+    c.json(&c.backend().close_note(c.part("id")?, c.body()?).await?)
+}
+
 pub(crate) async fn freeze_state(c: Call) -> Answered {
     c.json(&c.backend().freeze_state(c.consistency()).await?)
 }

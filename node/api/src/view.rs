@@ -303,7 +303,8 @@ pub struct PlaybookRow {
     pub max_route: Route,
     /// How far it is proven: `linted` or `proven`.
     pub proof: String,
-    /// What it may do on this node by rule or by what it has earned: `shadow`, `ask` or `auto`.
+    /// What it may do on this node by rule or by what it has earned: `shadow`, `ask` or `auto`. Where
+    /// that differs among `levels`, the lowest.
     pub level: String,
     /// Why.
     pub level_reason: String,
@@ -311,7 +312,23 @@ pub struct PlaybookRow {
     pub digest: Digest,
     /// Where it came from: `library` or a file's path.
     pub source: String,
-    /// Its verified outcomes, over all services.
+    /// Its verified outcomes in this node's environment, over all services.
+    pub history: History,
+    /// Its level on each service where it has a history.
+    #[serde(default)]
+    pub levels: Vec<ServiceLevel>,
+}
+
+/// What a playbook may do on one service, in this node's environment.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ServiceLevel {
+    /// Which; none for the host itself.
+    pub service: Option<ServiceName>,
+    /// `shadow`, `ask` or `auto`.
+    pub level: String,
+    /// Why.
+    pub reason: String,
+    /// How it did there.
     pub history: History,
 }
 

@@ -408,6 +408,7 @@ async fn tail(args: &TailArgs, client: &Client, out: &Out) -> Result<ExitCode, C
 fn gist(body: &Value) -> String {
     let text = |pointer: &str| body.pointer(pointer).and_then(Value::as_str).map(clean);
     let when = text("/timestamp_end")
+        .or_else(|| text("/closed/at"))
         .or_else(|| text("/at"))
         .and_then(|t| t.parse().ok())
         .map(ago);
@@ -416,8 +417,18 @@ fn gist(body: &Value) -> String {
         text("/decision/playbook_selected").or_else(|| text("/playbook")),
         text("/incident_id").or_else(|| text("/incident")),
         text("/incident_context/host").or_else(|| text("/host")),
-        text("/by").map(|by| format!("by {by}")),
-        text("/reason"),
+        text("/from")
+            .zip(text("/to"))
+            .map(|(from, to)| format!("{from} → {to}")),
+        text("/service")
+            .zip(text("/environment"))
+            .map(|(on, within)| format!("on {on} in {within}")),
+        text("/by")
+            .or_else(|| text("/closed/by"))
+            .map(|by| format!("by {by}")),
+        text("/reason")
+            .or_else(|| text("/closed/cause"))
+            .or_else(|| text("/title")),
         when,
     ];
     parts

@@ -5,7 +5,6 @@ use super::out::{Look, Out, Table, many, number, plain, span};
 use crate::backtest::{self, Asked, Report, Settings, Source};
 use clap::{ArgGroup, Args};
 use hale_baseline::BaselineConfig;
-use hale_decision::catalogue::Entry;
 use hale_model::{Severity, Timestamp};
 use indicatif::ProgressBar;
 use std::path::PathBuf;
@@ -97,7 +96,7 @@ pub(super) async fn run(args: BacktestArgs, out: &Out) -> Result<ExitCode, CliEr
         ..Settings::default()
     };
     let (library, _) = crate::library::Library::load(&crate::config::PlaybooksConfig::default());
-    let entries = library.playbooks().iter().map(Entry::from).collect();
+    let entries = library.entries();
     let bar = if out.shows_progress() {
         ProgressBar::new(0)
     } else {

@@ -15,6 +15,7 @@ mod incidents;
 mod leases;
 mod members;
 mod metrics;
+mod note;
 mod out;
 mod playbook;
 mod recover;
@@ -176,6 +177,9 @@ pub(crate) enum ClientCommand {
     Leave(members::LeaveArgs),
     /// Take another node out of the cluster, one that is gone
     Remove(members::RemoveArgs),
+    /// Root-cause notes: trouble that comes back however often it is mended
+    #[command(subcommand)]
+    Note(note::NoteCommand),
     /// Limit how much is done at once, or within an hour
     #[command(subcommand)]
     Budget(budget::BudgetCommand),
@@ -440,6 +444,7 @@ async fn dispatch(
         ClientCommand::Token(command) => token::run(command, &client, out).await,
         ClientCommand::Leave(args) => members::leave(args, &client, out).await,
         ClientCommand::Remove(args) => members::remove(args, &client, out).await,
+        ClientCommand::Note(command) => note::run(command, &client, out).await,
         ClientCommand::Budget(command) => budget::run(command, &client, out).await,
         ClientCommand::Backup(args) => backup::run(args, &client, out).await,
         ClientCommand::Backtest(args) => backtest::run(args, out).await,

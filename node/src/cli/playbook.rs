@@ -206,6 +206,10 @@ async fn show(name: &str, client: &Client, out: &Out) -> Result<ExitCode, CliErr
     ] {
         out.line(out.paint(Look::Dim, &about))?;
     }
+    for on in &row.levels {
+        let service = on.service.as_ref().map_or("the host", ServiceName::as_str);
+        out.line(out.paint(Look::Dim, &format!("# on {service}: {}", on.reason)))?;
+    }
     out.line(out.paint(Look::Plain, view.text.trim_end()))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,21 +1,17 @@
 //! What the ledger tells by itself, and what this node tells it unasked.
 
-use super::unrun::Seen;
 use super::{ASK_LATER, Line, OWN_ACTION};
-use crate::levels;
 use crate::telling::Subject;
 use hale_consensus::News;
-use hale_consensus::ledger::RULES_WITH_EDITIONS;
-use hale_decision::autonomy::Level;
 use hale_executor::actor as executor;
-use hale_model::ledger::{Answer, Command, MAX_EDITIONS, Sighting};
-use hale_model::{Decision, Digest, Incident, PlaybookName, Route, Stage};
+use hale_model::Stage;
+use hale_model::ledger::{Answer, Command, EntryKind};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::broadcast::error::RecvError;
 
 /// Between two attempts to tell the ledger what runs here.
-const TELL_AGAIN: Duration = Duration::from_secs(5);
+pub(super) const TELL_AGAIN: Duration = Duration::from_secs(5);
 
 impl Line {
     pub(super) async fn follow_ledger(self: Arc<Self>) {
@@ -32,117 +28,8 @@ impl Line {
         }
     }
 
-    /// Tells the ledger what this host runs, and which texts its playbooks have.
-    pub(super) async fn tell_what_runs(self: Arc<Self>) {
-        self.tell_services().await;
-        self.tell_editions().await;
-    }
-
-    /// Which texts the playbooks have here: what a playbook earned is of one text. Told once, so that
-    /// two nodes with other texts do not take turns.
-    async fn tell_editions(&self) {
-        let mut left: Vec<(PlaybookName, Digest)> = self.parts.library.editions();
-        while !left.is_empty() {
-            let follows = self.parts.consensus.read_stale(|l| {
-                left.retain(|(playbook, digest)| l.edition(playbook) != Some(*digest));
-                l.rules() >= RULES_WITH_EDITIONS
-            });
-            if follows && !left.is_empty() {
-                let now = left.len().min(MAX_EDITIONS);
-                let command = Command::Editions {
-                    node: self.parts.key.node_id(),
-                    editions: left[..now].to_vec(),
-                };
-                match self.parts.consensus.propose(command).await {
-                    Ok(Answer::Refused(refusal)) => {
-                        tracing::warn!(%refusal, "the ledger does not take which playbooks there are");
-                        return;
-                    }
-                    Ok(_) => {
-                        left.drain(..now);
-                        continue;
-                    }
-                    Err(_) => {}
-                }
-            }
-            tokio::time::sleep(TELL_AGAIN).await;
-        }
-    }
-
-    /// Tells the ledger what became of an incident whose playbook did not run. What is not told is
-    /// not counted.
-    pub(super) fn tell_seen(self: &Arc<Self>, seen: Vec<Seen>) {
-        if self
-            .parts
-            .consensus
-            .read_stale(hale_consensus::Ledger::rules)
-            < RULES_WITH_EDITIONS
-        {
-            return;
-        }
-        for Seen {
-            playbook,
-            service,
-            what,
-        } in seen
-        {
-            let library = &self.parts.library;
-            let is_of_another =
-                |l: &hale_consensus::Ledger| levels::is_of_another_text(l, library, &playbook);
-            if self.parts.consensus.read_stale(is_of_another) {
-                continue;
-            }
-            let line = Arc::clone(self);
-            tokio::spawn(async move {
-                if let Sighting::Agreed | Sighting::Disagreed = what {
-                    let was = if what == Sighting::Agreed {
-                        "right"
-                    } else {
-                        "wrong"
-                    };
-                    tracing::info!(%playbook, "in shadow it was {was}");
-                }
-                let command = Command::Seen {
-                    node: line.parts.key.node_id(),
-                    playbook,
-                    service,
-                    what,
-                };
-                if let Err(e) = line.parts.consensus.propose(command).await {
-                    tracing::debug!("what became of an incident is not counted: {e}");
-                }
-            });
-        }
-    }
-
-    /// Remembers which playbook was chosen where it may not run alone.
-    pub(super) fn note_unrun(&self, incident: &Incident, decision: &Decision) {
-        let chosen = decision
-            .chosen()
-            .filter(|_| decision.route != Route::Execute);
-        let Some(playbook) = chosen.map(|m| m.playbook.clone()) else {
-            return self.unrun.forget(&incident.id);
-        };
-        let service = incident.service.clone();
-        let library = &self.parts.library;
-        let history =
-            |l: &hale_consensus::Ledger| levels::history(l, library, &playbook, service.as_ref());
-        let asked = levels::Asked {
-            playbook: &playbook,
-            service: service.as_ref(),
-            history: self.parts.consensus.read_stale(history),
-        };
-        let (level, policy) = levels::of(&self.parts.config, &self.parts.library, &asked);
-        // What merely came first of those that do not fit says nothing of it.
-        if decision.confidence.total < policy.ask {
-            return self.unrun.forget(&incident.id);
-        }
-        let is_shadow = level == Level::Shadow;
-        self.unrun.chosen(incident, playbook, is_shadow);
-    }
-
     /// Tells the ledger what this host runs, until it knows: budgets count it.
-    async fn tell_services(&self) {
+    pub(super) async fn tell_services(self: Arc<Self>) {
         let services = self.parts.config.services_here();
         let node = self.parts.key.node_id();
         let known = |l: &hale_consensus::Ledger| l.services(&node) == services;
@@ -178,6 +65,9 @@ impl Line {
                 .tell(executor::Message::ApprovalChanged(Box::new(approval)));
         }
         self.slots.executor.tell(executor::Message::Frozen(frozen));
+        self.untold
+            .evidence(self.parts.library.now().editions().into_keys());
+        self.heed_closed_notes();
     }
 
     fn hear(&self, news: News) {
@@ -204,12 +94,25 @@ impl Line {
                         });
                 }
             }
+            News::Closed { lease, .. } if lease.holder == self.parts.key.node_id() => {
+                self.untold.evidence([lease.playbook]);
+            }
+            News::Rules(_) => self.untold.wake(),
+            News::Appended {
+                kind: EntryKind::Note,
+                ..
+            } => self.heed_closed_notes(),
             News::Approval { id, node, .. } if node == self.parts.key.node_id() => {
                 let found = self
                     .parts
                     .consensus
                     .read_stale(|l| l.approval(&id).cloned());
                 if let Some(approval) = found {
+                    if approval.answered_by.is_some() {
+                        let answered =
+                            hale_decision::actor::Message::Answered(approval.incident.clone());
+                        self.slots.decision.tell(answered);
+                    }
                     self.tell_approval(&approval);
                     self.slots
                         .executor

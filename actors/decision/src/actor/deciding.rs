@@ -2,7 +2,7 @@
 //! library is searched, history and policy are asked, the gates are passed.
 
 use super::known::Spent;
-use super::{ConsumersAsked, Decided, DiagnosisAsked, PolicyAsked, Ports};
+use super::{ConsumersAsked, Decided, DiagnosisAsked, PolicyAsked, Ports, Ripeness};
 use crate::catalogue::Entry;
 use crate::confidence::{self, Grounds, Looked, Policy};
 use crate::describe;
@@ -48,7 +48,7 @@ pub(super) enum NoDecision {
 }
 
 impl Deciding {
-    pub(super) async fn run(mut self) -> Result<Decided, NoDecision> {
+    pub(super) async fn run(mut self) -> Result<(Decided, Ripeness), NoDecision> {
         let start = Instant::now();
         self.incident.top_consumers = consumers(&self.incident, &self.ports).await;
         let query = describe::query(&describe::by_software(&self.incident, &self.software));
@@ -58,13 +58,16 @@ impl Deciding {
             false => Some(self.decision(&query, spent).await?),
         };
         let is_untold = self.spent.is_untold;
-        let mut decision = match other.filter(|other| is_untold || is_borne_out(other)) {
-            Some(other) => other,
-            None => self.decision(&query, BTreeMap::new()).await?,
-        };
+        let unripe = other.as_ref().map(|(_, r)| r.unripe.clone());
+        let (mut decision, mut ripeness) =
+            match other.filter(|(other, _)| is_untold || is_borne_out(other)) {
+                Some(other) => other,
+                None => self.decision(&query, BTreeMap::new()).await?,
+            };
         decision.took_us = u64::try_from(start.elapsed().as_micros()).unwrap_or(u64::MAX);
         let incident = self.incident;
-        Ok(Decided { incident, decision })
+        ripeness.unripe.extend(unripe.unwrap_or_default());
+        Ok((Decided { incident, decision }, ripeness))
     }
 
     /// A decision by what is `found` already, by entry, and by what the others' probes find.
@@ -72,7 +75,7 @@ impl Deciding {
         &self,
         query: &Query,
         mut found: BTreeMap<usize, Vec<Finding>>,
-    ) -> Result<Decision, NoDecision> {
+    ) -> Result<(Decision, Ripeness), NoDecision> {
         let (incident, ranker, ports) = (&self.incident, &self.ranker, &self.ports);
         let is_second = !found.is_empty();
         let mut ranking = searched(ranker, query, Ranker::search).await?;
@@ -117,7 +120,7 @@ impl Deciding {
             }
         }
         let (history, policy) = ledger(incident, ranker, &ranking, ports).await;
-        Ok(confidence::route(&Grounds {
+        let decision = confidence::route(&Grounds {
             incident,
             text: &query.text,
             ranking: &ranking,
@@ -125,7 +128,8 @@ impl Deciding {
             entries: ranker.entries(),
             history,
             policy: &policy,
-        }))
+        });
+        Ok((decision, Ripeness::of(&ranking, ranker.entries())))
     }
 }
 

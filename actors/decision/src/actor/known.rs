@@ -50,6 +50,9 @@ pub(super) struct Known {
     /// A playbook that declined was given its second look.
     #[serde(default)]
     has_settled: bool,
+    /// A person was asked, and has answered.
+    #[serde(default)]
+    is_answered: bool,
 }
 
 impl Known {
@@ -63,6 +66,7 @@ impl Known {
             is_eased: false,
             spent: Spent::default(),
             has_settled: false,
+            is_answered: false,
         }
     }
 
@@ -71,6 +75,19 @@ impl Known {
         let last = self.decisions.last()?;
         let chosen = last.chosen().filter(|_| last.route != Route::Escalate)?;
         Some(chosen.playbook.clone())
+    }
+
+    /// Whether a decision has gone as far with this playbook already. To have come first of those that
+    /// did not fit is not to have been tried.
+    fn has_had(&self, playbook: Option<&PlaybookName>, route: Route) -> bool {
+        let is_it = |d: &Decision| d.chosen().map(|m| &m.playbook) == playbook;
+        // What a person has approved has run, and what he has denied is not to.
+        let route = if self.is_answered {
+            route.min(Route::Ask)
+        } else {
+            route
+        };
+        self.decisions.iter().any(|d| is_it(d) && d.route >= route)
     }
 
     /// The last decision, if a playbook was chosen to run and did not leave it at that.
@@ -153,7 +170,7 @@ impl KnownIncidents {
         // People were told already, and two that leave it to them do not take turns.
         if known.was_given_up {
             let chosen = playbook(&decided.decision);
-            let is_other = known.decisions.iter().all(|d| playbook(d) != chosen);
+            let is_other = !known.has_had(chosen.as_ref(), decided.decision.route);
             is_news &= decided.decision.route != Route::Escalate && is_other;
         }
         // People were told that the playbook declined: only another one is news to them, or that more has
@@ -161,7 +178,7 @@ impl KnownIncidents {
         if known.is_declined {
             let chosen = playbook(&decided.decision);
             let is_worse = gravity(&decided.incident) > known.gravity_then;
-            let is_other = known.decisions.iter().all(|d| playbook(d) != chosen);
+            let is_other = !known.has_had(chosen.as_ref(), decided.decision.route);
             is_news = chosen.is_some() && (is_news && is_other || is_worse);
             known.is_declined = !is_news;
         }
@@ -188,6 +205,28 @@ impl KnownIncidents {
         }
         known.decisions.push(decided.decision.clone());
         is_news
+    }
+
+    /// Whether it would do more with its playbook than any decision before, and nobody has answered.
+    pub(super) fn goes_further(&self, decided: &Decided) -> bool {
+        let (id, new) = (&decided.incident.id, &decided.decision);
+        let playbook = new.chosen().map(|m| &m.playbook);
+        let is_new = |k: &Known| !k.is_answered && !k.has_had(playbook, new.route);
+        new.route > Route::Escalate && self.0.get(id).is_some_and(is_new)
+    }
+
+    /// A person has answered; says what is to be kept.
+    pub(super) fn answered(&mut self, id: &IncidentId) -> Vec<Kept> {
+        let Some(known) = self.0.get_mut(id) else {
+            return vec![];
+        };
+        known.is_answered = true;
+        let incident = known.incident.clone();
+        self.put(&incident)
+    }
+
+    pub(super) fn is_answered(&self, id: &IncidentId) -> bool {
+        self.0.get(id).is_some_and(|k| k.is_answered)
     }
 
     pub(super) fn is_decided(&self, id: &IncidentId) -> bool {

@@ -4,6 +4,10 @@
 use super::{Grounds, KINDS_NEEDED, Looked};
 use hale_model::{Confidence, Finding, Gate, IncidentState, Route};
 
+pub(super) const EVIDENCE: &str = "evidence";
+pub(super) const LEVEL: &str = "level";
+pub(super) const ROOT_CAUSE: &str = "root_cause";
+
 /// All gates, and the route that is left.
 pub(super) fn pass(grounds: &Grounds<'_>, confidence: &Confidence) -> (Vec<Gate>, Route) {
     let checks = [
@@ -158,7 +162,7 @@ fn evidence(g: &Grounds<'_>) -> (Route, Gate) {
     let flip = "a series, a log line, the service or the top consumer of the playbook's signature";
     gate(
         Route::Ask,
-        "evidence",
+        EVIDENCE,
         e.kinds() >= KINDS_NEEDED,
         value,
         format!("at least {KINDS_NEEDED} kinds"),
@@ -365,11 +369,11 @@ fn root_cause(g: &Grounds<'_>) -> (Route, Gate) {
     let (times, most) = (g.incident.recurrence_30d, g.policy.root_cause_after);
     gate(
         Route::Ask,
-        "root_cause",
+ROOT_CAUSE,
         most == 0 || times < most,
         format!("{times} like it in the 30 days before"),
         format!("fewer than {most}"),
-        "the cause mended, so that it does not come back; or `root_cause_after` under `[decision.autonomy]`"
+        "the cause mended, and `hale note close`; or `root_cause_after` under `[decision.autonomy]`"
             .into(),
     )
 }
@@ -390,7 +394,7 @@ fn level(g: &Grounds<'_>) -> (Route, Gate) {
     let colon = if why.is_empty() { "" } else { ": " };
     gate(
         allowed.min(Route::Ask),
-        "level",
+        LEVEL,
         allowed == Route::Execute,
         format!("{}{colon}{why}", allowed.as_str()),
         "execute".into(),

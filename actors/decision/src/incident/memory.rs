@@ -4,7 +4,7 @@
 use super::Open;
 use hale_model::{Digest, Timestamp};
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 /// How far back recurrences are counted.
@@ -20,40 +20,54 @@ pub struct Remembered {
     ended_at: Timestamp,
 }
 
-/// Endings, oldest first.
+/// The incidents that ended.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Memory(VecDeque<Remembered>);
+pub(super) struct Memory {
+    /// Oldest first.
+    past: VecDeque<Remembered>,
+    /// By signature, since when they count: one that is open as its cause is found ends later.
+    since: BTreeMap<Digest, Timestamp>,
+}
 
 impl Memory {
     pub(super) fn ended(&mut self, signature: Digest, opened_at: Timestamp, now: Timestamp) {
-        if self.0.len() == MAX_PAST {
-            self.0.pop_front();
+        if self.past.len() == MAX_PAST {
+            self.past.pop_front();
         }
-        self.0.push_back(Remembered {
+        self.past.push_back(Remembered {
             signature,
             opened_at,
             ended_at: now,
         });
-        self.0.retain(|r| now.since(r.opened_at) <= HORIZON);
+        self.past.retain(|r| now.since(r.opened_at) <= HORIZON);
+        self.forget_explained();
     }
 
-    pub(super) fn ended_within(
-        &self,
-        signature: &Digest,
-        now: Timestamp,
-        cooldown: Duration,
-    ) -> bool {
+    pub(super) fn count_anew(&mut self, since: BTreeMap<Digest, Timestamp>) {
+        self.since = since;
+        self.forget_explained();
+    }
+
+    fn forget_explained(&mut self) {
+        let counts = |r: &Remembered| {
+            self.since
+                .get(&r.signature)
+                .is_none_or(|at| r.opened_at > *at)
+        };
+        self.past.retain(counts);
+    }
+
+    /// How many of its like have ended within so long.
+    pub(super) fn ended_within(&self, signature: &Digest, now: Timestamp, span: Duration) -> usize {
         // An ending in the future is a clock that was set back: it must not silence anything.
-        let cools = |r: &Remembered| r.ended_at <= now && now.since(r.ended_at) < cooldown;
-        self.0
-            .iter()
-            .rev()
-            .any(|r| r.signature == *signature && cools(r))
+        let is_recent = |r: &&Remembered| r.ended_at <= now && now.since(r.ended_at) < span;
+        let like = self.past.iter().filter(|r| r.signature == *signature);
+        like.filter(is_recent).count()
     }
 
     pub(super) fn count_before(&self, signature: &Digest, now: Timestamp) -> u32 {
         let like = self
-            .0
+            .past
             .iter()
             .filter(|r| r.signature == *signature && now.since(r.opened_at) <= HORIZON);
         u32::try_from(like.count()).unwrap_or(u32::MAX)
@@ -71,13 +85,17 @@ impl Saved {
     pub(super) fn of(open: &[Open], memory: &Memory) -> Self {
         Self {
             open: open.to_vec(),
-            past: memory.0.iter().copied().collect(),
+            past: memory.past.iter().copied().collect(),
         }
     }
 
     pub(super) fn into_parts(mut self, max_open: usize) -> (Vec<Open>, Memory) {
         self.open.truncate(max_open);
         let start = self.past.len().saturating_sub(MAX_PAST);
-        (self.open, Memory(self.past.split_off(start).into()))
+        let memory = Memory {
+            past: self.past.split_off(start).into(),
+            ..Memory::default()
+        };
+        (self.open, memory)
     }
 }

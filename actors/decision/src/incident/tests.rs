@@ -94,6 +94,73 @@ fn check(rounds: Vec<Observed>, expected: Expect) {
 
 const PG: Option<&str> = Some("postgresql");
 
+/// A service that is down for a second at each of these, and what opens for it: when, as which recurrence.
+fn outages(
+    correlator: &mut Correlator,
+    seconds: std::ops::Range<i64>,
+    down: &[i64],
+) -> Vec<(i64, u32)> {
+    let fails = [Event {
+        source: EventSource::Health,
+        ..line(PG, Level::Error, "health check fails", 1)
+    }];
+    let mut opened = vec![];
+    for second in seconds {
+        let observed = match down.contains(&second) {
+            true => round(second, &[anomaly("health.up", PG, -9.0)], &fails),
+            false => round(second, &[], &[]),
+        };
+        for change in correlator.on(observed.at, &observed) {
+            if let Change::Opened(incident) = change {
+                opened.push((second, incident.recurrence_30d));
+            }
+        }
+    }
+    opened
+}
+
+#[test]
+fn what_is_down_again_opens_at_once_unless_it_flaps() {
+    let mut correlator = Correlator::new(Settings::default());
+    assert_eq!(
+        outages(&mut correlator, 0..21, &[0, 10, 20]),
+        [(0, 0), (10, 1)]
+    );
+}
+
+#[test]
+fn what_opened_before_its_cause_was_found_counts_no_more() {
+    let mut correlator = Correlator::new(Settings::default());
+    assert_eq!(
+        outages(&mut correlator, 0..101, &[0, 100]),
+        [(0, 0), (100, 1)]
+    );
+    let signature = correlator.open().next().unwrap().signature;
+    correlator.count_anew([(signature, at(101))].into());
+    assert_eq!(
+        outages(&mut correlator, 101..301, &[200, 300]),
+        [(200, 0), (300, 1)]
+    );
+}
+
+#[test]
+fn a_chatty_log_does_not_keep_out_the_line_that_matters() {
+    let noise = |n| line(PG, Level::Error, &format!("noise {n}"), 1);
+    let noise: Vec<_> = (0..2 * MAX_EVIDENCE).map(noise).collect();
+    let cause = [line(PG, Level::Critical, "no space left on device", 1)];
+    let mut correlator = Correlator::new(Settings::default());
+    play(
+        &mut correlator,
+        [round(0, &[], &noise), round(1, &[], &cause)],
+    );
+    assert_eq!(play(&mut correlator, [round(2, &[], &noise)]), "");
+    let events = &correlator.open().next().unwrap().events;
+    assert_eq!(
+        (events.len(), &events[0].message),
+        (MAX_EVIDENCE, &cause[0].message)
+    );
+}
+
 #[test]
 fn a_disk_that_was_filling_and_is_full_is_news_once() {
     let disk = |percent: f64| {

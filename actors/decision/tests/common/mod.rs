@@ -300,16 +300,12 @@ pub(crate) fn library() -> Vec<Entry> {
         logs: s
             .logs
             .iter()
-            .map(|l| {
-                regex::RegexBuilder::new(l)
-                    .case_insensitive(true)
-                    .build()
-                    .unwrap()
-            })
+            .map(|l| hale_decision::log_pattern::LogPattern::new(l))
             .collect(),
         idempotent: true,
         max_route: Route::Execute,
         has_probes: false,
+        ripening: vec![],
         is_person: false,
     };
     SKETCHES.iter().map(entry).collect()

@@ -56,7 +56,7 @@ impl State {
         reply: RpcReplyPort<Diagnosis>,
     ) {
         let known = playbooks.iter().filter_map(|name| self.playbooks.get(name));
-        let known: Vec<Playbook> = known.cloned().collect();
+        let known: Vec<Arc<Playbook>> = known.cloned().collect();
         let shared = Arc::clone(&self.shared);
         tokio::spawn(async move {
             let _ = reply.send(diagnose(&shared, &incident, &known, &enough).await);
@@ -67,7 +67,7 @@ impl State {
 async fn diagnose(
     shared: &Arc<Shared>,
     incident: &Incident,
-    playbooks: &[Playbook],
+    playbooks: &[Arc<Playbook>],
     enough: &Enough,
 ) -> Diagnosis {
     let incident = crate::plan::settled(crate::plan::sayable(incident.clone()));

@@ -249,7 +249,7 @@ pub(super) fn put(shared: Arc<Shared>, myself: ActorRef<Message>, asked: Asked) 
 async fn again(
     shared: &Shared,
     asked: &Asked,
-    playbook: Option<hale_playbooks::Playbook>,
+    playbook: Option<Arc<hale_playbooks::Playbook>>,
     by: String,
 ) -> Result<Setup, String> {
     let name = &asked.plan.playbook;

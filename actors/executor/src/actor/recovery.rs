@@ -216,7 +216,7 @@ impl State {
         let playbook = self.playbooks.get(&plan.playbook);
         let Some(playbook) = playbook
             .filter(|p| p.digest == plan.playbook_digest)
-            .cloned()
+            .map(|p| p.as_ref().clone())
         else {
             let why = format!(
                 "the node stopped in the middle of the run, and `{}` {} is not the playbook it was",

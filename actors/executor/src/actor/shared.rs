@@ -227,11 +227,11 @@ impl Shared {
     pub(super) async fn envs_of(
         &self,
         incident: &Incident,
-        playbooks: &[Playbook],
+        playbooks: &[Arc<Playbook>],
     ) -> Vec<Result<hale_playbooks::Env, SettleError>> {
         let tags = (self.ports.tags)(()).await;
         let before = self.env_with(incident, &BTreeMap::new(), &tags);
-        let env_of = |playbook| {
+        let env_of = |playbook: &Arc<Playbook>| {
             let params = settle(playbook, &before, &BTreeMap::new())?;
             Ok(self.env_with(incident, &params, &tags))
         };

@@ -293,7 +293,7 @@ impl World {
             config: config.clone(),
             host: HostName::new("here").unwrap(),
             environment: "test".into(),
-            playbooks: playbooks.clone(),
+            playbooks: playbooks.iter().cloned().map(Arc::new).collect(),
             keypair: key(),
             ports: ports(&outside),
         };

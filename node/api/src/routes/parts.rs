@@ -63,6 +63,8 @@ pub(super) const ENTRIES: &[Parameter] = &[
             "token",
             "budget",
             "recovery",
+            "level",
+            "note",
         ]),
         "of this kind only",
     ),

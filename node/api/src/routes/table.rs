@@ -87,6 +87,22 @@ pub static ROUTES: &[Route] = &[
         |c| Box::pin(h::why(c)),
     ),
     get(
+        "/v1/notes",
+        "notes",
+        "Root-cause notes: trouble that comes back however often it is mended",
+        READ,
+        json("Notes"),
+        |c| Box::pin(h::notes(c)),
+    ),
+    post(
+        "/v1/notes/{id}/close",
+        "close_note",
+        "Says what the cause was: the trouble is counted anew, and mended alone again",
+        "CloseNoteRequest",
+        json("Note"),
+        |c| Box::pin(h::close_note(c)),
+    ),
+    get(
         "/v1/approvals",
         "approvals",
         "The approvals that wait for a human",

@@ -5,7 +5,7 @@ use hale_api::metrics::Family;
 use hale_api::*;
 use hale_model::chain::Entry;
 use hale_model::ledger::{
-    Approval, ApprovalState, Lease, LedgerError, Refusal, Scope, SharedLease,
+    Approval, ApprovalState, Lease, LedgerError, Note, Refusal, Scope, SharedLease,
 };
 use hale_model::port::Later;
 use hale_model::series::SeriesKey;
@@ -363,6 +363,12 @@ impl Backend for Fake {
     fn revoke_token(&self, id: String, request: ByRequest) -> Reply<TokenView> {
         self.hear(format!("{id} {request:?}"));
         now(token())
+    }
+    fn notes(&self, _: Consistency) -> Reply<Vec<Note>> {
+        now(vec![note(None)])
+    }
+    fn close_note(&self, _: IncidentId, request: CloseNoteRequest) -> Reply<Note> {
+        now(note(Some(request)))
     }
     fn budgets(&self, _: Consistency) -> Reply<Vec<BudgetView>> {
         now(vec![budget(BudgetLimitView::Percent(20))])

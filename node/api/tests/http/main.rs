@@ -85,6 +85,7 @@ fn body_for(schema: &str) -> &'static str {
         "ExcludeRequest" => {
             r#"{"by":"ana","from":"2026-02-12T11:00:00Z","until":"2026-02-12T12:00:00Z"}"#
         }
+        "CloseNoteRequest" => r#"{"by":"ana","cause":"a leak"}"#,
         "ByRequest" => r#"{"by":"ana"}"#,
         "TransferRequest" => r#"{"by":"ana","to":"db-01"}"#,
         "CreateTokenRequest" => r#"{"by":"ana","ttl_seconds":60,"uses":3}"#,

@@ -4,7 +4,10 @@ use hale_api::*;
 use hale_model::chain::Entry;
 use hale_model::decision::{Confidence, Gate, Match};
 use hale_model::execution::Mode;
-use hale_model::ledger::{Approval, ApprovalState, EntryKind, EntryRef, History, Scope, Signed};
+use hale_model::ledger::{
+    Approval, ApprovalState, Closing, EntryKind, EntryRef, History, NOTE_SCHEMA, Note, Scope,
+    Signed,
+};
 use hale_model::series::SeriesKey;
 use hale_model::*;
 use serde_json::json;
@@ -213,6 +216,12 @@ pub(crate) fn playbook_row() -> PlaybookRow {
         proof: "proven".into(),
         level: "auto".into(),
         level_reason: "auto, proven by test".into(),
+        levels: vec![ServiceLevel {
+            service: None,
+            level: "auto".into(),
+            reason: "auto, proven by test".into(),
+            history: History::default(),
+        }],
         digest: Digest::of(b"playbook"),
         source: "library".into(),
         history: History::default(),
@@ -329,5 +338,21 @@ pub(crate) fn wait() -> WaitView {
         service: None,
         waits_for: "its turn".into(),
         position: 1,
+    }
+}
+
+pub(crate) fn note(closed: Option<CloseNoteRequest>) -> Note {
+    let at = at();
+    Note {
+        schema: NOTE_SCHEMA.into(),
+        incident: incident_id(),
+        signature: Digest::ZERO,
+        host: "db-01".parse().unwrap(),
+        service: None,
+        title: "the disk is full".into(),
+        playbook: "disk_log_cleanup".parse().unwrap(),
+        times: 10,
+        at,
+        closed: closed.map(|CloseNoteRequest { by, cause }| Closing { by, cause, at }),
     }
 }

@@ -19,6 +19,7 @@ pub fn may_forward(from: &NodeId, command: &Command) -> bool {
         Command::Renew { holder, .. } => return holder == from,
         Command::Services { node, .. }
         | Command::Editions { node, .. }
+        | Command::Environment { node, .. }
         | Command::Seen { node, .. }
         | Command::EndLook { node, .. } => return node == from,
         Command::Look(look) => return look.node == *from,

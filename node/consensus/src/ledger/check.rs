@@ -3,6 +3,7 @@
 use super::{Ledger, RULES_WITH_COFACTOR};
 use hale_model::canonical;
 use hale_model::ledger::{EntryKind, MAX_BODY_BYTES, Refusal, Signed};
+use serde::de::DeserializeOwned;
 use std::ops::RangeInclusive;
 
 /// Whether a text is within its bound.
@@ -46,6 +47,17 @@ impl Ledger {
             return Err(Refusal::UnknownNode(signed.signer));
         }
         self.check_bare(signed, kind)
+    }
+
+    /// What an entry says, if it may go on the chain and has the shape of its kind.
+    pub(super) fn read<T: DeserializeOwned>(
+        &self,
+        signed: &Signed,
+        kind: EntryKind,
+    ) -> Result<T, Refusal> {
+        self.check(signed, kind)?;
+        serde_json::from_slice(&signed.body)
+            .map_err(|e| Refusal::BadEntry(format!("its body is no {}: {e}", kind.as_str())))
     }
 
     /// As [`Ledger::check`], whoever the signer is.

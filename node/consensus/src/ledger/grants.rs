@@ -150,6 +150,7 @@ impl Ledger {
         }
         self.end_wait(&ask.execution, &mut out);
         self.mark(budgets, fence, &mut out);
+        self.mind_its_text(fence, &ask);
         let lease = Lease {
             fence,
             scope: ask.scope,

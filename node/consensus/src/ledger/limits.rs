@@ -57,3 +57,11 @@ pub const MAX_LOOKS_PER_NODE: usize = 64;
 /// The shortest and the longest shared lease, in milliseconds: one second, half a minute. Who wants to
 /// act waits for it.
 pub const LOOK_TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=30_000;
+/// The longest name of an environment, in bytes.
+pub const MAX_ENVIRONMENT_BYTES: usize = 64;
+/// Environments in which one playbook on one service is counted; in further ones it earns nothing.
+pub const MAX_ENVIRONMENTS: usize = 32;
+/// Root-cause notes; the one that was closed first gives way to a new one.
+pub const MAX_NOTES: usize = 1024;
+/// Open root-cause notes of one host.
+pub const MAX_NOTES_PER_HOST: usize = 32;

@@ -7,9 +7,11 @@ mod authority;
 mod budgets;
 mod check;
 mod grants;
+mod levels;
 pub mod limits;
 mod looks;
 mod news;
+mod notes;
 mod queue;
 mod record;
 mod recovery;
@@ -20,14 +22,15 @@ mod tests;
 mod tokens;
 
 pub use authority::may_forward;
+use levels::Earned;
 pub use news::{Applied, News};
 use record::{Outcomes, Place, Sightings};
 pub use rows::{Change, Row, StateError};
 
 use hale_model::chain::Entry;
 use hale_model::ledger::{
-    Answer, Approval, Budget, Command, EntryKind, EntryRef, Lease, Refusal, SharedLease, Signed,
-    Token, Waiting,
+    Answer, Approval, Budget, Command, EntryKind, EntryRef, Lease, Note, Refusal, SharedLease,
+    Signed, Token, Waiting,
 };
 use hale_model::{
     ApprovalId, Digest, ExecutionId, Fence, HostName, NodeId, PlaybookName, ServiceName, TokenId,
@@ -98,7 +101,7 @@ struct Recent {
 
 /// The rules that this binary follows when told to. The first are those of a ledger that was
 /// never told any.
-pub const RULES: u32 = RULES_WITH_LOOKS;
+pub const RULES: u32 = RULES_WITH_LEVELS;
 const FIRST_RULES: u32 = 1;
 /// From these on an execution whose scope is held waits in line.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -109,12 +112,17 @@ const RULES_WITH_COFACTOR: u32 = 3;
 pub const RULES_WITH_EDITIONS: u32 = 4;
 /// From these on there are shared leases.
 pub const RULES_WITH_LOOKS: u32 = 5;
+/// From these on outcomes count by environment, and levels and root-cause notes are on the chain.
+pub const RULES_WITH_LEVELS: u32 = 6;
 
 /// From which rules on a command means something: an older binary can't read a later one's.
 pub fn rules_for(command: &Command) -> u32 {
     match command {
         Command::Editions { .. } | Command::Seen { .. } => RULES_WITH_EDITIONS,
         Command::Look(_) | Command::EndLook { .. } | Command::ExpireLook { .. } => RULES_WITH_LOOKS,
+        Command::Environment { .. } | Command::SetLevel { .. } | Command::Note { .. } => {
+            RULES_WITH_LEVELS
+        }
         _ => FIRST_RULES,
     }
 }
@@ -134,6 +142,13 @@ pub struct Ledger {
     outcomes: BTreeMap<Place, Outcomes>,
     sightings: BTreeMap<Place, Sightings>,
     editions: BTreeMap<PlaybookName, Digest>,
+    environments: BTreeMap<NodeId, String>,
+    /// By place, then by environment.
+    earned: BTreeMap<Place, BTreeMap<String, Earned>>,
+    /// Open grants for another text of their playbook than the one that is counted for.
+    uncounted: BTreeSet<Fence>,
+    /// By the incidents' signature.
+    notes: BTreeMap<Digest, Note>,
     looks: BTreeMap<Fence, SharedLease>,
     /// By the entry's number.
     recent: BTreeMap<u64, Recent>,
@@ -255,6 +270,9 @@ impl Ledger {
             Command::Look(look) => self.look(index, look),
             Command::EndLook { node, id } => self.end_look(&node, &id),
             Command::ExpireLook { fence } => self.expire_look(fence),
+            Command::Environment { node, environment } => self.tell_environment(node, environment),
+            Command::SetLevel { entry } => self.set_level(entry),
+            Command::Note { entry } => self.take_note(entry),
         };
         outcome.unwrap_or_else(|refusal| Applied::done(Answer::Refused(refusal)))
     }

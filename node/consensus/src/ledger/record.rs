@@ -4,6 +4,7 @@ use super::{Applied, Ledger, RULES_WITH_EDITIONS, Row, limits};
 use hale_model::ledger::{History, Lease, MAX_EDITIONS, Refusal, Sighting};
 use hale_model::{Digest, NodeId, OutcomeStatus, PlaybookName, ServiceName};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// A playbook on a service, or on hosts themselves.
 pub(super) type Place = (PlaybookName, Option<ServiceName>);
@@ -40,6 +41,27 @@ impl Ledger {
         places.map(|place| (&place.0, place.1.as_ref(), self.history_at(place)))
     }
 
+    /// The services on which a playbook has a history or a level; none stands for hosts themselves.
+    pub fn services_of(&self, playbook: &PlaybookName) -> BTreeSet<Option<&ServiceName>> {
+        let from = || (playbook.clone(), None)..;
+        let is_its = |place: &&Place| place.0 == *playbook;
+        let ran = self
+            .outcomes
+            .range(from())
+            .map(|(p, _)| p)
+            .take_while(is_its);
+        let seen = self
+            .sightings
+            .range(from())
+            .map(|(p, _)| p)
+            .take_while(is_its);
+        let earned = self.earned.range(from()).map(|(p, _)| p).take_while(is_its);
+        ran.chain(seen)
+            .chain(earned)
+            .map(|p| p.1.as_ref())
+            .collect()
+    }
+
     /// The text of a playbook that the history counts from, if a node told of one.
     pub fn edition(&self, playbook: &PlaybookName) -> Option<Digest> {
         self.editions.get(playbook).copied()
@@ -60,26 +82,36 @@ impl Ledger {
 
     /// Counts a run that was closed.
     pub(super) fn count(&mut self, lease: &Lease, outcome: OutcomeStatus) {
+        if self.uncounted.remove(&lease.fence) {
+            self.touched.insert(Row::Uncounted(lease.fence));
+            return;
+        }
         let place = (lease.playbook.clone(), lease.service.clone());
         if self.outcomes.len() >= limits::MAX_HISTORIES && !self.outcomes.contains_key(&place) {
             return;
         }
-        let mut outcomes = self.outcomes.get(&place).copied().unwrap_or_default();
+        let mut one = History::default();
         match outcome {
-            OutcomeStatus::Success => outcomes.succeeded += 1,
+            OutcomeStatus::Success => one.succeeded = 1,
             // What nobody finished has not helped either.
             OutcomeStatus::Failed | OutcomeStatus::RolledBack | OutcomeStatus::Abandoned => {
-                outcomes.failed += 1;
+                one.failed = 1;
             }
-            OutcomeStatus::Aborted => outcomes.aborted += 1,
+            OutcomeStatus::Aborted => one.aborted = 1,
             OutcomeStatus::Escalated
             | OutcomeStatus::Denied
             | OutcomeStatus::Expired
             | OutcomeStatus::SelfResolved => return,
         }
+        if !self.attribute(&lease.holder, &place, one) {
+            return;
+        }
         self.touched
             .insert(Row::History(place.0.clone(), place.1.clone()));
-        self.outcomes.insert(place, outcomes);
+        let outcomes = self.outcomes.entry(place).or_default();
+        outcomes.succeeded += one.succeeded;
+        outcomes.failed += one.failed;
+        outcomes.aborted += one.aborted;
     }
 
     /// Counts an incident for which a playbook was chosen and did not run.
@@ -89,17 +121,23 @@ impl Ledger {
         place: Place,
         what: Sighting,
     ) -> Result<Applied, Refusal> {
-        self.may_tell(&node)?;
+        self.may_tell(&node, RULES_WITH_EDITIONS)?;
         if self.sightings.len() >= limits::MAX_HISTORIES && !self.sightings.contains_key(&place) {
             return Ok(Applied::nothing());
         }
+        let mut one = History::default();
+        match what {
+            Sighting::WentAway => one.went_away = 1,
+            Sighting::Agreed => one.agreed = 1,
+            Sighting::Disagreed => one.disagreed = 1,
+        }
+        if !self.attribute(&node, &place, one) {
+            return Ok(Applied::nothing());
+        }
         let seen = self.sightings.entry(place.clone()).or_default();
-        let count = match what {
-            Sighting::WentAway => &mut seen.went_away,
-            Sighting::Agreed => &mut seen.agreed,
-            Sighting::Disagreed => &mut seen.disagreed,
-        };
-        *count = count.saturating_add(1);
+        seen.went_away = seen.went_away.saturating_add(one.went_away);
+        seen.agreed = seen.agreed.saturating_add(one.agreed);
+        seen.disagreed = seen.disagreed.saturating_add(one.disagreed);
         self.touched.insert(Row::Sightings(place.0, place.1));
         Ok(Applied::nothing())
     }
@@ -111,7 +149,7 @@ impl Ledger {
         node: NodeId,
         editions: Vec<(PlaybookName, Digest)>,
     ) -> Result<Applied, Refusal> {
-        self.may_tell(&node)?;
+        self.may_tell(&node, RULES_WITH_EDITIONS)?;
         if editions.len() > MAX_EDITIONS {
             return Err(Refusal::Full {
                 what: "texts of playbooks in one command".into(),
@@ -144,6 +182,7 @@ impl Ledger {
 
     /// Forgets how a playbook did.
     fn forget(&mut self, playbook: &PlaybookName) {
+        self.forget_earned(playbook);
         let is_its = |place: &&Place| place.0 == *playbook;
         let ran: Vec<Place> = self.outcomes.keys().filter(is_its).cloned().collect();
         for place in ran {
@@ -157,8 +196,9 @@ impl Ledger {
         }
     }
 
-    fn may_tell(&self, node: &NodeId) -> Result<(), Refusal> {
-        if self.rules() < RULES_WITH_EDITIONS {
+    /// Whether a node may say what means something from these rules on.
+    pub(super) fn may_tell(&self, node: &NodeId, rules: u32) -> Result<(), Refusal> {
+        if self.rules() < rules {
             return Err(super::too_early());
         }
         match self.is_enrolled(node) {

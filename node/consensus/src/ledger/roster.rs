@@ -120,6 +120,9 @@ impl Ledger {
         if self.services.remove(&node).is_some() {
             self.touched.insert(Row::Services(node));
         }
+        if self.environments.remove(&node).is_some() {
+            self.touched.insert(Row::Environment(node));
+        }
         self.remember_removed(index, node);
         out.news.push(News::Removed { node, host });
         self.orphan_grants_of(&node, out);

@@ -2,14 +2,14 @@
 //! snapshot is made of, all rows in order with a version and a checksum.
 
 use super::record::{Outcomes, Sightings};
-use super::{Asked, Head, Ledger, Made, RULES, Recent};
-use hale_model::ledger::{Budget, Lease, SharedLease, Waiting};
+use super::{Asked, Earned, Head, Ledger, Made, RULES, Recent};
+use hale_model::ledger::{Budget, Lease, Note, SharedLease, Waiting};
 use hale_model::planted::{self, Mistake};
 use hale_model::{
     ApprovalId, Digest, Fence, HostName, NodeId, PlaybookName, ServiceName, TokenId, wire,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of one row.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -48,6 +48,14 @@ pub enum Row {
     Edition(PlaybookName),
     /// A shared lease.
     Look(Fence),
+    /// A node's environment.
+    Environment(NodeId),
+    /// What a playbook has earned on a service, in each environment.
+    Earned(PlaybookName, Option<ServiceName>),
+    /// A root-cause note, by its incidents' signature.
+    Note(Digest),
+    /// An open grant whose outcome will not be counted.
+    Uncounted(Fence),
 }
 
 /// Why bytes are not a ledger's state.
@@ -103,6 +111,10 @@ enum Content {
     Sightings(PlaybookName, Option<ServiceName>, Sightings),
     Edition(PlaybookName, Digest),
     Look(SharedLease),
+    Environment(NodeId, String),
+    Earned(PlaybookName, Option<ServiceName>, BTreeMap<String, Earned>),
+    Note(Note),
+    Uncounted(Fence),
 }
 
 impl Ledger {
@@ -154,6 +166,10 @@ impl Ledger {
         );
         names.extend(self.editions.keys().map(|p| Row::Edition(p.clone())));
         names.extend(self.looks.keys().map(|f| Row::Look(*f)));
+        names.extend(self.environments.keys().map(|n| Row::Environment(*n)));
+        names.extend(self.earned.keys().cloned().map(|(p, s)| Row::Earned(p, s)));
+        names.extend(self.notes.keys().map(|d| Row::Note(*d)));
+        names.extend(self.uncounted.iter().map(|f| Row::Uncounted(*f)));
         let with_content = |row: Row| {
             let content = self.content(&row);
             content
@@ -201,6 +217,16 @@ impl Ledger {
                 digest.map(|d| Content::Edition(p.clone(), *d))
             }
             Row::Look(f) => self.looks.get(f).cloned().map(Content::Look),
+            Row::Environment(n) => {
+                let environment = self.environments.get(n);
+                environment.map(|e| Content::Environment(*n, e.clone()))
+            }
+            Row::Earned(p, s) => {
+                let earned = self.earned.get(&(p.clone(), s.clone()));
+                earned.map(|e| Content::Earned(p.clone(), s.clone(), e.clone()))
+            }
+            Row::Note(d) => self.notes.get(d).cloned().map(Content::Note),
+            Row::Uncounted(f) => self.uncounted.get(f).copied().map(Content::Uncounted),
         };
         content
             .map(|c| wire::encode(&c).map_err(StateError::Encode))
@@ -267,6 +293,18 @@ impl Ledger {
                 }
                 Content::Look(share) => {
                     ledger.looks.insert(share.fence, share);
+                }
+                Content::Environment(node, environment) => {
+                    ledger.environments.insert(node, environment);
+                }
+                Content::Earned(playbook, service, earned) => {
+                    ledger.earned.insert((playbook, service), earned);
+                }
+                Content::Uncounted(fence) => {
+                    ledger.uncounted.insert(fence);
+                }
+                Content::Note(note) => {
+                    ledger.notes.insert(note.signature, note);
                 }
             }
         }

@@ -3,7 +3,9 @@
 mod authority;
 mod budgets;
 mod golden;
+mod levels;
 mod looks;
+mod notes;
 mod queue;
 mod random;
 mod record;

@@ -39,9 +39,12 @@ fn may(command: &Command) -> (&'static str, May) {
         Command::Look(_) => ("look", May::Itself),
         Command::EndLook { .. } => ("end look", May::Itself),
         Command::ExpireLook { .. } => ("expire look", May::Nobody),
+        Command::Environment { .. } => ("environment", May::Itself),
+        Command::SetLevel { .. } => ("set level", May::Itself),
+        Command::Note { .. } => ("note", May::Itself),
     }
 }
-const VARIANTS: usize = 27;
+const VARIANTS: usize = 30;
 
 /// One of each, by node 0.
 fn all() -> Vec<Command> {
@@ -116,6 +119,9 @@ fn all() -> Vec<Command> {
             id: looks::at(0, 0, 1).id,
         },
         Command::ExpireLook { fence: Fence(1) },
+        levels::environment(0, "staging"),
+        levels::set(0, &levels::promotion()),
+        notes::tell(0, &notes::open(0, 0)),
     ]);
     all
 }

@@ -95,6 +95,19 @@ enum Step {
         node: u8,
         of: u8,
     },
+    Environment {
+        node: u8,
+        is_staging: bool,
+    },
+    SetLevel {
+        by: u8,
+        promotes: bool,
+    },
+    Note {
+        kind: u8,
+        incident: u8,
+        closes: bool,
+    },
     Look {
         by: u8,
         on: u8,
@@ -146,6 +159,11 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (0u8..4).prop_map(|n| Step::DropBudget { n }),
         2 => (by.clone(), 0u8..4).prop_map(|(node, services)| Step::Services { node, services }),
         1 => (by.clone(), 0u8..2).prop_map(|(node, text)| Step::Editions { node, text }),
+        2 => prop_oneof![
+            (by.clone(), any::<bool>()).prop_map(|(node, is_staging)| Step::Environment { node, is_staging }),
+            (by.clone(), any::<bool>()).prop_map(|(by, promotes)| Step::SetLevel { by, promotes }),
+            (0u8..2, 0u8..2, any::<bool>()).prop_map(|(kind, incident, closes)| Step::Note { kind, incident, closes }),
+        ],
         2 => (by, 0u8..3).prop_map(|(node, of)| Step::Seen { node, of }),
         2 => (0u8..4, pick).prop_map(|(n, pick)| Step::Refill { n, pick }),
     ];
@@ -274,6 +292,25 @@ fn command(step: &Step, index: u64, fences: &[Fence], ledger: &Ledger) -> Comman
             service: service(of),
             what: [Sighting::WentAway, Sighting::Agreed, Sighting::Disagreed][usize::from(of)],
         },
+        Step::Environment { node, is_staging } => {
+            levels::environment(node, if is_staging { "staging" } else { "production" })
+        }
+        Step::SetLevel { by, promotes } => {
+            let mut change = levels::promotion();
+            change.evidence = ledger.history_in(&change.playbook, None, "staging");
+            if !promotes {
+                std::mem::swap(&mut change.from, &mut change.to);
+            }
+            levels::set(by, &change)
+        }
+        Step::Note {
+            kind,
+            incident,
+            closes,
+        } => {
+            let note = notes::open(kind, incident);
+            notes::tell(0, &if closes { notes::closed(note) } else { note })
+        }
         Step::Look { by, on, n } => Command::Look(looks::at(by, on, n)),
         Step::EndLook { pick, by, expires } => {
             let share = ledger.looks().nth(pick);

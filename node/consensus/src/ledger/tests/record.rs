@@ -3,11 +3,11 @@
 use super::*;
 use hale_model::ledger::MAX_EDITIONS;
 
-fn name() -> PlaybookName {
+pub(super) fn name() -> PlaybookName {
     PlaybookName::new("restart").unwrap()
 }
 
-fn text(of: u8, text: u8) -> Command {
+pub(super) fn text(of: u8, text: u8) -> Command {
     Command::Editions {
         node: key(of).node_id(),
         editions: vec![(name(), plan(text))],
@@ -24,7 +24,7 @@ fn seen(what: Sighting) -> Command {
 }
 
 /// A ledger that follows the newest rules.
-fn told() -> Ledger {
+pub(super) fn told() -> Ledger {
     let mut ledger = founded();
     ledger.apply(8, Command::Rules { version: RULES });
     ledger

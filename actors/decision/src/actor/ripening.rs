@@ -1,0 +1,175 @@
+//! Incidents whose playbook may fit later. A session is not forgotten after five seconds, and is after
+//! five minutes, though nothing new was observed in between: where a probe that `ripens` has not found
+//! what it is for, the host is looked at again, ever more seldom, for as long as the incident lasts.
+//!
+//! Such a look counts only if that kind of probe has found it. What merely has faded meanwhile, as a
+//! complaint in a journal that spoke against a restart, starts nothing.
+
+use crate::catalogue::Entry;
+use crate::rank::Ranking;
+use hale_model::{Finding, IncidentId, PlaybookName};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The pause between two looks is this part of the time since the first, within these bounds: a remedy
+/// comes a fifth later than it could at most.
+const PART: u32 = 5;
+const SHORTEST: Duration = Duration::from_secs(2);
+const LONGEST: Duration = Duration::from_secs(300);
+/// Among so many of the likeliest, one that is unripe is likely to be the one.
+const LIKELY: usize = 2;
+
+/// What the probes that ripen said in one decision.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Ripeness {
+    /// The chosen playbook, if one of them has found what it is for.
+    ripe: Option<PlaybookName>,
+    /// Those that lack nothing else.
+    pub(super) unripe: BTreeSet<PlaybookName>,
+    /// Those against which another probe speaks.
+    refuted: BTreeSet<PlaybookName>,
+    /// One that is unripe is among the likeliest even so.
+    pub(super) is_likely: bool,
+}
+
+impl Ripeness {
+    pub(super) fn of(ranking: &Ranking, entries: &[Entry]) -> Self {
+        let mut this = Self::default();
+        for (place, candidate) in ranking.playbooks.iter().enumerate() {
+            let Entry { name, ripening, .. } = &entries[candidate.entry];
+            let (own, others): (Vec<&Finding>, Vec<_>) = candidate
+                .findings
+                .iter()
+                .partition(|f| ripening.contains(&f.probe));
+            if own.is_empty() {
+                continue;
+            }
+            if others.iter().any(|f| f.is_strong && f.found == Some(false)) {
+                this.refuted.insert(name.clone());
+                continue;
+            }
+            if own.iter().any(|f| f.found != Some(true)) {
+                this.unripe.insert(name.clone());
+                this.is_likely |= place < LIKELY;
+            }
+            if place == 0
+                && !candidate.evidence.is_refuted
+                && own.iter().any(|f| f.found == Some(true))
+            {
+                this.ripe = Some(name.clone());
+            }
+        }
+        this
+    }
+}
+
+/// The incidents that are looked at again.
+#[derive(Debug, Default)]
+pub(super) struct Ripening {
+    watched: BTreeMap<IncidentId, Watch>,
+    /// Those whose decision under way is such a look and no more.
+    pub(super) looking: BTreeSet<IncidentId>,
+}
+
+#[derive(Debug)]
+struct Watch {
+    first_look: Instant,
+    last_look: Instant,
+    waiting: BTreeSet<PlaybookName>,
+}
+
+impl Ripening {
+    /// Has an incident looked at once, to see whether anything waits for time.
+    pub(super) fn watch(&mut self, id: IncidentId, now: Instant) {
+        self.watched.insert(id, Watch::since(now));
+    }
+
+    /// The host was looked at. Says whether the chosen playbook had waited, and has what it waited for.
+    pub(super) fn has_ripened(&mut self, id: &IncidentId, seen: &Ripeness, now: Instant) -> bool {
+        let mut watch = self.watched.remove(id).unwrap_or_else(|| Watch::since(now));
+        let has_ripened = seen
+            .ripe
+            .as_ref()
+            .is_some_and(|p| watch.waiting.contains(p));
+        watch.last_look = now;
+        watch.waiting = &(&watch.waiting - &seen.refuted) | &seen.unripe;
+        if !watch.waiting.is_empty() {
+            self.watched.insert(id.clone(), watch);
+        }
+        has_ripened
+    }
+
+    /// Those whose turn it is. Who is not `wanted` any more is forgotten.
+    pub(super) fn due(
+        &mut self,
+        now: Instant,
+        wanted: impl Fn(&IncidentId) -> bool,
+    ) -> Vec<IncidentId> {
+        self.watched.retain(|id, _| wanted(id));
+        let mut due = vec![];
+        for (id, watch) in &mut self.watched {
+            let pause = (watch.last_look - watch.first_look) / PART;
+            if now - watch.last_look >= pause.clamp(SHORTEST, LONGEST) {
+                watch.last_look = now;
+                due.push(id.clone());
+            }
+        }
+        due
+    }
+}
+
+impl Watch {
+    fn since(now: Instant) -> Self {
+        Self {
+            first_look: now,
+            last_look: now,
+            waiting: BTreeSet::new(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_has_waited_for_time_alone_ripens() {
+        let name = PlaybookName::new("end_sessions").unwrap();
+        let [mut unripe, mut refuted, mut ripe] = [(); 3].map(|()| Ripeness::default());
+        unripe.unripe.insert(name.clone());
+        refuted.refuted.insert(name.clone());
+        ripe.ripe = Some(name);
+        let ripens = |looks: &[&Ripeness]| {
+            let (mut ripening, id) = (
+                Ripening::default(),
+                IncidentId::at(hale_model::Timestamp::from_secs(1), 1),
+            );
+            looks
+                .iter()
+                .any(|seen| ripening.has_ripened(&id, seen, Instant::now()))
+        };
+        assert!(ripens(&[&unripe, &unripe, &ripe]));
+        assert!(!ripens(&[&ripe, &ripe]));
+        assert!(!ripens(&[&unripe, &refuted, &ripe]));
+    }
+
+    #[test]
+    fn looks_get_rare_and_never_end_while_the_incident_lasts() {
+        let (mut ripening, begun) = (Ripening::default(), Instant::now());
+        ripening.watch(
+            IncidentId::at(hale_model::Timestamp::from_secs(1), 1),
+            begun,
+        );
+        let at = |second| begun + Duration::from_secs(second);
+        let looks: Vec<u64> = (0..7200)
+            .filter(|s| !ripening.due(at(*s), |_| true).is_empty())
+            .collect();
+        assert_eq!(looks[..3], [2, 4, 6]);
+        assert!(
+            looks.len() < 60 && looks[looks.len() - 1] >= 6900,
+            "{looks:?}"
+        );
+        assert!(ripening.due(at(9000), |_| false).is_empty() && ripening.watched.is_empty());
+    }
+}

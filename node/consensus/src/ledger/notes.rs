@@ -1,0 +1,70 @@
+//! Root-cause notes: one for each kind of trouble that keeps coming back on a host, until a person says
+//! what its cause was.
+
+use super::{Applied, Ledger, RULES_WITH_LEVELS, Row, check, limits};
+use hale_model::ledger::{Answer, EntryKind, Note, Refusal, Signed};
+use hale_model::{Fence, NodeId};
+
+impl Ledger {
+    /// The root-cause notes that are open, and closed ones as far as there is room.
+    pub fn notes(&self) -> impl Iterator<Item = &Note> {
+        self.notes.values()
+    }
+
+    /// Opens or closes a note. To say either again changes nothing.
+    pub(super) fn take_note(&mut self, entry: Signed) -> Result<Applied, Refusal> {
+        self.may_tell(&entry.signer, RULES_WITH_LEVELS)?;
+        let note: Note = self.read(&entry, EntryKind::Note)?;
+        check::text("the schema", &note.schema, limits::MAX_BY_BYTES)?;
+        check::text("the title", &note.title, limits::MAX_TEXT_BYTES)?;
+        let known = self.notes.get(&note.signature);
+        if known.is_some_and(|k| k.incident == note.incident && k.closed.is_some()) {
+            return Ok(Applied::nothing());
+        }
+        match &note.closed {
+            None if known.is_some_and(|k| k.closed.is_none()) => return Ok(Applied::nothing()),
+            None => self.make_room_for(&note, &entry.signer)?,
+            Some(closing) => {
+                check::text("the name", &closing.by, limits::MAX_BY_BYTES)?;
+                check::text("the cause", &closing.cause, limits::MAX_TEXT_BYTES)?;
+                let as_opened = Note {
+                    closed: None,
+                    ..note.clone()
+                };
+                if known != Some(&as_opened) {
+                    return Err(Refusal::BadEntry("no such note is open".into()));
+                }
+            }
+        }
+        self.touched.insert(Row::Note(note.signature));
+        self.notes.insert(note.signature, note);
+        let mut out = Applied::nothing();
+        let entry = Some(self.write(Fence(0), entry, &mut out));
+        out.answer = Answer::Done { entry };
+        Ok(out)
+    }
+
+    fn make_room_for(&mut self, note: &Note, signer: &NodeId) -> Result<(), Refusal> {
+        if self.roster.get(signer) != Some(&note.host) {
+            return Err(Refusal::BadEntry(
+                "a node opens notes of its own host alone".into(),
+            ));
+        }
+        let full = |limit: usize| Refusal::Full {
+            what: "open root-cause notes".into(),
+            limit: limit as u64,
+        };
+        let its_own = |n: &&Note| n.host == note.host && n.closed.is_none();
+        if self.notes().filter(its_own).count() >= limits::MAX_NOTES_PER_HOST {
+            return Err(full(limits::MAX_NOTES_PER_HOST));
+        }
+        if self.notes.len() >= limits::MAX_NOTES && !self.notes.contains_key(&note.signature) {
+            let closed = |n: &Note| Some((n.closed.as_ref()?.at, n.signature));
+            let oldest = self.notes().filter_map(closed).min();
+            let (_, signature) = oldest.ok_or_else(|| full(limits::MAX_NOTES))?;
+            self.notes.remove(&signature);
+            self.touched.insert(Row::Note(signature));
+        }
+        Ok(())
+    }
+}

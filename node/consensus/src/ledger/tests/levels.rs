@@ -1,0 +1,154 @@
+//! What is earned in an environment, and signed.
+
+use super::record::{name, text, told};
+use super::*;
+use hale_model::ledger::{LEVEL_SCHEMA, Level, LevelChange};
+
+pub(super) fn environment(of: u8, name: &str) -> Command {
+    Command::Environment {
+        node: key(of).node_id(),
+        environment: name.into(),
+    }
+}
+
+/// For one success in staging.
+pub(super) fn promotion() -> LevelChange {
+    LevelChange {
+        schema: LEVEL_SCHEMA.into(),
+        playbook: name(),
+        digest: plan(1),
+        service: None,
+        environment: "staging".into(),
+        from: Level::Ask,
+        to: Level::Auto,
+        evidence: History {
+            succeeded: 1,
+            ..History::default()
+        },
+        policy: "promote_after = 1".into(),
+        reason: "earned".into(),
+        at: Timestamp::from_millis(1_000),
+    }
+}
+
+pub(super) fn set(by: u8, change: &LevelChange) -> Command {
+    let body = canonical::to_bytes(change).unwrap();
+    Command::SetLevel {
+        entry: Signed::new(EntryKind::Level, body, &key(by)),
+    }
+}
+
+/// Node 0 is of staging and had a success, node 1 is of production, node 2 has not told.
+fn lived() -> Ledger {
+    let mut ledger = told();
+    done(&mut ledger, 9, text(0, 1));
+    done(&mut ledger, 9, environment(0, "staging"));
+    done(&mut ledger, 9, environment(1, "production"));
+    let fence = granted(&mut ledger, 10, ask_for(0, 0, 1, None));
+    done(&mut ledger, 11, close(fence, 0, "done"));
+    ledger
+}
+
+#[test]
+fn a_success_in_staging_earns_nothing_in_production() {
+    let mut ledger = lived();
+    let counted =
+        |l: &Ledger| ["staging", "production"].map(|e| l.history_in(&name(), None, e).succeeded);
+    assert_eq!(counted(&ledger), [1, 0]);
+    let fence = granted(&mut ledger, 12, ask_for(2, 0, 2, None));
+    done(&mut ledger, 13, close(fence, 2, "of no environment"));
+    assert_eq!(counted(&ledger), [2, 1]);
+}
+
+#[test]
+fn a_level_is_written_once_and_read_back() {
+    let mut ledger = lived();
+    assert_eq!(done(&mut ledger, 12, set(0, &promotion())).entries.len(), 1);
+    assert_eq!(done(&mut ledger, 13, set(0, &promotion())).entries.len(), 0);
+    let read = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    assert_eq!(read.level(&name(), None, "staging"), Some(Level::Auto));
+    assert_eq!(read.level(&name(), None, "production"), None);
+    assert_eq!(read.history_in(&name(), None, "production").succeeded, 0);
+}
+
+#[test]
+fn evidence_that_the_ledger_has_not_counted_is_refused() {
+    let mut ledger = lived();
+    let mut boasted = promotion();
+    boasted.evidence.succeeded = 5;
+    let borrowed = LevelChange {
+        environment: "production".into(),
+        ..promotion()
+    };
+    let of_another_text = LevelChange {
+        digest: plan(2),
+        ..promotion()
+    };
+    let shapeless = Command::SetLevel {
+        entry: signed(EntryKind::Level, 0, "auto"),
+    };
+    for lie in [
+        set(0, &boasted),
+        set(1, &borrowed),
+        set(1, &promotion()),
+        set(0, &of_another_text),
+        shapeless,
+    ] {
+        assert!(matches!(
+            refusal(&mut ledger, 12, lie),
+            Refusal::BadEntry(_)
+        ));
+    }
+    assert_eq!(ledger.level(&name(), None, "staging"), None);
+}
+
+#[test]
+fn another_text_leaves_the_level_to_be_signed_away() {
+    let mut ledger = lived();
+    done(&mut ledger, 12, set(0, &promotion()));
+    done(&mut ledger, 13, text(0, 2));
+    assert_eq!(ledger.services_of(&name()).len(), 1);
+    let demotion = LevelChange {
+        digest: plan(2),
+        from: Level::Auto,
+        to: Level::Ask,
+        evidence: History::default(),
+        ..promotion()
+    };
+    assert_eq!(done(&mut ledger, 14, set(0, &demotion)).entries.len(), 1);
+    refusal(&mut ledger, 15, set(0, &promotion()));
+}
+
+#[test]
+fn an_environment_too_many_counts_nowhere() {
+    let mut ledger = told();
+    for n in 0..=limits::MAX_ENVIRONMENTS as u8 {
+        let index = 10 + u64::from(n);
+        done(&mut ledger, index, environment(0, &n.to_string()));
+        let fence = granted(&mut ledger, index, ask_for(0, 0, n, None));
+        done(&mut ledger, index, close(fence, 0, &n.to_string()));
+    }
+    assert_eq!(ledger.history_in(&name(), None, "0").succeeded, 1);
+}
+
+#[test]
+fn what_the_former_text_does_earns_the_new_one_nothing() {
+    let of_text = |text: u8, run: u8| {
+        let body = canonical::to_bytes(&json!({"plan": {"playbook_digest": plan(text)}})).unwrap();
+        Acquire {
+            entry: Signed::new(EntryKind::Intent, body, &key(0)),
+            ..ask_for(0, run, run, None)
+        }
+    };
+    let mut ledger = lived();
+    let begun_before = granted(&mut ledger, 12, of_text(1, 2));
+    done(&mut ledger, 13, text(1, 2));
+    let not_changed_yet = granted(&mut ledger, 14, of_text(1, 3));
+    let changed = granted(&mut ledger, 15, of_text(2, 4));
+    let mut ledger = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    for (fence, counted) in [(begun_before, 0), (not_changed_yet, 0), (changed, 1)] {
+        done(&mut ledger, 16, close(fence, 0, &fence.0.to_string()));
+        assert_eq!(ledger.history(&name(), None).succeeded, counted);
+    }
+    assert!(ledger.uncounted.is_empty());
+}

@@ -1,0 +1,72 @@
+//! Root-cause notes.
+
+use super::record::{name, told};
+use super::*;
+use hale_model::ledger::{Closing, NOTE_SCHEMA};
+
+/// Of host 0.
+pub(super) fn open(kind: u8, incident: u8) -> Note {
+    let at = Timestamp::from_millis(1_000);
+    Note {
+        schema: NOTE_SCHEMA.into(),
+        incident: IncidentId::at(at, incident.into()),
+        signature: plan(kind),
+        host: host(0),
+        service: None,
+        title: "the disk is full".into(),
+        playbook: name(),
+        times: 10,
+        at,
+        closed: None,
+    }
+}
+
+pub(super) fn closed(note: Note) -> Note {
+    let closing = Closing {
+        by: "ada".into(),
+        cause: "a debug log".into(),
+        at: note.at,
+    };
+    Note {
+        closed: Some(closing),
+        ..note
+    }
+}
+
+pub(super) fn tell(by: u8, note: &Note) -> Command {
+    let body = canonical::to_bytes(note).unwrap();
+    Command::Note {
+        entry: Signed::new(EntryKind::Note, body, &key(by)),
+    }
+}
+
+#[test]
+fn one_kind_of_trouble_has_one_note_at_a_time() {
+    let mut ledger = told();
+    let mut written = |by, note| done(&mut ledger, 9, tell(by, &note)).entries.len();
+    assert_eq!(written(0, open(1, 1)), 1);
+    assert_eq!(written(0, open(1, 2)), 0);
+    assert_eq!(written(1, closed(open(1, 1))), 1, "on any node");
+    assert_eq!(written(1, closed(open(1, 1))), 0);
+    assert_eq!(written(0, open(1, 1)), 0, "a packet that came twice");
+    assert_eq!(written(0, open(1, 3)), 1);
+    let read = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    assert_eq!(read.notes().collect::<Vec<_>>(), [&open(1, 3)]);
+}
+
+#[test]
+fn nobody_speaks_for_another_host_rewrites_a_note_or_fills_the_ledger() {
+    let mut ledger = told();
+    refusal(&mut ledger, 9, tell(1, &open(1, 1)));
+    refusal(&mut ledger, 9, tell(0, &closed(open(1, 1))));
+    for n in 0..limits::MAX_NOTES_PER_HOST as u8 {
+        done(&mut ledger, 9, tell(0, &open(n, n)));
+    }
+    let played_down = Note {
+        times: 1,
+        ..open(1, 1)
+    };
+    refusal(&mut ledger, 9, tell(0, &closed(played_down)));
+    let one_more = refusal(&mut ledger, 9, tell(0, &open(200, 200)));
+    assert!(matches!(one_more, Refusal::Full { .. }));
+}

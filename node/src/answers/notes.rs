@@ -1,0 +1,43 @@
+//! Root-cause notes: which there are, and closing one.
+
+use super::{Inner, now};
+use hale_api::{CloseNoteRequest, Consistency, Problem};
+use hale_model::IncidentId;
+use hale_model::ledger::{Closing, Command, EntryKind, Note};
+use serde_json::json;
+use std::cmp::Reverse;
+
+impl Inner {
+    pub(crate) async fn notes(&self, fresh: Consistency) -> Result<Vec<Note>, Problem> {
+        let mut notes: Vec<Note> = self.ledger(fresh, |l| l.notes().cloned().collect()).await?;
+        notes.sort_by_key(|n| (n.closed.is_some(), Reverse(n.at)));
+        Ok(notes)
+    }
+
+    /// Of two who close one note the first is on the chain; both are answered with what he said.
+    pub(crate) async fn close_note(
+        &self,
+        id: IncidentId,
+        request: CloseNoteRequest,
+    ) -> Result<Note, Problem> {
+        let CloseNoteRequest { by, cause } = request;
+        let mut note = self.note(&id).await?;
+        note.closed = Some(Closing {
+            by,
+            cause,
+            at: now(),
+        });
+        let entry = self.signed(EntryKind::Note, &json!(note))?;
+        self.propose(Command::Note { entry }).await?;
+        self.note(&id).await
+    }
+
+    async fn note(&self, id: &IncidentId) -> Result<Note, Problem> {
+        let found = self.ledger(Consistency::Linearizable, |l| {
+            l.notes().find(|n| n.incident == *id).cloned()
+        });
+        found
+            .await?
+            .ok_or_else(|| Problem::not_found("note", id, "hale note ls"))
+    }
+}
