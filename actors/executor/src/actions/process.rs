@@ -293,6 +293,12 @@ fn renice(found: &[Process], result: Value, nice: i32) -> ActionResult {
             let message = format!("{} ({}) can't be set to nice {nice}: {e}", p.name, p.pid);
             return ActionResult::failed(result, message);
         }
+        // On Linux each thread has its own (setpriority(2), BUGS); one may end meanwhile.
+        let threads = fs::read_dir(format!("/proc/{}/task", p.pid));
+        let id = |thread: fs::DirEntry| Pid::from_raw(thread.file_name().to_str()?.parse().ok()?);
+        for thread in threads.into_iter().flatten().flatten().filter_map(id) {
+            let _ = setpriority_process(Some(thread), nice);
+        }
     }
     ActionResult::success(
         result,

@@ -19,8 +19,11 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::time::timeout;
+
+/// A longer `wait` among the checks is shown and not sat out: somebody waits for the answer.
+const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 /// A playbook that a human starts.
 #[derive(Debug, Clone, PartialEq)]
@@ -209,7 +212,8 @@ async fn tell(shared: &Shared, setup: Setup) -> Result<DryRun, Error> {
             env: env.clone(),
             timeout: step.timeout,
         };
-        if !only_looks(&perform) {
+        let is_long = matches!(step.action, Action::Wait { duration } if duration > LONGEST_WAIT);
+        if is_long || !only_looks(&perform) {
             told.steps.push(would(Phase::PreChecks, step, &env));
             continue;
         }

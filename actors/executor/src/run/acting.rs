@@ -6,7 +6,7 @@ use crate::env;
 use crate::journal::{Ended, JournalRecord, Phase};
 use hale_model::{LogLine, OutcomeStatus, Stage, StepStatus};
 use hale_playbooks::FailAction;
-use hale_playbooks::language::Step;
+use hale_playbooks::language::{Action, Step};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -327,10 +327,11 @@ impl Run {
         let is_check = cursor.phase == Phase::Verification;
         // What takes long to find out is not asked more often than it says.
         let is_quick = self.now.saturating_sub(cursor.begun) < delay;
-        let pause = if is_check && is_quick {
-            soon(cursor.failures).min(delay)
-        } else {
-            delay
+        let pause = match &step.action {
+            _ if !(is_check && is_quick) => delay,
+            // It burdens nobody but this node: its end is seen an eighth too late at most.
+            Action::MetricCheck { .. } => (cursor.paused / 8).max(soon(1)).min(delay),
+            _ => soon(cursor.failures).min(delay),
         };
         let allowed = delay * step.retries;
         // Who lets each question run out of time would be asked for many times as long as one who refuses.
