@@ -256,10 +256,11 @@ pub fn asks_for_the_cause(decision: &Decision) -> bool {
     decision.route == Route::Ask && held_back.any(|g| g.name == gates::ROOT_CAUSE)
 }
 
-/// Whether no playbook fits, or too little on the host speaks for the one that would be asked for.
+/// Whether no playbook fits, or the host does not bear out the one that would be asked for.
 pub fn is_a_guess(decision: &Decision) -> bool {
     let mut held_back = decision.gates.iter().filter(|g| !g.passed);
-    decision.route == Route::Escalate || held_back.any(|g| g.name == gates::EVIDENCE)
+    decision.route == Route::Escalate
+        || held_back.any(|g| [gates::EVIDENCE, gates::DIAGNOSIS].contains(&&*g.name))
 }
 
 fn matched(entry: &Entry, candidate: &Candidate, similarity: f64) -> Match {

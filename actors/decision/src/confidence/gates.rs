@@ -5,6 +5,7 @@ use super::{Grounds, KINDS_NEEDED, Looked};
 use hale_model::{Confidence, Finding, Gate, IncidentState, Route};
 
 pub(super) const EVIDENCE: &str = "evidence";
+pub(super) const DIAGNOSIS: &str = "diagnosis";
 pub(super) const LEVEL: &str = "level";
 pub(super) const ROOT_CAUSE: &str = "root_cause";
 
@@ -201,7 +202,7 @@ fn diagnosis(g: &Grounds<'_>) -> (Route, Gate) {
     };
     gate(
         left,
-        "diagnosis",
+        DIAGNOSIS,
         is_open,
         value,
         "an answer in time, and no strong probe against it".into(),
