@@ -1,6 +1,6 @@
 metadata:
   name: cron_account_password_aged
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     The jobs of one user are no longer run by cron while those of others are: "pam_unix(cron:account): expired password for user reports
     (password aged)", "FAILED to authorize user with PAM (Authentication token is no longer valid; new one required)", and what
@@ -96,9 +96,9 @@ verification:
       check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
     condition: value == 0.0
     max_age: 10m
-    retries: 30
-    retry_delay: 5s
-    fail_action: warn
-    reason: Cron runs it when it is due; a job of the night runs in the night.
+    retries: 60
+    retry_delay: 2500ms
+    fail_action: escalate
+    reason: While the work of the job is not done, a person decides whether it can wait until it is due.
 
 no_rollback_reason: An account without a password has none that could be changed.

@@ -1,6 +1,6 @@
 metadata:
   name: cron_file_name_repair
-  version: "1.0.1"
+  version: "1.1.0"
   description: >
     A job of cron does nothing any more, and cron says nothing of it, since its file was renamed or deployed with an ending: cron passes over
     every file of /etc/cron.d, /etc/cron.hourly or /etc/cron.daily that has a dot in its name, like report.cron or backup.sh.
@@ -163,9 +163,9 @@ verification:
       check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
     condition: value == 0.0
     max_age: 10m
-    retries: 30
-    retry_delay: 5s
-    fail_action: warn
-    reason: Cron runs a table's jobs when they are due; a job of the night runs in the night.
+    retries: 60
+    retry_delay: 2500ms
+    fail_action: escalate
+    reason: While the work of the job is not done, a person decides whether it can wait until it is due.
 
 no_rollback_reason: A file of cron that cron passes over is of no use.

@@ -1,6 +1,6 @@
 metadata:
   name: cron_job_hung
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     A job of cron hangs: it waits for an answer that never comes, holds the lock that its later runs need, and what
     it writes gets old while cron itself is well: "the rates are 900 s old", "not updated since", "previous run is
@@ -77,6 +77,7 @@ diagnose:
   # The daemon's parent is the first process; it has a child for each job that runs.
   - name: one_runs_for_long
     type: command
+    ripens: true
     argv: [ps, -C, "cron,crond", -o, "etimes=,ppid="]
     expect_exit: [0, 1]
     expect: result.stdout.matches('(?m)^ *([5-9]|[1-9][0-9]+) +([2-9]|[1-9][0-9]+) *$')

@@ -1,6 +1,6 @@
 metadata:
   name: cron_job_rerun
-  version: "1.2.2"
+  version: "1.3.0"
   description: >
     A scheduled job of cron or a timer is skipped every time because of its own stale lock, and its systemd unit
     failed with result exit-code: "job skipped", "previous run is still running", "already running", "lock file exists",
@@ -273,5 +273,14 @@ verification:
     pattern: "(already|still) running|lock ?file .*exists|another (instance|copy)"
     max_count: 0
     fail_action: warn
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1500ms
 
 no_rollback_reason: A lock of a dead process guards nothing; the next run makes its own.

@@ -1,6 +1,6 @@
 metadata:
   name: cron_script_executable
-  version: "1.0.1"
+  version: "1.1.1"
   description: >
     A job of cron does nothing any more though cron runs, because its script lost the execute bit: what the job writes
     is too old, a report or a backup "is older than 3 minutes", "/bin/sh: 1: /usr/local/bin/report: Permission denied".
@@ -25,7 +25,7 @@ metadata:
       - "\\b(stale|outdated|out of date|too old|not (updated|refreshed|renewed)|overdue)\\b"
   max_route: execute
   scope: host
-  max_duration: 15m
+  max_duration: 30m
   references:
     - https://manpages.debian.org/cron.8
     - https://man7.org/linux/man-pages/man5/crontab.5.html
@@ -35,9 +35,27 @@ parameters:
     type: text
     description: What told that a job's work is missing.
     from: >-
-      incident.events.exists(e, e.message.matches('(?i)(^check [a-z0-9_.-]+ fails: .*(old|since|stale|missing|every)|sh: .*/.*: permission denied)')) ?
-      incident.events.filter(e, e.message.matches('(?i)(^check [a-z0-9_.-]+ fails: .*(old|since|stale|missing|every)|sh: .*/.*: permission denied)'))[0].message : ''
+      incident.events.exists(e, e.message.matches('(?i)(^check [a-z0-9_.-]+ fails: .*(old|since|stale|missing|every| ago|overdue)|sh: .*/.*: permission denied)')) ?
+      incident.events.filter(e, e.message.matches('(?i)(^check [a-z0-9_.-]+ fails: .*(old|since|stale|missing|every| ago|overdue)|sh: .*/.*: permission denied)'))[0].message : ''
     default: ""
+  job:
+    type: text
+    description: >-
+      An awk program over cron's tables that prints, as arguments of systemd-run, the jobs whose program is PROGRAM.
+      Only such as are due every hour but not each minute, and are a program with plain words that needs no shell.
+      The log of another user than root is not opened for him: that output goes to the journal.
+    default: >-
+      FNR == 1 { set = ""; odd = 0 } /^[ \t]*(#|$|(MAILTO|MAILFROM|SHELL)[ \t]*=)/ { next }
+      /^[ \t]*[^ \t=]+[ \t]*=/ { if ($0 ~ /^[A-Za-z0-9_]+=[A-Za-z0-9_.,:=\/@+-]*$/) set = set " --setenv=" $0; else odd = 1; next }
+      { i = $1 == "@hourly" ? 2 : $1 ~ /^[0-9*]/ && $2 ~ /^[*](\/1)?$/ && $3 $4 $5 == "***" ? 6 : 0;
+      if (odd || !i || $1 == "*") next;
+      user = FILENAME; if (user ~ /^\/etc\//) user = $(i++); else sub(/.*\//, "", user);
+      program = $i; if (program !~ /^\/(opt|srv|usr|home|etc|root|var\/lib)\//) next;
+      meant = program == ENVIRON["PROGRAM"];
+      words = rest = out = ""; for (; i <= NF && $i ~ /^[A-Za-z0-9_.,:=\/@+-]+$/; i++) words = words " " $i; for (; i <= NF; i++) rest = rest " " $i;
+      if (!meant || words == "" || user !~ /^[a-z_][a-z0-9_-]*$/ || rest !~ /^( >>? ?(\/dev\/null|\/[A-Za-z0-9_.\/@-]+[.]log))?( 2>&1)?$/) next;
+      if (user == "root" && match(rest, /\/[^ ]+/)) out = " --property=StandardOutput=append:" substr(rest, RSTART, RLENGTH);
+      print "--uid=" user set out " --" words }
 
 diagnose:
   - name: a_script_of_cron_may_be_run_by_nobody
@@ -104,14 +122,26 @@ pre_execution_checks:
     stdin: ${params.missed}
     timeout_seconds: 5
     fail_action: escalate
+  - name: what_it_is_called
+    type: command
+    argv: [basename, "${checks.a_script_may_be_run_by_nobody.stdout.trim()}", .sh]
+    timeout_seconds: 5
+    fail_action: escalate
   - name: it_makes_what_is_missed
     type: command
-    when: "!incident.events.exists(e, e.message.contains(' ' + checks.a_script_may_be_run_by_nobody.stdout.trim() + ': '))"
+    when: >-
+      !incident.events.exists(e, e.message.contains(' ' + checks.a_script_may_be_run_by_nobody.stdout.trim() + ': ')) &&
+      !params.missed.contains(' ' + checks.what_it_is_called.stdout.trim() + ' ')
     argv: [grep, -q, -F, -f, "-", --, "${checks.a_script_may_be_run_by_nobody.stdout.trim()}"]
     stdin: ${checks.files_that_are_missed.stdout}
     timeout_seconds: 5
     fail_action: escalate
     reason: Another check may fail while this script was put out of use on purpose.
+  - name: cron_runs
+    type: process
+    match: { cmdline: "^([^ ]*/)?crond?( |$)" }
+    operation: count
+    reason: Whoever stopped cron wants no job to run.
 
 steps:
   - name: let_those_run_it_who_may_read_it
@@ -132,6 +162,38 @@ steps:
     expect: result.stdout != ''
     timeout_seconds: 20
     fail_action: escalate
+  # Only tables that cron itself obeys are read, and the job runs as the user that cron would run it as.
+  - name: the_missed_job
+    type: command
+    when: >-
+      checks.cron_runs.count > 0 && incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))
+    argv: [find, /etc/crontab, /etc/cron.d, /var/spool/cron, -type, f, "!", -perm, /022, -regextype, posix-extended,
+      "(", -user, root, -regex, "/etc/(crontab|cron[.]d/[A-Za-z0-9_-]+)", -o, -regex, "/var/spool/cron/(crontabs/)?[a-z0-9_-]+", ")", -exec, awk, "${params.job}", "{}", +]
+    env:
+      PROGRAM: ${checks.a_script_may_be_run_by_nobody.stdout.trim()}
+    expect_exit: [0, 1]
+    timeout_seconds: 5
+    fail_action: warn
+  - name: its_program
+    type: command
+    when: steps.?the_missed_job.?stdout.orValue('').trim().matches('^--uid=[A-Za-z0-9_.,:=/@+ -]+$')
+    argv: [grep, -oP, '^.*? -- \S*/\K\S+']
+    stdin: ${steps.the_missed_job.stdout}
+    timeout_seconds: 5
+    fail_action: warn
+  - name: its_runs
+    type: process
+    when: steps.?its_program.?stdout.orValue('') != ''
+    match: { cmdline: "(^|[ /])${steps.its_program.stdout.trim()}( |$)" }
+    operation: count
+    fail_action: warn
+  - name: run_it
+    type: command
+    when: steps.?its_runs.?count.orValue(1) == 0
+    argv: [env, "--split-string=systemd-run --quiet --wait --collect --property=KillMode=process --property=WorkingDirectory=-~ --setenv=PATH=/usr/bin:/bin ${steps.the_missed_job.stdout.trim()}"]
+    timeout: 20m
+    fail_action: warn
+    reason: Cron may have begun it in the same moment; then its check tells whether the work is done.
 
 verification:
   - name: each_may_be_run
@@ -156,9 +218,9 @@ verification:
       check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
     condition: value == 0.0
     max_age: 10m
-    retries: 30
-    retry_delay: 5s
-    fail_action: warn
-    reason: Cron runs it when it is due; a job of the night runs in the night.
+    retries: 60
+    retry_delay: 2500ms
+    fail_action: escalate
+    reason: While the work of the job is not done, a person decides whether it can wait until it is due.
 
 no_rollback_reason: A script that cron's table names is there to be run; without the bit it is of no use.

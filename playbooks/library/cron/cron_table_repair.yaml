@@ -1,6 +1,6 @@
 metadata:
   name: cron_table_repair
-  version: "1.1.2"
+  version: "1.2.0"
   description: >
     Cron ignores a table of /etc/cron.d since it was deployed, and its jobs do not run any more while others
     do: "INSECURE MODE (group/other writable) (/etc/cron.d/report)", "Missing newline before EOF, this crontab file
@@ -125,9 +125,9 @@ verification:
       check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
     condition: value == 0.0
     max_age: 10m
-    retries: 30
-    retry_delay: 5s
-    fail_action: warn
-    reason: Cron reads its tables every minute; a job of the night runs in the night.
+    retries: 60
+    retry_delay: 2500ms
+    fail_action: escalate
+    reason: While the work of the job is not done, a person decides whether it can wait until it is due.
 
 no_rollback_reason: What cron refuses does not run; what the table says is left as it is.

@@ -1,6 +1,6 @@
 metadata:
   name: deleted_open_files_release
-  version: "1.3.1"
+  version: "1.4.0"
   description: >
     Disk usage percent is high and disk free bytes are low, but no file accounts for it: df shows the
     disk full, du does not find the space, because a log was deleted or rotated while a process still
@@ -57,6 +57,7 @@ parameters:
 diagnose:
   - name: a_large_deleted_file_is_open
     type: command
+    ripens: true
     argv: [find, -L, /proc, -mindepth, "1", -maxdepth, "3", "!", -path, "/proc/[0-9]*", -prune, -o, -path, "/proc/[0-9]*/*", "!", -path, "/proc/[0-9]*/fd*", -prune, -o, -type, f, -links, "0", -size, +4M, -print, -quit]
     expect_exit: [0, 1]
     expect: result.stdout != ''

@@ -1,6 +1,6 @@
 metadata:
   name: disk_log_cleanup
-  version: "1.8.1"
+  version: "1.9.0"
   description: >
     A disk fills up because of log files: a runaway log grows without end, debug logging was left
     on, rotation does not work, /var/log takes gigabytes and "No space left on device" comes near.
@@ -77,6 +77,7 @@ diagnose:
     reason: Cutting logs on one disk makes no room on another.
   - name: the_disk_needs_room
     type: file
+    ripens: true
     path: ${params.directory}/**
     expect: >-
       result.used_percent == null || result.used_percent >= params.full_percent ||

@@ -1,6 +1,6 @@
 metadata:
   name: inode_cleanup
-  version: "1.4.5"
+  version: "1.5.0"
   description: >
     A file system runs out of inodes although it has free space: millions of tiny files such as
     expired sessions, cache entries, mail queue or spool leftovers, "No space left on device" while
@@ -39,7 +39,7 @@ parameters:
   older_than_minutes:
     type: integer
     description: A file that nobody has written for longer than this is stale. What a program keeps below /var/cache
-      is made anew by it whenever it is missing, however young it is.
+      is made anew by it whenever it is missing, however young it is; of that the oldest go first, and no more than needed.
     from: >-
       !has(service.session_dir) && !has(service.tmp_dir) &&
       (incident.labels.?mount.orValue('').matches('^/var/cache/[^/]+$') &&
@@ -50,6 +50,10 @@ parameters:
     default: 1440
     min: 0
     max: 525600
+  no_cache:
+    type: text
+    description: A regular expression of find over paths that nobody makes anew, even in a cache. They stay for a day.
+    default: '.*\(sess\|token\|login\|cart\|basket\|upload\|queue\|spool\|[.]lock$\|[.]pid$\).*'
 
 diagnose:
   - name: inodes_are_short
@@ -61,8 +65,9 @@ diagnose:
     reason: Whoever can't create a file says so before the disk was measured again.
   - name: there_are_many_stale_files
     type: command
+    ripens: true
     argv: [find, "${params.directory}", -xdev, -mindepth, "1", -maxdepth, "4", -type, f, -size, "-64k",
-      "(", -mmin, "+${params.older_than_minutes}", "${params.older_than_minutes > 0 ? ['-amin', '+' + string(params.older_than_minutes < 60 ? params.older_than_minutes : 60)] : []}", -o, -empty, "!", -iname, "*lock*", "!", -name, ".*", ")", -printf, "."]
+      "(", -mmin, "+${params.older_than_minutes}", "${params.older_than_minutes > 0 ? ['-amin', '+' + string(params.older_than_minutes < 60 ? params.older_than_minutes : 60)] : ['(', '-mmin', '+1440', '-o', '!', '-iregex', params.no_cache, ')']}", -o, -empty, "!", -iname, "*lock*", "!", -name, ".*", ")", -printf, "."]
     expect: size(result.stdout) >= 1000
     timeout: 3500ms
     reason: A dot for each of them. What is empty needs no age to be missed by nobody.
@@ -150,21 +155,48 @@ pre_execution_checks:
 steps:
   - name: delete_stale_files
     type: command
-    argv: [find, "${params.directory}", -ignore_readdir_race, -xdev, -mindepth, "1", -maxdepth, "4", -type, f, -mmin, "+${params.older_than_minutes}",
+    argv: [find, "${params.directory}", -ignore_readdir_race, -xdev, -mindepth, "1", -maxdepth, "4", -type, f, -mmin, "+${params.older_than_minutes == 0 ? 1440 : params.older_than_minutes}",
       "${params.directory.matches('/(tmp|temp|scratch)(/|$)') ? ['-regextype', 'posix-extended', '!', '-iregex', '.*/(tmp|temp|scratch)/[^/]*[.](txt|md|rst|org|rtf)'] : []}",
       "${params.older_than_minutes > 0 ? ['-amin', '+' + string(params.older_than_minutes < 60 ? params.older_than_minutes : 60)] : []}", "${params.older_than_minutes == 0 || checks.?how_long_the_host_is_up.?stdout.orValue('').trim().matches('^[1-8]?[0-9]{1,4}$') ? [] : ['!', '(', '-mmin', '+1500', '-cmin', '-1440', ')']}", -delete]
     timeout: 10m
     fail_action: escalate
     reason: There may be millions; find goes through them one by one and leaves links alone. A text that lies by itself
       among temporary files is somebody's note.
+  - name: without_the_stale
+    type: command
+    argv: [df, "--output=ipcent", "${params.directory}"]
+    timeout_seconds: 10
+    fail_action: escalate
+  - name: delete_cache_entries_of_hours
+    type: command
+    when: params.older_than_minutes == 0 && !steps.without_the_stale.stdout.matches(' [1-7]?[0-9]%')
+    argv: [find, "${params.directory}", -ignore_readdir_race, -xdev, -mindepth, "1", -maxdepth, "4", -type, f, -mmin, "+60", "!", -iregex, "${params.no_cache}", -delete]
+    timeout: 10m
+    fail_action: escalate
+  - name: without_the_old
+    type: command
+    argv: [df, "--output=ipcent", "${params.directory}"]
+    timeout_seconds: 10
+    fail_action: escalate
   - name: delete_empty_files
     type: command
-    when: size(checks.empty_files.stdout) >= 1000
+    when: size(checks.empty_files.stdout) >= 1000 && !steps.without_the_old.stdout.matches(' [1-7]?[0-9]%')
     argv: [find, "${params.directory}", -ignore_readdir_race, -xdev, -mindepth, "1", -maxdepth, "4", -type, f, -empty, "!", -iname, "*lock*", "!", -name, ".*",
       "!", -newermt, "1 second ago", -delete]
     timeout: 10m
     fail_action: escalate
     reason: Thousands of them are no flags; one that was just made may be about to be written.
+  - name: without_the_empty
+    type: command
+    argv: [df, "--output=ipcent", "${params.directory}"]
+    timeout_seconds: 10
+    fail_action: escalate
+  - name: delete_young_cache_entries
+    type: command
+    when: params.older_than_minutes == 0 && !steps.without_the_empty.stdout.matches(' [1-7]?[0-9]%')
+    argv: [find, "${params.directory}", -ignore_readdir_race, -xdev, -mindepth, "1", -maxdepth, "4", -type, f, -mmin, "+0", "!", -iregex, "${params.no_cache}", -delete]
+    timeout: 10m
+    fail_action: escalate
   - name: delete_empty_directories_of_nginx
     type: command
     when: params.older_than_minutes == 0

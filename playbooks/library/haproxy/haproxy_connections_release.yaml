@@ -1,6 +1,6 @@
 metadata:
   name: haproxy_connections_release
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     HAProxy holds as many connections as maxconn allows, and others keep theirs without using them:
     its health check gets no answer within its time, new clients wait in the listen queue, though
@@ -48,6 +48,7 @@ parameters:
 
 diagnose:
   - name: clients_wait_to_be_accepted
+    ripens: true
     type: command
     argv: [ss, -H, -l, -t, -n, -p]
     expect: "result.stdout.matches('(?m)^LISTEN +[1-9][0-9]* .*\"haproxy\"')"
@@ -59,6 +60,15 @@ diagnose:
     expect: result.stdout.contains('Uptime')
     timeout: 3500ms
     reason: A worker that hangs has to be restarted.
+  - name: its_limit_is_not_the_trouble
+    type: command
+    argv: [socat, -t1, -T1, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
+    expect_exit: [0, 1]
+    expect: >-
+      (result.stdout.matches('(?m)^[^,]*,FRONTEND,([^,]*,){31}([0-9],([^,]*,){12}[0-9]{2}|[0-9]{2},([^,]*,){12}[0-9]{3})') ||
+      incident.events.exists(e, e.message.matches('(?i)^check [a-z0-9_.-]+ fails: ') && e.message.matches('(?i)sessions|connections|maxconn'))) ? false : null
+    timeout: 3500ms
+    reason: Clients that use the connections they keep fill a new worker as well; haproxy_maxconn_raise is for them.
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -1,6 +1,6 @@
 metadata:
   name: log_forwarding_connection_cut
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     Log lines no longer arrive at the central collector although the log daemon or shipper (rsyslog,
     syslog-ng, Fluent Bit, Vector, Promtail) runs and logs no error: it goes on sending into a connection
@@ -44,6 +44,7 @@ parameters:
 diagnose:
   - name: it_sends_into_a_dead_connection
     type: command
+    ripens: true
     when: has(service.unit)
     argv: [ss, --tcp, --numeric, --options, --cgroup, --no-header, state, established]
     expect: >-

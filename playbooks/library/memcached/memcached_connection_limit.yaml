@@ -1,6 +1,6 @@
 metadata:
   name: memcached_connection_limit
-  version: "1.2.1"
+  version: "1.3.0"
   description: >
     memcached has no connection left: curr_connections has reached max_connections, "ERROR Too many
     open connections", rejected_connections and listen_disabled_num rise, accepting_conns is 0, and
@@ -50,6 +50,7 @@ parameters:
 
 diagnose:
   - name: new_clients_are_refused
+    ripens: true
     type: command
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(memcache)') || service.?port.orValue(0) == 11211"
     argv: [curl, -s, -m, "1", "gopher://${params.host}:${params.port}/_stats%0d%0aquit%0d%0a"]

@@ -1,6 +1,6 @@
 metadata:
   name: memory_leak_restart
-  version: "1.2.0"
+  version: "1.3.1"
   description: >
     A service leaks memory: the resident memory of its process rises without end and never falls,
     memory is used up by that one process, allocation may soon fail or the OOM killer come, "memory
@@ -23,6 +23,7 @@ metadata:
       - { metric: health.up, direction: below }
     logs:
       - "(memory|rss|resident|heap).*(leak|grow|above|over|exceed|high)"
+      - "CRITICAL.*\\b(uses|holds|takes)\\b.*\\b(memory|rss|resident)\\b"
       - "RSS (WARNING|CRITICAL)"
       - "MemoryError|cannot allocate memory|allocation failed"
   max_route: execute
@@ -35,7 +36,13 @@ metadata:
 parameters:
   least_digits:
     type: integer
-    description: How many digits its resident memory in kilobytes has to have; 7 means 1 GB or more.
+    description: How many digits its resident memory in kilobytes has to have; 7 means 1 GB or more. Where a check
+      of an application calls its memory critical, its owner has said what is too much.
+    from: >-
+      !service.unit.matches('(?i)^(pg|percona|valkey|keydb|solr|cassandra|scylla|influx|prometheus|victoria|squid|etcd|consul|vault|kafka|zookeeper|rabbitmq|nats|ceph|minio|libvirt|containerd|docker|kube|k3s)') &&
+      incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: .*CRITICAL') &&
+      e.message.matches('(?i)[ _](mem|memory|rss|resident)([^a-z]|$)') &&
+      !e.message.matches('(?i)\\b(free|available|swap|host|system|shared|cannot|queued?|unsaved|pending|wait(s|ing)?)\\b')) ? 5 : 7
     default: 7
     min: 4
     max: 10
@@ -47,11 +54,20 @@ parameters:
 diagnose:
   - name: its_unit_holds_much_memory
     type: command
-    when: has(service.unit)
+    when: has(service.unit) && params.least_digits >= 7
     argv: [ps, -e, -o, "rss=,unit:80="]
     expect: >-
       result.stdout.matches('(?m)^ *[0-9]{' + string(params.least_digits) + ',} +' + service.unit + ' *$') ? true :
       incident.events.exists(e, e.message.matches(params.refused)) ? null : false
+  - name: its_unit_holds_more_than_it_should
+    type: command
+    ripens: true
+    when: has(service.unit) && params.least_digits < 7
+    argv: [ps, -e, -o, "rss=,unit:80="]
+    expect: >-
+      result.stdout.matches('(?m)^ *[0-9]{' + string(params.least_digits) + ',} +' + service.unit + ' *$') ? true :
+      incident.events.exists(e, e.message.matches(params.refused)) ? null : false
+    reason: Growth is waited for only where somebody has said what is too much; a healthy service may grow to a gigabyte.
   - name: it_is_refused_memory_and_has_a_limit_of_its_own
     type: command
     when: has(service.unit) && incident.events.exists(e, e.message.matches(params.refused))
@@ -89,7 +105,7 @@ pre_execution_checks:
     reason: Configure `unit` or `restart_command` of this service.
   - name: it_is_no_cache
     type: condition
-    condition: "!has(service.unit) || !service.unit.matches('^(postgresql|mysql|mariadb|mongod|redis|memcached|elasticsearch|opensearch|varnish|clickhouse)')"
+    condition: "!has(service.unit) || !service.unit.matches('(?i)^(postgresql|mysql|mariadb|mongod|redis|memcached|elasticsearch|opensearch|varnish|clickhouse|pg|percona|valkey|keydb|solr|cassandra|scylla|influx|prometheus|victoria|squid|etcd|consul|vault|kafka|zookeeper|rabbitmq|nats|ceph|minio|libvirt|containerd|docker|kube|k3s|patroni|dragonfly|confluent|redpanda|pulsar|activemq|artemis|mosquitto|beanstalkd|couch|cockroach|neo4j)')"
     fail_action: escalate
     reason: These use the memory they were given; restarting them empties their caches.
   - name: it_is_no_job
@@ -146,6 +162,24 @@ pre_execution_checks:
     expect: result.stdout.matches('(?m)^ *[0-9]{' + string(params.least_digits) + ',} +' + service.unit + ' *$')
     timeout_seconds: 10
     reason: Memory that was given back needs no restart.
+  - name: it_is_at_rest
+    type: process
+    when: params.least_digits < 7 && checks.?its_process.?main_pid.orValue(0) > 0 && !incident.events.exists(e, e.message.matches(params.refused))
+    match: { pid: "${checks.its_process.main_pid}", min_cpu_percent: 20 }
+    operation: count
+    expect: result.count == 0
+    retries: 8
+    fail_action: escalate
+    reason: What computes may be in the middle of what needs the memory.
+  - name: none_of_it_waits_for_a_processor
+    type: command
+    when: checks.?it_is_at_rest.?count.orValue(1) == 0
+    argv: [ps, axHr, -o, "stat=,unit:80="]
+    expect: "!result.stdout.matches('(?m)^[RD][^ ]* +' + service.unit + ' *$')"
+    timeout_seconds: 10
+    retries: 3
+    fail_action: escalate
+    reason: On a busy host, or in a worker, it computes without its main process using much.
   - name: it_can_be_verified
     type: condition
     condition: has(service.health_url) || has(service.unit)
@@ -156,9 +190,11 @@ pre_execution_checks:
     when: has(service.unit)
     unit: ${service.unit}
     operation: may_restart
+    expect: result.waits_for == []
     timeout_seconds: 15
     fail_action: escalate
     reason: What it holds in a deleted file would be gone, a copy of its files torn, or it waits for the lock of another.
+      What waits for another host may keep in its memory what it has to deliver there.
 
 steps:
   - name: restart_the_unit
@@ -195,11 +231,20 @@ verification:
     hold: 2s
   - name: its_memory_is_small_again
     type: command
-    when: has(service.unit)
+    when: has(service.unit) && params.least_digits > 5
     argv: [ps, -e, -o, "rss=,unit:80="]
     expect: "!result.stdout.matches('(?m)^ *[0-9]{' + string(params.least_digits) + ',} +' + service.unit + ' *$')"
     timeout_seconds: 10
     retries: 2
     fail_action: warn
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1500ms
 
 no_rollback_reason: A restarted service can't be un-restarted; it runs as it did before it leaked.

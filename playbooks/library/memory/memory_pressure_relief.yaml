@@ -1,6 +1,6 @@
 metadata:
   name: memory_pressure_relief
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     The host is under memory pressure: tasks stall on memory, psi memory some and full rise, reclaim
     and refaults slow every service, available memory is nearly gone, and one unit that may wait, a
@@ -45,6 +45,7 @@ parameters:
 diagnose:
   - name: memory_is_nearly_gone
     type: metric_check
+    ripens: true
     series: system.memory_percent
     condition: value > 90.0
   - name: tasks_stall

@@ -1,6 +1,6 @@
 metadata:
   name: memory_used_up_restart
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     The host's memory and swap are used up by one service that grows without end: memory percent is high,
     available memory is nearly gone, swap fills, and one process holds more than all others together, so that
@@ -47,6 +47,7 @@ parameters:
 diagnose:
   - name: memory_is_short
     type: metric_check
+    ripens: true
     series: system.memory_percent
     condition: value > 80.0
   - name: a_service_holds_the_most

@@ -1,6 +1,6 @@
 metadata:
   name: shared_memory_cleanup
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     /dev/shm is full: "could not resize shared memory segment: No space left on device", bus errors,
     parallel queries or workers fail, since programs that were killed left their shared memory segments
@@ -70,6 +70,7 @@ diagnose:
   # not even root may. Else nothing counts as left behind.
   - name: some_are_left_behind
     type: command
+    ripens: true
     argv: [find, /dev/shm, -xdev, -regextype, posix-extended, -type, f, "(", -mmin, "+${params.minutes}", "${params.names}", -o, -name, "psm_*", -o,
       -mmin, "-60", -size, "+8M", -links, "1", -iregex, "${params.measuring}", -exec, cmp, -s, "--bytes=8388608", "{}", /dev/zero, ";", ")",
       -exec, fuser, --silent, /proc/1/exe, ";", "!", -exec, fuser, --silent, "{}", ";", -print, -quit]

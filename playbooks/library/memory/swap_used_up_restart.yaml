@@ -1,6 +1,6 @@
 metadata:
   name: swap_used_up_restart
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     Swap is used up by one service while memory is still available: swap percent is high, a service that
     leaks was swapped out and holds most of the swap, and the next peak would find neither swap nor memory.
@@ -41,6 +41,7 @@ parameters:
 diagnose:
   - name: swap_is_nearly_full
     type: metric_check
+    ripens: true
     series: system.swap_percent
     condition: value > 80.0
   - name: memory_is_not_short

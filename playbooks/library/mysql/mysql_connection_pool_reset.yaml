@@ -1,6 +1,6 @@
 metadata:
   name: mysql_connection_pool_reset
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     MySQL or MariaDB has run out of connections because clients leak idle sessions: "Too many
     connections" (error 1040), Threads_connected is at max_connections, most of the process list
@@ -93,6 +93,7 @@ diagnose:
     expect: "result.exit == 0 ? result.stdout.startsWith('1') : result.can_not_be_told"
     reason: What the server does not tell speaks neither for nor against.
     timeout: 3500ms
+    ripens: true
 
   - name: most_sessions_of_a_full_user_sleep
     type: command

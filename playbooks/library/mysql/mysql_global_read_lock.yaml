@@ -1,6 +1,6 @@
 metadata:
   name: mysql_global_read_lock
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     MySQL or MariaDB answers every read, and every write of every table hangs: "Waiting for global read lock", "Waiting
     for backup lock", "Lock wait timeout exceeded" though no transaction holds a row. A backup or snapshot script took
@@ -29,8 +29,9 @@ metadata:
 diagnose:
   - name: writes_wait_for_a_global_lock
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${has(service.mysql_connect) ? service.mysql_connect : ['--connect-timeout=3']}", "--batch", "--skip-column-names", "--execute", "SELECT MAX(IF(state RLIKE '^Waiting for (global read|backup) lock', 2, state = 'Waiting for table metadata lock' AND time >= 2)) FROM information_schema.processlist"]
-    expect: "result.stdout.startsWith('2') ? true : result.stdout.startsWith('1') ? false : result.can_not_be_told"
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${has(service.mysql_connect) ? service.mysql_connect : ['--connect-timeout=3']}", "--batch", "--skip-column-names", "--execute", "SELECT MAX(state RLIKE '^Waiting for (global read|backup) lock') FROM information_schema.processlist"]
+    expect: result.stdout.startsWith('1')
     timeout: 3500ms
     reason: Those that gave up waiting are gone from the list until they try again. Who waits for one table's
       metadata has another trouble.
+    ripens: true

@@ -1,6 +1,6 @@
 metadata:
   name: mysql_idle_transaction_kill
-  version: "1.4.0"
+  version: "1.5.0"
   description: >
     A MySQL or MariaDB client began a transaction, changed rows and went to sleep without commit or
     rollback: an UPDATE of others fails, who get "Lock wait timeout exceeded; try restarting transaction" (1205), InnoDB
@@ -84,6 +84,7 @@ diagnose:
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE (p.command = 'Sleep' OR p.state = 'User sleep' AND p.info RLIKE '^[[:space:]]*(SELECT|DO)[[:space:]]+SLEEP[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})') AND (p.user NOT RLIKE '${params.spare_users}' OR p.user = 'root' AND p.host = 'localhost' AND ${params.superusers_too && params.in_the_way != '' ? '1' : '0'} = 1) AND (t.trx_rows_locked > 0 OR t.trx_rows_modified > 0) AND p.time >= 2) AS sleepers"]
     expect: result.stdout.startsWith('1')
     timeout: 3500ms
+    ripens: true
   - name: nobody_waits_for_a_metadata_lock
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) = 0 FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock'"]
@@ -161,5 +162,14 @@ verification:
     url: ${service.health_url}
     timeout_seconds: 5
     retries: 5
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1s
 
 no_rollback_reason: InnoDB rolls back what an ended session left open; its client begins anew.

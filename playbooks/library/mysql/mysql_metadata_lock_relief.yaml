@@ -1,6 +1,6 @@
 metadata:
   name: mysql_metadata_lock_relief
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     MySQL or MariaDB statements pile up in "Waiting for table metadata lock": an ALTER, DROP or
     TRUNCATE waits behind a transaction that a client left open, and every later read and write of
@@ -69,11 +69,13 @@ diagnose:
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock' AND time >= 2"]
     expect: result.stdout.startsWith('1')
     timeout: 3500ms
+    ripens: true
   - name: a_session_sleeps_in_a_transaction
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE p.command = 'Sleep' AND p.user NOT RLIKE '${params.spare_users}' AND p.time >= 2) AS sleepers"]
     expect: result.stdout.startsWith('1')
     timeout: 3500ms
+    ripens: true
 
 pre_execution_checks:
   - name: not_in_maintenance
@@ -137,5 +139,14 @@ verification:
     url: ${service.health_url}
     timeout_seconds: 5
     retries: 5
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1s
 
 no_rollback_reason: The server rolls back what an ended session left open; its client begins anew.

@@ -1,6 +1,6 @@
 metadata:
   name: mysql_slow_query_kill
-  version: "1.0.1"
+  version: "1.1.1"
   description: >
     A MySQL or MariaDB query has been running for far too long: a runaway report or a join without
     an index stands in the process list for minutes ("Sending data", "executing", "Creating sort
@@ -52,13 +52,35 @@ parameters:
     description: A regular expression over users that are left alone.
     default: "^(root|mysql|mariadb[.]sys|event_scheduler|system user|unauthenticated user|repl.*|.*backup.*|mysqldump|hale.*)$"
     pattern: "[A-Za-z0-9_.*?+|^$()\\[\\] -]*"
+  reported:
+    type: boolean
+    description: Whether a check calls the age of a query critical. The oldest are then ended from `reported_seconds` on,
+      if they began before the incident.
+    from: >-
+      incident.events.exists(e, e.message.matches('^check [^ ]+ fails: .*CRITICAL') && !e.message.matches('WARNING.*CRITICAL') &&
+      e.message.matches('(?i)(long|slow|oldest).*(quer|statement)|(quer|statement).* (running|runs|has run)') &&
+      e.message.matches('(?i)(quer|statement)[^|]*[ =(][1-9][0-9.]* ?(s|secs?|seconds?|mins?|minutes?|h|hours?)([^a-z]|$)'))
+    default: false
+  reported_at:
+    type: text
+    description: When the complaint began, in UTC.
+    from: incident.opened_at
+    default: "2000-01-01T00:00:00Z"
+    pattern: "[0-9T:.-]{19,}Z"
+  reported_seconds:
+    type: duration
+    description: How long a query may run whatever a check says.
+    default: 1m
+    min: 1
+    max: 604800
 
 diagnose:
   - name: a_read_runs_too_long
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time > ${params.query_seconds} AND id <> CONNECTION_ID() AND user NOT RLIKE '${params.spare_users}' AND info RLIKE '^[[:space:](]*(SELECT|WITH)[[:space:](]' AND info NOT LIKE '%SQL_NO_CACHE%' AND COALESCE(state, '') NOT LIKE 'Waiting for%lock%'"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time > LEAST(${params.query_seconds}, (SELECT GREATEST(${params.reported ? params.reported_seconds : params.query_seconds}, TIMESTAMPDIFF(SECOND, LEFT('${params.reported_at}', 19), UTC_TIMESTAMP()), FLOOR(0.9 * MAX(time))) FROM information_schema.processlist WHERE command IN ('Query', 'Execute'))) AND id <> CONNECTION_ID() AND user NOT RLIKE '${params.spare_users}' AND info RLIKE '^[[:space:](]*(SELECT|WITH)[[:space:](]' AND info NOT LIKE '%SQL_NO_CACHE%' AND COALESCE(state, '') NOT LIKE 'Waiting for%lock%'"]
     expect: result.stdout.startsWith('1')
     timeout: 3500ms
+    ripens: true
 
 pre_execution_checks:
   - name: not_in_maintenance
@@ -84,7 +106,7 @@ pre_execution_checks:
     reason: While every slot is taken one more is kept for an administrator; it may be in use for a moment.
   - name: a_read_still_runs_too_long
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time > ${params.query_seconds} AND id <> CONNECTION_ID() AND user NOT RLIKE '${params.spare_users}' AND info RLIKE '^[[:space:](]*(SELECT|WITH)[[:space:](]' AND info NOT LIKE '%SQL_NO_CACHE%' AND COALESCE(state, '') NOT LIKE 'Waiting for%lock%'"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time > LEAST(${params.query_seconds}, (SELECT GREATEST(${params.reported ? params.reported_seconds : params.query_seconds}, TIMESTAMPDIFF(SECOND, LEFT('${params.reported_at}', 19), UTC_TIMESTAMP()), FLOOR(0.9 * MAX(time))) FROM information_schema.processlist WHERE command IN ('Query', 'Execute'))) AND id <> CONNECTION_ID() AND user NOT RLIKE '${params.spare_users}' AND info RLIKE '^[[:space:](]*(SELECT|WITH)[[:space:](]' AND info NOT LIKE '%SQL_NO_CACHE%' AND COALESCE(state, '') NOT LIKE 'Waiting for%lock%'"]
     expect: result.stdout.startsWith('1')
     timeout_seconds: 10
     reason: What has ended meanwhile, a write, a dump or a schema change is nothing to be ended.
@@ -92,7 +114,7 @@ pre_execution_checks:
 steps:
   - name: find_runaways
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SET SESSION group_concat_max_len = 100000; SELECT COALESCE(GROUP_CONCAT('KILL QUERY ', id SEPARATOR '; '), 'DO 0') FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time > ${params.query_seconds} AND id <> CONNECTION_ID() AND user NOT RLIKE '${params.spare_users}' AND info RLIKE '^[[:space:](]*(SELECT|WITH)[[:space:](]' AND info NOT LIKE '%SQL_NO_CACHE%' AND COALESCE(state, '') NOT LIKE 'Waiting for%lock%'"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SET SESSION group_concat_max_len = 100000; SELECT COALESCE(GROUP_CONCAT('KILL QUERY ', id SEPARATOR '; '), 'DO 0') FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time > LEAST(${params.query_seconds}, (SELECT GREATEST(${params.reported ? params.reported_seconds : params.query_seconds}, TIMESTAMPDIFF(SECOND, LEFT('${params.reported_at}', 19), UTC_TIMESTAMP()), FLOOR(0.9 * MAX(time))) FROM information_schema.processlist WHERE command IN ('Query', 'Execute'))) AND id <> CONNECTION_ID() AND user NOT RLIKE '${params.spare_users}' AND info RLIKE '^[[:space:](]*(SELECT|WITH)[[:space:](]' AND info NOT LIKE '%SQL_NO_CACHE%' AND COALESCE(state, '') NOT LIKE 'Waiting for%lock%'"]
     expect: result.stdout.matches('^(DO 0|KILL QUERY [0-9]+(; KILL QUERY [0-9]+)*)\\s*$')
     timeout_seconds: 10
     fail_action: escalate
@@ -118,5 +140,14 @@ verification:
     url: ${service.health_url}
     timeout_seconds: 5
     retries: 5
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1s
 
 no_rollback_reason: A statement that only reads has changed nothing and can be sent again.

@@ -1,6 +1,6 @@
 metadata:
   name: nginx_service_restart
-  version: "1.6.4"
+  version: "1.7.0"
   description: >
     nginx is gone or hangs: its master process died or was killed, nginx.service has failed, its
     workers are stopped, and its health check gets "connection refused", a reset or no answer in
@@ -54,9 +54,10 @@ diagnose:
     when: has(service.health_url)
     argv: [curl, -s, --http1.1, -H, "Host:", -o, /dev/null, -m, "${params.patience == '0.5' ? '0.5' : '1'}", "${service.health_url}"]
     expect_exit: [7, 28, 52, 55, 56]
+    expect: result.exit in [7, 28] || !incident.events.exists(e, e.message.contains('worker_connections are not enough'))
     timeout: 3500ms
     reason: A request that names no host is refused by nginx itself, at once, also while its upstream hangs. An nginx that
-      does so needs no restart.
+      does so needs no restart, nor one that hangs up for lack of slots.
   - name: probe_configuration_is_valid
     type: command
     when: >-

@@ -1,6 +1,6 @@
 metadata:
   name: nginx_worker_connections_raise
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     nginx runs out of connection slots under real load: "worker_connections are not enough" and
     "reusing connections" are logged, new clients are dropped, reset or wait, while upstream and
@@ -87,7 +87,7 @@ diagnose:
     timeout: 3500ms
   - name: the_directive_is_there_and_lower
     type: command
-    argv: [sed, -n, -E, "s/^[[:space:]]*worker_connections[[:space:]]+([0-9]+);.*/\\1/p", "${params.configuration}"]
+    argv: [sed, -n, -E, "s/^[^#]*worker_connections[[:space:]]+([0-9]+);.*/\\1/p", "${params.configuration}"]
     expect: "result.stdout.matches('^[0-9]+$') && int(result.stdout) < params.connections ? null : false"
   - name: probe_master_process_runs
     type: process
@@ -131,13 +131,13 @@ pre_execution_checks:
     reason: Only an nginx that has too few is given more.
   - name: the_directive_stands_there_once
     type: command
-    argv: [grep, -E, -c, "^[[:space:]]*worker_connections[[:space:]]+[0-9]+;", "${params.configuration}"]
+    argv: [grep, -E, -c, "^[^#]*worker_connections[[:space:]]+[0-9]+;", "${params.configuration}"]
     expect: "result.stdout == '1'"
     fail_action: escalate
     reason: Where it stands elsewhere or not at all, a person has to edit the file.
   - name: it_is_lower_now
     type: command
-    argv: [sed, -n, -E, "s/^[[:space:]]*worker_connections[[:space:]]+([0-9]+);.*/\\1/p", "${params.configuration}"]
+    argv: [sed, -n, -E, "s/^[^#]*worker_connections[[:space:]]+([0-9]+);.*/\\1/p", "${params.configuration}"]
     expect: result.stdout.matches('^[0-9]+$') && int(result.stdout) < params.connections
     fail_action: escalate
     reason: What is not enough after it was raised needs a person, or more hosts.
@@ -150,7 +150,7 @@ steps:
     fail_action: escalate
   - name: raise_it
     type: command
-    argv: [sed, -i, -E, "s/^([[:space:]]*worker_connections[[:space:]]+)[0-9]+;/\\1${params.connections};/", "${params.configuration}"]
+    argv: [sed, -i, -E, "s/^([^#]*worker_connections[[:space:]]+)[0-9]+;/\\1${params.connections};/", "${params.configuration}"]
     timeout_seconds: 10
   - name: test_the_configuration
     type: command

@@ -1,6 +1,6 @@
 metadata:
   name: postgres_connection_pool_reset
-  version: "1.3.0"
+  version: "1.4.0"
   description: >
     The PostgreSQL connection pool is exhausted because clients leak idle sessions: connections
     are close to or at max_connections, utilization is near 100 percent, most sessions are idle,
@@ -85,6 +85,7 @@ diagnose:
     expect: result.rows[0].short
     reason: A role and a database may have a limit of their own, and be out of slots where the server has plenty. While
       slots are left only sessions that rest for long are ended, so that without such there is nothing to do.
+    ripens: true
   - name: most_sessions_are_idle
     type: sql_query
     query: >

@@ -1,6 +1,6 @@
 metadata:
   name: postgres_data_corruption
-  version: "1.0.1"
+  version: "1.1.0"
   description: >
     PostgreSQL reads damaged data: "invalid page in block", "page verification failed, calculated
     checksum", "could not read block", "missing chunk number for toast value", "could not locate a
@@ -24,3 +24,10 @@ metadata:
   max_route: escalate
   references:
     - https://www.postgresql.org/docs/current/checksums.html
+
+diagnose:
+  - name: damage_is_spoken_of
+    type: condition
+    condition: >-
+      ([incident.title] + incident.events.map(e, e.message) + incident.anomalies.map(a, a.metric)).exists(said,
+      said.matches('(?i)invalid page|checksum|could not read block|chunk number|checkpoint record|PANIC|corrupt(ion|ed data)'))

@@ -1,6 +1,6 @@
 metadata:
   name: postgres_idle_in_transaction_kill
-  version: "1.3.3"
+  version: "1.4.0"
   description: >
     PostgreSQL sessions sit idle in transaction: a client began a transaction and went away
     without commit or rollback. They hold row locks that others wait for, keep autovacuum from
@@ -21,12 +21,13 @@ metadata:
       - { metric: database.longest_transaction_seconds, direction: above }
       - { metric: database.waiting_locks, direction: above }
       - { metric: "pg_stat_activity_max_tx_duration*", direction: above }
+      - { metric: check.state, direction: above }
     logs:
       - "terminating connection due to idle-in-transaction timeout"
       - "idle in transaction"
   max_route: execute
   scope: service
-  max_duration: 2m
+  max_duration: 4m
   references:
     - https://www.postgresql.org/docs/current/monitoring-stats.html#MONITORING-PG-STAT-ACTIVITY-VIEW
   compliance: [soc2_cc7.4]
@@ -89,6 +90,7 @@ diagnose:
     reason: Whether one that has just got into somebody's way is forgotten shows a moment later; on a busy server each
       is in somebody's way for some milliseconds between two statements. Of a superuser's, which
       may hold the snapshot of a dump, only those count that others wait for.
+    ripens: true
 
 pre_execution_checks:
   - name: not_in_maintenance
@@ -220,6 +222,10 @@ steps:
       - ${params.when_blocking_many_idle_seconds}
       - "${params.superusers_too && !checks.who_sits_at_a_client.stdout.matches('(?m)^(pts|tty)')}"
     expect_rows: 1
+    expect: result.rows[0].terminated > 0
+    retries: 40
+    retry_delay: 400ms
+    reason: Who waits may have given up a moment ago, and comes back.
     timeout_seconds: 10
     fail_action: escalate
 
@@ -283,5 +289,14 @@ verification:
     url: ${service.health_url}
     timeout_seconds: 5
     retries: 3
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1s
 
 no_rollback_reason: The server rolls back what an ended session left open; the client begins anew.

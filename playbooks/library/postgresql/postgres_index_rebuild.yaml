@@ -1,6 +1,6 @@
 metadata:
   name: postgres_index_rebuild
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     An index of PostgreSQL is damaged after a power cut or a crash of the host, and queries that use it
     fail: index "orders_customer" contains unexpected zero page at block 3, "Please REINDEX it". The
@@ -62,7 +62,7 @@ diagnose:
   - name: the_server_answers_and_does_not_recover
     type: command
     argv: [runuser, -u, "${params.owner}", --, psql, --no-psqlrc, -qAt, "${params.connect}", -c, "SELECT pg_is_in_recovery()"]
-    expect: "params.told == '' ? null : result.stdout.trim() == 'f'"
+    expect: "params.told != '' && result.stdout.trim() == 'f'"
     timeout: 3500ms
     reason: A standby gets its indexes from its primary.
 

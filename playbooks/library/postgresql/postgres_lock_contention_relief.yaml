@@ -1,6 +1,6 @@
 metadata:
   name: postgres_lock_contention_relief
-  version: "1.1.0"
+  version: "1.2.1"
   description: >
     PostgreSQL statements queue behind a lock: waiting locks rise, one session blocks many others,
     deadlocks are detected and "still waiting for ShareLock", "AccessExclusiveLock" or "canceling
@@ -18,6 +18,7 @@ metadata:
     series:
       - { metric: database.longest_lock_wait_seconds, direction: above }
       - { metric: database.waiting_locks, direction: above }
+      - { metric: check.state, direction: above }
       - { metric: database.deadlocks, direction: above }
       - { metric: "pg_locks_count*", direction: above }
     logs:
@@ -57,17 +58,28 @@ parameters:
     description: Whether a statement that has written is cancelled as well. One that only reads
       loses nothing but its time.
     default: false
+  clients_give_up:
+    type: boolean
+    description: Whether those who wait run into timeouts. None of them waits for long then, and it counts how long the statement in their way has run.
+    from: "incident.events.exists(e, e.message.matches('due to (lock|statement) timeout|^check .* fails: .*did not end within'))"
+    default: false
+  locking_read:
+    type: text
+    description: What a statement looks like that has a transaction id only because it locks the rows it reads.
+    default: '^\s*(begin\s*;\s*)?select\y[^;]*\yfor\s+(share|update)\y[^;]*;?\s*(commit\s*;?\s*)?$'
 
 diagnose:
   - name: statements_queue
     type: sql_query
     query: >
       SELECT count(*) AS waiting FROM pg_stat_activity
-      WHERE wait_event_type = 'Lock' AND wait_event <> 'advisory' AND state_change < clock_timestamp() - interval '2s'
+      WHERE wait_event_type = 'Lock' AND wait_event <> 'advisory' AND ($1::boolean OR state_change < clock_timestamp() - interval '2s')
         AND NOT 0 = ANY (pg_blocking_pids(pid))
+    bind: ["${params.clients_give_up}"]
     expect: result.rows[0].waiting > 0
     reason: What waits for a prepared transaction, which has no session, is not helped by ending one; and who waits
       for an advisory lock does so by a rule of his application.
+    ripens: true
   - name: a_running_statement_heads_the_queue
     type: sql_query
     query: >
@@ -79,14 +91,20 @@ diagnose:
       WHERE a.pid IN (SELECT blocker FROM waiting) AND a.pid NOT IN (SELECT pid FROM waiting)
         AND a.backend_type = 'client backend'
         AND a.state NOT LIKE 'idle in transaction%'
-        AND (a.backend_xid IS NULL OR $2::boolean OR a.wait_event = 'PgSleep' AND a.query ~* $3::text
+        AND (a.backend_xid IS NULL OR $2::boolean OR a.xact_start = a.query_start AND a.query ~* $4::text
+               AND NOT EXISTS (SELECT FROM pg_locks l WHERE l.pid = a.pid AND l.locktype = 'relation'
+                               AND l.mode NOT IN ('AccessShareLock', 'RowShareLock'))
+             OR a.wait_event = 'PgSleep' AND a.query ~* $3::text
              AND NOT (SELECT rolsuper FROM pg_roles WHERE oid = a.usesysid))
+        AND a.query_start < clock_timestamp() - interval '2s'
         AND a.application_name !~* $1::text
     bind:
       - ${params.spare_applications}
       - ${params.writers_too}
       - ${params.asleep}
+      - ${params.locking_read}
     expect: result.rows[0].heads > 0
+    ripens: true
 
 pre_execution_checks:
   - name: not_in_maintenance
@@ -114,6 +132,8 @@ pre_execution_checks:
     expect: result.rows[0].waiting > 0
     timeout_seconds: 5
     reason: A queue that has dissolved needs nothing.
+    retries: 20
+    retry_delay: 500ms
 
 steps:
   - name: release_the_head_of_the_queue
@@ -125,7 +145,9 @@ steps:
         FROM pg_stat_activity
         WHERE wait_event_type = 'Lock' AND wait_event <> 'advisory'
       ), heads AS (
-        SELECT blocker AS pid, extract(epoch FROM max(since)) AS seconds FROM waiting
+        SELECT blocker AS pid, extract(epoch FROM greatest(max(since),
+                 (SELECT clock_timestamp() - b.state_change FROM pg_stat_activity b WHERE b.pid = blocker AND $6::boolean))) AS seconds
+        FROM waiting
         WHERE blocker NOT IN (SELECT pid FROM waiting)
         GROUP BY blocker
       ), released AS MATERIALIZED (
@@ -137,7 +159,10 @@ steps:
         WHERE a.backend_type = 'client backend'
           AND NOT r.rolsuper AND NOT r.rolreplication
           AND a.application_name !~* $2::text
-          AND (h.seconds >= $1::float8 AND (a.backend_xid IS NULL OR a.state LIKE 'idle in transaction%' OR $3::boolean)
+          AND (h.seconds >= $1::float8 AND (a.backend_xid IS NULL OR a.state LIKE 'idle in transaction%' OR $3::boolean
+                                            OR a.xact_start = a.query_start AND a.query ~* $7::text
+                                              AND NOT EXISTS (SELECT FROM pg_locks l WHERE l.pid = a.pid AND l.locktype = 'relation'
+                                                              AND l.mode NOT IN ('AccessShareLock', 'RowShareLock')))
                OR h.seconds >= $4::float8 AND a.wait_event = 'PgSleep' AND a.query ~* $5::text)
       )
       SELECT count(*) FILTER (WHERE done) AS released FROM released
@@ -147,11 +172,13 @@ steps:
       - ${params.writers_too}
       - ${params.sleeping_seconds}
       - ${params.asleep}
+      - ${params.clients_give_up}
+      - ${params.locking_read}
     expect_rows: 1
     expect: result.rows[0].released > 0
     timeout_seconds: 10
-    retries: 40
-    retry_delay: 2s
+    retries: 60
+    retry_delay: 1300ms
     reason: The queue is given until it has waited for `blocking_seconds`. Where a writer heads
       the queue that still does something, or a superuser, a person decides.
     fail_action: escalate
@@ -175,5 +202,14 @@ verification:
     query: SELECT 1
     expect_rows: 1
     timeout_seconds: 5
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1s
 
 no_rollback_reason: The server rolls back what the released session had open; it can be sent again.

@@ -1,6 +1,6 @@
 metadata:
   name: postgres_long_query_terminate
-  version: "1.0.1"
+  version: "1.1.1"
   description: >
     A PostgreSQL query has been running for far too long: a runaway report, a missing index or a
     cartesian join keeps a backend active, the longest transaction grows, CPU and temporary files
@@ -21,7 +21,9 @@ metadata:
       - { metric: database.connections_active, direction: above }
       - { metric: database.temporary_bytes, direction: above }
       - { metric: "pg_stat_activity_max_tx_duration*", direction: above }
+      - { metric: check.state, direction: above }
     logs:
+      - "(long|longest|slow|oldest)[-_ ](running )?quer(y|ies)"
       - "query of application .* has been running for .* longer than"
       - "canceling statement due to statement timeout"
       - "duration: [0-9]{6,}"
@@ -47,6 +49,21 @@ parameters:
     description: Whether transactions that have written are ended as well. Those that only read lose
       nothing but their time.
     default: false
+  reported:
+    type: boolean
+    description: Whether a check calls the age of a query critical. The oldest are then ended from `reported_seconds` on,
+      if they began before the incident.
+    from: >-
+      incident.events.exists(e, e.message.matches('^check [^ ]+ fails: .*CRITICAL') && !e.message.matches('WARNING.*CRITICAL') &&
+      e.message.matches('(?i)(long|slow|oldest).*(quer|statement)|(quer|statement).* (running|runs|has run)') &&
+      e.message.matches('(?i)(quer|statement)[^|]*[ =(][1-9][0-9.]* ?(s|secs?|seconds?|mins?|minutes?|h|hours?)([^a-z]|$)'))
+    default: false
+  reported_seconds:
+    type: duration
+    description: How long a query may run whatever a check says.
+    default: 1m
+    min: 1
+    max: 604800
 
 diagnose:
   - name: a_query_runs_too_long
@@ -62,12 +79,18 @@ diagnose:
         AND a.application_name !~* $2::text
         AND a.query !~* '^ *(vacuum|analyze|create +(unique +)?index|reindex|cluster|alter|copy)'
         AND (a.backend_xid IS NULL OR $3::boolean)
-        AND a.query_start < clock_timestamp() - make_interval(secs => $1::float8)
+        AND a.query_start < clock_timestamp() - make_interval(secs => least($1::float8, (
+              SELECT greatest($4::float8, extract(epoch FROM clock_timestamp() - $5::text::timestamptz)::float8,
+                              0.9 * extract(epoch FROM clock_timestamp() - min(query_start))::float8)
+              FROM pg_stat_activity WHERE backend_type = 'client backend' AND state = 'active')))
     bind:
       - ${params.query_seconds}
       - ${params.spare_applications}
       - ${params.writers_too}
+      - "${params.reported ? params.reported_seconds : params.query_seconds}"
+      - ${incident.opened_at}
     expect: result.rows[0].runaways > 0
+    ripens: true
   - name: the_longest_transaction_is_no_backup
     type: sql_query
     query: >
@@ -97,6 +120,19 @@ pre_execution_checks:
     timeout_seconds: 5
     fail_action: escalate
     reason: A database that does not answer has another problem.
+  - name: too_old
+    type: sql_query
+    query: >
+      SELECT extract(epoch FROM clock_timestamp())::float8 - least($1::float8, (
+              SELECT greatest($2::float8, extract(epoch FROM clock_timestamp() - $3::text::timestamptz)::float8,
+                              0.9 * extract(epoch FROM clock_timestamp() - min(query_start))::float8)
+              FROM pg_stat_activity WHERE backend_type = 'client backend' AND state = 'active')) AS before
+    bind:
+      - ${params.query_seconds}
+      - "${params.reported ? params.reported_seconds : params.query_seconds}"
+      - ${incident.opened_at}
+    expect_rows: 1
+    timeout_seconds: 5
   - name: somebody_runs_too_long
     type: sql_query
     query: >
@@ -109,9 +145,9 @@ pre_execution_checks:
         AND a.application_name !~* $2::text
         AND a.query !~* '^ *(vacuum|analyze|create +(unique +)?index|reindex|cluster|alter|copy)'
         AND (a.backend_xid IS NULL OR $3::boolean)
-        AND a.query_start < clock_timestamp() - make_interval(secs => $1::float8)
+        AND a.query_start < to_timestamp($1::float8)
     bind:
-      - ${params.query_seconds}
+      - ${checks.too_old.rows[0].before}
       - ${params.spare_applications}
       - ${params.writers_too}
     expect_rows: 1
@@ -135,11 +171,11 @@ steps:
           AND a.application_name !~* $2::text
           AND a.query !~* '^ *(vacuum|analyze|create +(unique +)?index|reindex|cluster|alter|copy)'
           AND (a.backend_xid IS NULL OR $3::boolean)
-          AND a.query_start < clock_timestamp() - make_interval(secs => $1::float8)
+          AND a.query_start < to_timestamp($1::float8)
       )
       SELECT count(*) FILTER (WHERE done) AS cancelled FROM cancelled
     bind:
-      - ${params.query_seconds}
+      - ${checks.too_old.rows[0].before}
       - ${params.spare_applications}
       - ${params.writers_too}
     expect_rows: 1
@@ -148,7 +184,7 @@ steps:
   - name: let_them_end
     type: wait
     when: steps.cancel_long_queries.rows[0].cancelled > 0
-    duration: 5s
+    duration: 2s
   - name: terminate_those_that_stayed
     type: sql_query
     writes: true
@@ -164,11 +200,11 @@ steps:
           AND a.application_name !~* $2::text
           AND a.query !~* '^ *(vacuum|analyze|create +(unique +)?index|reindex|cluster|alter|copy)'
           AND (a.backend_xid IS NULL OR $3::boolean)
-          AND a.query_start < clock_timestamp() - make_interval(secs => $1::float8)
+          AND a.query_start < to_timestamp($1::float8)
       )
       SELECT count(*) FILTER (WHERE done) AS terminated FROM ended
     bind:
-      - ${params.query_seconds}
+      - ${checks.too_old.rows[0].before}
       - ${params.spare_applications}
       - ${params.writers_too}
     expect_rows: 1
@@ -189,9 +225,9 @@ verification:
         AND a.application_name !~* $2::text
         AND a.query !~* '^ *(vacuum|analyze|create +(unique +)?index|reindex|cluster|alter|copy)'
         AND (a.backend_xid IS NULL OR $3::boolean)
-        AND a.query_start < clock_timestamp() - make_interval(secs => $1::float8)
+        AND a.query_start < to_timestamp($1::float8)
     bind:
-      - ${params.query_seconds}
+      - ${checks.too_old.rows[0].before}
       - ${params.spare_applications}
       - ${params.writers_too}
     expect_rows: 1
@@ -205,5 +241,14 @@ verification:
     query: SELECT 1
     expect_rows: 1
     timeout_seconds: 5
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1s
 
 no_rollback_reason: A cancelled query is rolled back by the server and can be sent again.

@@ -1,6 +1,6 @@
 metadata:
   name: postgres_prepared_transaction_rollback
-  version: "1.0.1"
+  version: "1.1.0"
   description: >
     An orphaned two-phase transaction of PostgreSQL holds its locks and the xmin horizon: PREPARE
     TRANSACTION was never followed by COMMIT PREPARED because the transaction manager died.
@@ -48,6 +48,7 @@ diagnose:
       WHERE prepared < clock_timestamp() - make_interval(secs => $1::float8)
     bind: ["${params.older_than}"]
     expect: result.rows[0].old > 0
+    ripens: true
 
 pre_execution_checks:
   - name: not_in_maintenance

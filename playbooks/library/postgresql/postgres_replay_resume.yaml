@@ -1,6 +1,6 @@
 metadata:
   name: postgres_replay_resume
-  version: "1.0.1"
+  version: "1.1.1"
   description: >
     A PostgreSQL standby falls behind although it receives everything, because its WAL replay was
     paused by pg_wal_replay_pause() and nobody resumed it: a snapshot or backup job died half way,
@@ -38,6 +38,12 @@ parameters:
     default: 10m
     min: 1
     max: 604800
+  user:
+    type: text
+    description: The user that the server runs as, who does what Hale's role may not.
+    from: service.user
+    default: postgres
+    pattern: "[a-z_][a-z0-9_-]*"
 
 diagnose:
   - name: replay_is_paused
@@ -60,6 +66,12 @@ diagnose:
          AND xact_start < clock_timestamp() - interval '1 second'
     expect: result.rows[0].sessions == 0
     reason: Whoever paused it may be at it, and save what the primary has lost.
+  - name: the_pause_has_lasted
+    type: sql_query
+    query: >
+      SELECT coalesce(pg_last_xact_replay_timestamp() < clock_timestamp() - make_interval(secs => $1::float8), true) AS forgotten
+    bind: ["${params.forgotten_after}"]
+    expect: result.rows[0].forgotten
 
 pre_execution_checks:
   - name: not_in_maintenance
@@ -113,13 +125,57 @@ pre_execution_checks:
     timeout_seconds: 5
     fail_action: escalate
     reason: What a dump or a report reads may be dropped or changed by what was received meanwhile.
+  - name: it_has_no_recovery_target
+    type: sql_query
+    query: SELECT count(*) AS targets FROM pg_settings WHERE name ~ '^recovery_target(_lsn|_name|_time|_xid)?$' AND setting <> ''
+    expect: result.rows[0].targets == 0
+    timeout_seconds: 5
+    fail_action: escalate
+    reason: A restore that is resumed at its target is promoted.
+  - name: no_psql_is_connected
+    type: sql_query
+    query: SELECT count(*) AS sessions FROM pg_stat_activity WHERE application_name = 'psql'
+    expect: result.rows[0].sessions == 0
+    timeout_seconds: 5
+    retries: 2
+    retry_delay: 300ms
+    fail_action: escalate
+    reason: Whoever saves what the primary has lost is idle between two statements.
+  - name: server
+    type: sql_query
+    query: >
+      SELECT current_setting('port') AS port, extract(epoch FROM pg_postmaster_start_time())::text AS started,
+             has_function_privilege('pg_wal_replay_resume()', 'EXECUTE') AS may
+      FROM pg_roles WHERE rolname = current_user
+    expect_rows: 1
+    timeout_seconds: 5
+  - name: its_own_user_reaches_it
+    type: command
+    when: "!checks.server.rows[0].may"
+    argv: [runuser, -u, "${params.user}", --, env, "PGDATABASE=postgres", "PGOPTIONS=-c search_path=pg_catalog -c role=none",
+      psql, -XqAtw, --set=ON_ERROR_STOP=1, "--port=${checks.server.rows[0].port}"]
+    stdin: SELECT extract(epoch FROM pg_postmaster_start_time())
+    expect: result.stdout.trim() == checks.server.rows[0].started
+    timeout_seconds: 10
+    fail_action: escalate
+    reason: Hale's role lacks the right, and on a server of another host it has to be granted.
 
 steps:
   - name: resume_replay
     type: sql_query
+    when: "checks.server.rows[0].may"
     query: SELECT pg_wal_replay_resume()::text AS resumed
     expect_rows: 1
     timeout_seconds: 10
+    fail_action: escalate
+  - name: resume_as_its_own_user
+    type: command
+    when: "!checks.server.rows[0].may"
+    argv: [runuser, -u, "${params.user}", --, env, "PGDATABASE=postgres", "PGOPTIONS=-c search_path=pg_catalog -c role=none",
+      psql, -XqAtw, --set=ON_ERROR_STOP=1, "--port=${checks.server.rows[0].port}"]
+    stdin: |
+      SELECT pg_wal_replay_resume();
+    timeout_seconds: 30
     fail_action: escalate
 
 verification:
@@ -149,10 +205,30 @@ verification:
     query: SELECT 1
     expect_rows: 1
     timeout_seconds: 5
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1s
+    fail_action: escalate
 
 rollback:
   - name: pause_again
     type: sql_query
+    when: "checks.server.rows[0].may"
     query: SELECT pg_wal_replay_pause()::text AS paused
     undoes: resume_replay
+    timeout_seconds: 10
+  - name: pause_as_its_own_user
+    type: command
+    when: "!checks.server.rows[0].may"
+    argv: [runuser, -u, "${params.user}", --, env, "PGDATABASE=postgres", "PGOPTIONS=-c search_path=pg_catalog -c role=none",
+      psql, -XqAtw, --set=ON_ERROR_STOP=1, "--port=${checks.server.rows[0].port}"]
+    stdin: |
+      SELECT pg_wal_replay_pause();
+    undoes: resume_as_its_own_user
     timeout_seconds: 10

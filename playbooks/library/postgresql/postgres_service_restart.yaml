@@ -1,6 +1,6 @@
 metadata:
   name: postgres_service_restart
-  version: "1.6.2"
+  version: "1.7.0"
   description: >
     PostgreSQL is down: its postmaster was killed, crashed or is stopped, nothing listens on its
     port or socket, clients hear "connection refused", "server closed the connection unexpectedly"
@@ -62,12 +62,17 @@ parameters:
     default: 10
     min: 0
     max: 10000
+  as_its_user:
+    type: text_list
+    description: Options of setpriv for pg_isready. Asked by another user than its own, the server logs a failed authentication.
+    from: "service.?unit.orValue('').startsWith('postgresql@') ? ['--reuid=postgres', '--regid=postgres', '--clear-groups', '--reset-env'] : ['--']"
+    default: ["--"]
 
 diagnose:
   - name: nothing_answers
     type: command
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(postgres|pgsql|patroni|timescale|enterprisedb)') || service.?port.orValue(0) == 5432 || has(service.postgres_connect)"
-    argv: [pg_isready, --username=postgres, -t, "1", "${params.connect}"]
+    argv: [setpriv, "${params.as_its_user}", pg_isready, --username=postgres, -t, "1", "${params.connect}"]
     expect_exit: 2
     expect: "result.exit == 2 && !(has(service.port) || has(service.postgres_connect)) && has(service.unit) ? result.can_not_be_told : true"
     timeout: 3500ms
@@ -308,7 +313,7 @@ pre_execution_checks:
     when: >-
       !(has(service.unit) && checks.?what_its_processes_do.?stdout.orValue('').matches('(?m)^T[^ ]* +' + service.unit + ' *$') && !(has(service.port) || has(service.postgres_connect))) &&
       !checks.?its_main_program.?stdout.orValue('').matches('^(postgres|postmaster|edb-postgres) +T')
-    argv: [pg_isready, --username=postgres, -t, "2", "${params.connect}"]
+    argv: [setpriv, "${params.as_its_user}", pg_isready, --username=postgres, -t, "2", "${params.connect}"]
     expect_exit: 2
     timeout_seconds: 10
     reason: A server that answers, or is on its way up, is left alone. One that a signal stopped answers nobody.
@@ -401,7 +406,7 @@ steps:
   - name: look_again
     type: command
     when: "!(has(service.unit) && checks.?what_its_processes_do.?stdout.orValue('').matches('(?m)^T[^ ]* +' + service.unit + ' *$') && !(has(service.port) || has(service.postgres_connect)))"
-    argv: [pg_isready, --username=postgres, -t, "3", "${params.connect}"]
+    argv: [setpriv, "${params.as_its_user}", pg_isready, --username=postgres, -t, "3", "${params.connect}"]
     expect_exit: [0, 1, 2, 3]
     timeout_seconds: 10
     retries: 1
@@ -495,7 +500,7 @@ verification:
   - name: it_accepts_connections
     type: command
     when: "!(has(service.unit) && checks.?what_its_processes_do.?stdout.orValue('').matches('(?m)^T[^ ]* +' + service.unit + ' *$') && !(has(service.port) || has(service.postgres_connect)))"
-    argv: [pg_isready, --username=postgres, -t, "3", "${params.connect}"]
+    argv: [setpriv, "${params.as_its_user}", pg_isready, --username=postgres, -t, "3", "${params.connect}"]
     timeout_seconds: 10
     retries: 60
     retry_delay: 2s

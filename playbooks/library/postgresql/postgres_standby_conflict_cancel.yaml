@@ -1,6 +1,6 @@
 metadata:
   name: postgres_standby_conflict_cancel
-  version: "1.1.1"
+  version: "1.2.0"
   description: >
     A PostgreSQL hot standby can't replay because a long query or an open transaction on the
     replica conflicts with it: "recovery still waiting after", "recovery conflict on snapshot",
@@ -110,6 +110,7 @@ diagnose:
       - ${params.spare_applications}
     expect: "result.rows[0].sessions > 0 ? true : result.rows[0].idle > 0 ? result.can_not_be_told : false"
     reason: Whether one that has just got into its way is forgotten shows a moment later.
+    ripens: true
 
 pre_execution_checks:
   - name: not_in_maintenance
@@ -265,5 +266,14 @@ verification:
     query: SELECT 1
     expect_rows: 1
     timeout_seconds: 5
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1s
 
 no_rollback_reason: A cancelled query of a standby has changed nothing and can be sent again.

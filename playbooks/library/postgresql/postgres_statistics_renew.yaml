@@ -1,6 +1,6 @@
 metadata:
   name: postgres_statistics_renew
-  version: "1.0.1"
+  version: "1.1.0"
   description: >
     A query or report of PostgreSQL that took milliseconds takes seconds or minutes since a table was loaded, imported or
     changed at large: "canceling statement due to statement timeout", "takes longer than", nobody waits for a lock. The
@@ -56,7 +56,9 @@ diagnose:
       \connect :"busiest"
       SET search_path = pg_catalog;
       SELECT count(*) FROM pg_stat_user_tables WHERE n_mod_since_analyze > 1000 + n_live_tup / 5;
-    expect: result.stdout.trim() != '0'
+    expect: >-
+      result.stdout.trim() != '0' &&
+      (incident.events.exists(e, e.message.startsWith('check ') && !e.message.matches('FATAL|connection to server')) || has(service.health_url))
     timeout: 3500ms
   - name: nobody_waits_for_a_lock
     type: sql_query

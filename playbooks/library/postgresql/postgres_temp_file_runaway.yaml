@@ -1,6 +1,6 @@
 metadata:
   name: postgres_temp_file_runaway
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     A PostgreSQL query writes huge temporary files: a sort, hash or cartesian join spills into
     pgsql_tmp, temporary bytes soar, the disk or the temporary tablespace fills, and
@@ -60,6 +60,7 @@ diagnose:
     bind: ["${params.session_bytes}"]
     expect: result.rows[0].huge
     timeout: 3s
+    ripens: true
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -1,6 +1,6 @@
 metadata:
   name: postgres_wal_archival_recovery
-  version: "1.2.1"
+  version: "1.3.1"
   description: >
     PostgreSQL WAL archiving fails: archive_command returns an error, "archive command failed with
     exit code", archiver failures rise, WAL segment files pile up in pg_wal and the database volume
@@ -46,6 +46,11 @@ parameters:
     from: service.archive_owner
     default: postgres
     pattern: "[a-z_][a-z0-9_-]*"
+  as_its_user:
+    type: text_list
+    description: Options of setpriv for pg_isready. Asked by another user than its own, the server logs a failed authentication.
+    from: "service.?unit.orValue('').startsWith('postgresql@') ? ['--reuid=postgres', '--regid=postgres', '--clear-groups', '--reset-env'] : ['--']"
+    default: ["--"]
 
 diagnose:
   - name: archiving_fails
@@ -55,10 +60,11 @@ diagnose:
              AND (last_archived_time IS NULL OR last_failed_time > last_archived_time) AS failing
       FROM pg_stat_archiver
     expect: result.rows[0].failing
+    ripens: true
   - name: the_database_answers
     type: command
     when: has(service.port) || has(service.postgres_connect)
-    argv: [pg_isready, --username=postgres, -t, "1", "${has(service.postgres_connect) ? service.postgres_connect : ['-p', string(service.port)]}"]
+    argv: [setpriv, "${params.as_its_user}", pg_isready, --username=postgres, -t, "1", "${has(service.postgres_connect) ? service.postgres_connect : ['-p', string(service.port)]}"]
     expect_exit: [0, 1, 2, 3]
     expect: "result.exit in [1, 2] ? false : null"
     timeout: 3500ms
@@ -131,7 +137,7 @@ pre_execution_checks:
       SELECT CASE WHEN $1::text <> '' THEN $1::text
                   WHEN current_setting('archive_command') ~ '(ssh|scp|sftp|rclone|@|:/)' THEN ''
                   ELSE coalesce(substring(current_setting('archive_command') FROM '(?:^|[[:space:]"''=>])(/[A-Za-z0-9_./-]+)/%f'), '') END AS directory,
-             coalesce(last_archived_wal, '-') AS last_one
+             coalesce(last_archived_wal, '-') AS last_one, extract(epoch FROM pg_postmaster_start_time())::text AS started
       FROM pg_stat_archiver
     bind: ["${params.archive_dir}"]
     expect_rows: 1
@@ -152,6 +158,17 @@ pre_execution_checks:
     expect_exit: [0, 1]
     timeout_seconds: 5
     fail_action: warn
+  - name: it_is_a_place_for_an_archive
+    type: command
+    when: checks.?it_is_there.?exit.orValue(0) == 1 || checks.?it_is_there.?stdout.orValue('').trim() in ['root', 'UNKNOWN']
+    argv: [realpath, -m, --, "${checks.where_it_archives_to.rows[0].directory}"]
+    expect: >-
+      checks.where_it_archives_to.rows[0].directory in [result.stdout.trim(), result.stdout.trim() + '/'] && (params.archive_dir != '' ||
+      result.stdout.matches('^/(srv|mnt|media|(pg)?data[0-9]*|backups?|archives?|var/backups|var/lib/(postgresql|pgsql))/|^(/var/lib)?/(pg|wal)[_-]?(wal|archive)(/|$)')
+      && result.stdout.matches('(?i)[/_-](pg)?(wal|xlog|archiv|pitr|backup)') && !result.stdout.contains('/.'))
+    timeout_seconds: 5
+    fail_action: escalate
+    reason: Who may set archive_command or lay a link must not choose what root hands over. Configure another place as `archive_dir`.
   - name: earlier_segments_lie_there
     type: command
     when: checks.?it_is_there.?exit.orValue(1) == 0
@@ -160,9 +177,18 @@ pre_execution_checks:
     timeout_seconds: 20
     fail_action: warn
     reason: An empty directory may be where a disk belongs that is away.
+  - name: it_was_changed_before_its_first_segment
+    type: command
+    when: >-
+      checks.?it_is_there.?exit.orValue(1) == 0 && checks.where_it_archives_to.rows[0].last_one == '-'
+    argv: [find, "${checks.where_it_archives_to.rows[0].directory}", -maxdepth, "0", -type, d, -empty,
+      -newerct, "@${checks.where_it_archives_to.rows[0].started}", -newercm, "${checks.where_it_archives_to.rows[0].directory}"]
+    timeout_seconds: 5
+    fail_action: warn
+    reason: Its owner or mode was changed while the server ran, which does not happen to a directory that a disk covers.
   - name: it_is_no_place_for_a_disk
     type: condition
-    condition: "!(checks.?it_is_there.?stdout.orValue('').trim() in ['root', 'UNKNOWN']) || checks.?earlier_segments_lie_there.?stdout.orValue('') != ''"
+    condition: "!(checks.?it_is_there.?stdout.orValue('').trim() in ['root', 'UNKNOWN']) || checks.?earlier_segments_lie_there.?stdout.orValue('') + checks.?it_was_changed_before_its_first_segment.?stdout.orValue('') != ''"
     fail_action: escalate
     reason: A directory of root without what was archived last may be where a disk or a share belongs that is away.
   - name: which_process_archives
@@ -239,7 +265,7 @@ steps:
     type: command
     when: >-
       checks.?it_is_there.?stdout.orValue('').trim() in ['root', 'UNKNOWN']
-      && checks.?earlier_segments_lie_there.?stdout.orValue('') != ''
+      && checks.?earlier_segments_lie_there.?stdout.orValue('') + checks.?it_was_changed_before_its_first_segment.?stdout.orValue('') != ''
       && checks.?whose_segments_they_are.?stdout.orValue('').trim().matches('^[a-z_][a-z0-9_-]*$')
     argv: [find, "${checks.where_it_archives_to.rows[0].directory}", -maxdepth, "1", "(", -user, root, -o, -nouser, ")",
       "(", -type, d, -path, "${checks.where_it_archives_to.rows[0].directory}", -o, -type, f, -links, "1", -regextype, posix-extended, -regex, ".*/[0-9A-F]{8}(\\.history|[0-9A-F]{16}[^/]*)", ")",
@@ -248,6 +274,14 @@ steps:
     fail_action: escalate
     reason: It holds what was archived before, and the server that writes there may not any more. Only the directory and its segments
       change hands.
+  - name: let_its_owner_write_there
+    type: command
+    when: >-
+      checks.?earlier_segments_lie_there.?stdout.orValue('') + checks.?it_was_changed_before_its_first_segment.?stdout.orValue('') != ''
+      && checks.it_is_there.stdout == checks.?whose_segments_they_are.?stdout.orValue('') && checks.it_is_there.stdout.trim() == params.archive_owner
+    argv: [runuser, -u, "${params.archive_owner}", --, chmod, u+rwx, "${checks.where_it_archives_to.rows[0].directory}"]
+    timeout_seconds: 10
+    fail_action: warn
   - name: wake_the_archiver
     type: sql_query
     writes: true
@@ -302,6 +336,15 @@ verification:
     writes: true
     query: CREATE TEMPORARY TABLE hale_write_probe ON COMMIT DROP AS SELECT clock_timestamp() AS written
     timeout_seconds: 5
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1s
 
 no_rollback_reason: A directory was made right and the archiver asked to try again; nothing was
   taken away.

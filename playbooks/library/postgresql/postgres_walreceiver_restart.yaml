@@ -1,6 +1,6 @@
 metadata:
   name: postgres_walreceiver_restart
-  version: "1.0.2"
+  version: "1.1.0"
   description: >
     A PostgreSQL standby no longer receives WAL although its primary is up: the walreceiver is
     gone, hangs or is stopped, "could not receive data from WAL stream", "terminating walreceiver
@@ -42,10 +42,15 @@ parameters:
     default: "^postgres: .*walreceiver"
   silent_seconds:
     type: duration
-    description: A receiver that has heard nothing for longer than this does not stream.
-    default: 30s
+    description: A receiver that has heard nothing for longer than this does not stream. An idle primary is heard every 30 seconds.
+    default: 35s
     min: 1
     max: 86400
+  as_its_user:
+    type: text_list
+    description: Options of setpriv for pg_isready. Asked by another user than its own, the server logs a failed authentication.
+    from: "service.?unit.orValue('').startsWith('postgresql@') ? ['--reuid=postgres', '--regid=postgres', '--clear-groups', '--reset-env'] : ['--']"
+    default: ["--"]
 
 diagnose:
   - name: nothing_is_received
@@ -57,12 +62,19 @@ diagnose:
           AND last_msg_receipt_time > clock_timestamp() - make_interval(secs => $1::float8)) AS silent
     bind: ["${params.silent_seconds}"]
     expect: result.rows[0].silent
+    ripens: true
   - name: all_that_came_is_replayed
     type: sql_query
     query: >
       SELECT pg_is_in_recovery()
          AND coalesce(pg_last_wal_receive_lsn() <= pg_last_wal_replay_lsn(), true) AS replayed
     expect: result.rows[0].replayed
+  - name: no_signal_holds_it_up
+    type: process
+    operation: count
+    match: { cmdline: "^postgres: ([^ ]+: )?(walreceiver|walsender|archiver)( |$)", state: T, limit: 20 }
+    expect: "result.count == 0 ? null : false"
+    reason: What a signal stopped only has to go on, which postgres_wal_process_resume sees to.
 
 pre_execution_checks:
   - name: not_in_maintenance
@@ -103,7 +115,7 @@ pre_execution_checks:
   - name: its_primary_answers
     type: command
     when: checks.where_its_primary_is.rows[0].host != ''
-    argv: [pg_isready, --timeout=2, "--host=${checks.where_its_primary_is.rows[0].host}", "--port=${checks.where_its_primary_is.rows[0].port}"]
+    argv: [setpriv, "${params.as_its_user}", pg_isready, --username=postgres, --timeout=2, "--host=${checks.where_its_primary_is.rows[0].host}", "--port=${checks.where_its_primary_is.rows[0].port}"]
     timeout_seconds: 5
     retries: 3
     retry_delay: 1s
@@ -175,5 +187,14 @@ verification:
     expect: result.rows[0].on_the_way
     timeout_seconds: 5
     retries: 10
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1s
 
 no_rollback_reason: The server starts its receiver by itself; an ended one has nothing to go back to.

@@ -1,6 +1,6 @@
 metadata:
   name: file_handles_max_raise
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     The whole system runs out of file handles: "VFS: file-max limit 65536 reached", ENFILE, "Too many
     open files in system" in programs that have little open themselves, file-nr is close to file-max.
@@ -38,6 +38,7 @@ parameters:
 diagnose:
   - name: the_system_is_nearly_out
     type: metric_check
+    ripens: true
     series: system.file_descriptors_percent
     condition: value > 85.0
 

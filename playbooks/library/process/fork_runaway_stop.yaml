@@ -1,6 +1,6 @@
 metadata:
   name: fork_runaway_stop
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     One program forks without end: hundreds of processes of the same name, "fork: retry: Resource
     temporarily unavailable", "cannot fork", the process table or the user's limit is nearly used up
@@ -51,6 +51,7 @@ parameters:
 diagnose:
   - name: there_are_hundreds_of_one_name
     type: process
+    ripens: true
     match: { name: "${params.process}", limit: 1000 }
     operation: count
     expect: params.process != '' && result.count >= params.many

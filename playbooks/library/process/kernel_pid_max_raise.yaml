@@ -1,6 +1,6 @@
 metadata:
   name: kernel_pid_max_raise
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     The host runs out of process ids: fork and clone fail everywhere with "Resource temporarily
     unavailable" or "Cannot allocate memory" though memory is free, "pid allocation failed", the
@@ -43,6 +43,7 @@ diagnose:
     expect: int(result.stdout) < params.pid_max
   - name: most_are_taken
     type: metric_check
+    ripens: true
     series: process.threads
     condition: value > 20000.0
 

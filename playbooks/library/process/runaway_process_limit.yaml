@@ -1,6 +1,6 @@
 metadata:
   name: runaway_process_limit
-  version: "1.5.0"
+  version: "1.6.0"
   description: >
     A runaway process burns the CPU: one program uses a whole core or several for minutes, load
     average and CPU pressure rise, cpu percent is near 100, and the services on the host become
@@ -60,7 +60,8 @@ parameters:
 diagnose:
   - name: one_process_burns_it
     type: process
-    match: { name: "${params.process}", min_cpu_percent: 50, limit: 64 }
+    ripens: true
+    match: { name: "${params.process}", min_cpu_percent: 50, min_age: 30s, limit: 64 }
     operation: count
     expect: params.process != '' && result.count > 0 && result.count <= 4
     timeout: 3500ms

@@ -1,6 +1,6 @@
 metadata:
   name: stopped_process_continue
-  version: "1.0.5"
+  version: "1.1.0"
   description: >
     A service hangs because its process was stopped by a signal and never continued: "health check of
     shop fails: no answer within 2s" or "its process is stopped", latency is high, state T in ps,
@@ -28,7 +28,7 @@ metadata:
   max_route: execute
   proof: proven
   scope: service
-  max_duration: 2m
+  max_duration: 6m
   references:
     - https://man7.org/linux/man-pages/man7/signal.7.html
 
@@ -97,6 +97,13 @@ pre_execution_checks:
     expect: result.count == 0
     fail_action: escalate
     reason: Whoever copies its files may have stopped it for that; if it goes on now, the copy is torn.
+  - name: the_checks_of_the_host
+    type: metric_check
+    when: "!has(service.health_url)"
+    series: check.state
+    condition: value >= 0.0
+    max_age: 10m
+    fail_action: warn
 
 steps:
   - name: continue_the_unit
@@ -135,6 +142,25 @@ verification:
     retries: 20
     retry_delay: 500ms
     hold: 2s
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1500ms
+  - name: what_piled_up_is_worked_off
+    type: metric_check
+    when: checks.?the_checks_of_the_host.?count.orValue(0) > 0 && checks.the_checks_of_the_host.series.all(s, s.value == 0.0)
+    series: check.state
+    condition: value == 0.0
+    max_age: 10m
+    retries: 30
+    hold: 5s
+    fail_action: warn
+    reason: The stop is seen sooner than the backlog that it causes. A check that fails now may also be of another service.
 
 no_rollback_reason: A process that runs is what everybody expects; who stops it on purpose sets the
   tag `maintenance_mode`.

@@ -1,6 +1,6 @@
 metadata:
   name: thread_leak_restart
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     A service leaks threads: "RuntimeError: can't start new thread", "OutOfMemoryError: unable to
     create native thread", "pthread_create failed: Resource temporarily unavailable", its number of
@@ -36,6 +36,7 @@ metadata:
 diagnose:
   - name: it_has_hundreds_of_threads
     type: command
+    ripens: true
     when: has(service.unit)
     argv: [ps, -e, -o, "nlwp=,unit:80="]
     expect: result.stdout.matches('(?m)^ *[0-9]{3,} +' + service.unit + ' *$')
@@ -131,5 +132,14 @@ verification:
     expect: "!result.stdout.matches('(?m)^ *[0-9]{3,} +' + service.unit + ' *$')"
     timeout_seconds: 10
     fail_action: warn
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1500ms
 
 no_rollback_reason: A restarted service can't be un-restarted; it runs as it did before the leak.

@@ -1,6 +1,6 @@
 metadata:
   name: zombie_reaper
-  version: "1.4.0"
+  version: "1.5.0"
   description: >
     Zombie processes pile up: a parent does not wait for its children, defunct entries fill the
     process table, zombies rise and forks may soon fail with "Resource temporarily unavailable".
@@ -53,6 +53,7 @@ parameters:
 diagnose:
   - name: there_are_many_zombies
     type: process
+    ripens: true
     match: { cmdline: "^$", state: Z, limit: 1000 }
     operation: count
     expect: result.count >= params.many

@@ -1,6 +1,6 @@
 metadata:
   name: queue_consumer_waits_in_vain
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     Messages, orders or jobs pile up in a RabbitMQ queue: "CRITICAL: 340 messages wait in orders, 1 consumers". The
     consumer is alive and connected, logs nothing and takes no more: in the middle of a message it has asked another
@@ -69,6 +69,7 @@ parameters:
 
 diagnose:
   - name: it_has_asked_and_waits
+    ripens: true
     type: command
     when: has(service.unit)
     argv: [ss, --tcp, --numeric, --cgroup, --info, --oneline, --no-header, state, established, dport, "!=", ":5672", and, dport, "!=", ":5671"]

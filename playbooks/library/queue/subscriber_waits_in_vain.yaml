@@ -1,6 +1,6 @@
 metadata:
   name: subscriber_waits_in_vain
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     A worker that gets its jobs or requests from NATS answers no more: "nats: timeout", "no reply from the service", "request
     timed out", jobs stay undone. It is alive and subscribed, logs nothing, and does not even read what the broker
@@ -67,6 +67,7 @@ parameters:
 
 diagnose:
   - name: it_has_asked_and_waits
+    ripens: true
     type: command
     when: has(service.unit)
     argv: [ss, --tcp, --numeric, --cgroup, --info, --oneline, --no-header, state, established, dport, "!=", ":4222"]

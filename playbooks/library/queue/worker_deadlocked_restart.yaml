@@ -1,6 +1,6 @@
 metadata:
   name: worker_deadlocked_restart
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     A worker or daemon works nothing off any more, and its process is alive: jobs, files, orders or
     messages wait in its spool, queue or backlog, "SPOOL CRITICAL - 34 jobs wait", the check of the
@@ -23,7 +23,7 @@ metadata:
       - "(deadlock|no (progress|heartbeat)|stuck|hangs|hung|stalled)"
   max_route: execute
   scope: service
-  max_duration: 5m
+  max_duration: 20m
   references:
     - https://man7.org/linux/man-pages/man2/futex.2.html
     - https://man7.org/linux/man-pages/man5/proc_pid_wchan.5.html
@@ -175,5 +175,16 @@ verification:
     timeout_seconds: 5
     retries: 20
     retry_delay: 500ms
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('(?i)^check [a-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('(?i)^check [a-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    timeout_seconds: 2
+    retries: 60
+    retry_delay: 5s
+    fail_action: escalate
 
 no_rollback_reason: A worker that did nothing has nothing to go back to.

@@ -1,6 +1,6 @@
 metadata:
   name: rabbitmq_consumer_restart
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     A RabbitMQ queue grows because nobody consumes it any more: messages pile up,
     rabbitmq_queue_consumers is 0, the worker that reads the queue crashed, was killed or lost
@@ -28,7 +28,7 @@ metadata:
       - "[0-9<*>]+ unack(ed|nowledged)"
   max_route: execute
   scope: service
-  max_duration: 45m
+  max_duration: 55m
   proof: proven
   references:
     - https://www.rabbitmq.com/docs/consumers
@@ -208,5 +208,16 @@ verification:
     unit: ${service.consumer_unit}
     expect_state: active
     hold: 2s
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('(?i)^check [a-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('(?i)^check [a-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    timeout_seconds: 2
+    retries: 60
+    retry_delay: 5s
+    fail_action: escalate
 
 no_rollback_reason: A consumer that was gone has nothing to go back to.

@@ -1,6 +1,6 @@
 metadata:
   name: redis_client_buffer_release
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     Redis' memory is full, not of data but of answers that a client does not fetch: a forgotten MONITOR, a
     stopped subscriber or a reader that hangs lets its output buffer grow (omem, mem_clients_normal), until
@@ -53,6 +53,7 @@ parameters:
 
 diagnose:
   - name: answers_that_nobody_fetches_fill_it
+    ripens: true
     type: command
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey|keydb|dragonfly)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"
     argv: [timeout, "1", redis-cli, "${params.connect}", --raw, EVAL, "${params.whose_memory_it_is}", "0"]

@@ -1,11 +1,12 @@
 metadata:
   name: redis_client_limit
-  version: "1.1.7"
+  version: "1.2.0"
   description: >
     Redis has too many clients: connected clients are close to maxclients, idle connections leak,
     new ones are rejected with "max number of clients reached" and rejected connections rise.
     Lets Redis close the clients that have been idle for too long, then switches its idle timeout
-    back; subscribers and replicas are not touched. Only where every slot is taken for so long that
+    back; subscribers and replicas are not touched. Where that leaves little room, doubles maxclients
+    until its next start. Only where every slot is taken for so long that
     not even redis-cli gets in, all its connections are closed, and living clients connect anew.
   tags: [redis, clients, connections, leak]
   idempotent: true
@@ -25,7 +26,7 @@ metadata:
       - "max number of clients reached"
   max_route: execute
   scope: service
-  max_duration: 3m
+  max_duration: 20m
   proof: proven
   references:
     - https://redis.io/docs/latest/develop/reference/clients/
@@ -55,14 +56,32 @@ parameters:
     default: 0
     min: 0
     max: 86400
+  most_clients:
+    type: integer
+    description: maxclients is never raised beyond this.
+    default: 20000
+    min: 1
+    max: 1000000
+  how_full:
+    type: text
+    description: A script that only reads. It tells how many percent of the slots are taken.
+    default: >-
+      local i = redis.call('INFO', 'clients')
+      return 'taken:' .. math.floor(100 * i:match('connected_clients:(%d+)') / i:match('maxclients:(%d+)'))
 
 diagnose:
-  - name: clients_were_refused
+  - name: its_slots_run_out
+    ripens: true
     type: command
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey|keydb|dragonfly)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"
-    argv: [timeout, "1", redis-cli, "${params.connect}", --raw, INFO, stats]
+    argv: [timeout, "1", redis-cli, "${params.connect}", --raw]
+    stdin: "INFO stats\nEVAL \"${params.how_full}\" 0\n"
     expect_exit: [0, 1]
-    expect: "result.stdout.contains('max number of clients') || result.stdout.matches('rejected_connections:[1-9]')"
+    expect: >-
+      result.stdout.matches('max number of clients|taken:(9[5-9]|[0-9]{3})') ||
+      result.stdout.matches('rejected_connections:[1-9]') && !result.stdout.matches('(?m)^taken:[1-4]?[0-9]$') ||
+      result.stdout.matches('taken:[89][0-9]') && incident.events.exists(e, e.message.matches('(?i)^check .*(clients|connections)'))
+    reason: The count of those it refused never falls, and says nothing while half of the slots are free.
 
 pre_execution_checks:
   - name: not_in_maintenance
@@ -167,8 +186,40 @@ steps:
     timeout_seconds: 5
     retries: 20
     retry_delay: 500ms
+  - name: who_is_left
+    type: command
+    argv: [timeout, "5", redis-cli, "${params.connect}", --raw, INFO, clients]
+    timeout_seconds: 10
+    fail_action: escalate
+  - name: a_limit_with_room
+    type: command
+    argv:
+      - awk
+      - >-
+        BEGIN { FS = ":"; most = ARGV[1] + 0; ARGC = 1 } { v[$1] = $2 + 0 }
+        END { n = v["maxclients"]; if (n && n < most && v["connected_clients"] >= n * 0.75) print (2 * n < most ? 2 * n : most) }
+      - ${params.most_clients}
+    stdin: ${steps.who_is_left.stdout}
+    timeout_seconds: 10
+    fail_action: escalate
+  - name: raise_the_limit
+    type: command
+    when: steps.a_limit_with_room.stdout != ''
+    argv: [timeout, "5", redis-cli, "${params.connect}", --raw, CONFIG, SET, maxclients, "${steps.a_limit_with_room.stdout.trim()}"]
+    expect: result.stdout.trim() == 'OK'
+    timeout_seconds: 10
+    fail_action: escalate
+    reason: Those that are left may be in use. Redis refuses a limit for which it lacks file descriptors.
 
 verification:
+  - name: it_has_room
+    type: command
+    argv: [timeout, "5", redis-cli, "${params.connect}", --raw, EVAL, "${params.how_full}", "0"]
+    expect: "!result.stdout.matches('max number of clients|taken:(9[0-9]|[0-9]{3})')"
+    retries: 5
+    hold: 2s
+    timeout_seconds: 10
+    fail_action: escalate
   - name: new_clients_are_served
     type: command
     argv: [redis-cli, "${params.connect}", --raw, PING]
@@ -177,6 +228,17 @@ verification:
     retries: 10
     retry_delay: 500ms
     hold: 2s
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('(?i)^check [a-z0-9_.-]+ fails: ') && e.message.matches('(?i)clients|connections'))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('(?i)^check [a-z0-9_.-]+ fails: ') && e.message.matches('(?i)clients|connections'))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    timeout_seconds: 2
+    retries: 60
+    retry_delay: 5s
+    fail_action: escalate
 
 rollback:
   - name: timeout_as_before

@@ -1,6 +1,6 @@
 metadata:
   name: redis_slow_script_kill
-  version: "1.0.2"
+  version: "1.1.0"
   description: >
     Redis blocks because of a Lua script or function that does not end: every command gets "BUSY
     Redis is busy running a script. You can only call SCRIPT KILL", "Slow script detected: still in
@@ -41,6 +41,7 @@ parameters:
 
 diagnose:
   - name: it_is_busy_with_a_script
+    ripens: true
     type: command
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey|keydb|dragonfly)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"
     argv: [timeout, "2", redis-cli, "${params.connect}", --raw, PING]

@@ -1,6 +1,6 @@
 metadata:
   name: redis_snapshot_repair
-  version: "1.0.3"
+  version: "1.1.0"
   description: >
     Redis refuses writes since its snapshots fail: "MISCONF Redis is configured to save RDB
     snapshots, but it's currently unable to persist to disk", "Background saving error", "Failed
@@ -117,6 +117,19 @@ steps:
     fail_action: escalate
     reason: A save writes temp-PID.rdb and renames it when it is complete; what still has that name
       and is not written any more is no snapshot.
+  - name: who_could_be_saving
+    type: command
+    argv: [pgrep, -d, "|", "redis|valkey|keydb"]
+    fail_action: warn
+    timeout_seconds: 10
+  - name: remove_those_of_dead_saves
+    type: command
+    when: steps.?who_could_be_saving.?stdout.orValue('') != ''
+    argv: [find, "${params.directory}", -xdev, -maxdepth, "1", -regextype, posix-extended, -type, f, -regex, ".*/temp-[0-9]+[.]rdb",
+      "!", -regex, ".*/temp-(${steps.who_could_be_saving.stdout.trim()})[.]rdb", -delete]
+    timeout_seconds: 60
+    fail_action: escalate
+    reason: The process whose number it bears is gone, however young the file is.
   - name: save_anew
     type: command
     argv: [timeout, "10", redis-cli, "${params.connect}", --raw, BGSAVE]

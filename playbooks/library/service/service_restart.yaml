@@ -1,6 +1,6 @@
 metadata:
   name: service_restart
-  version: "1.21.0"
+  version: "1.22.0"
   description: >
     A service hangs, has crashed or does not answer: its health check fails or times out, the
     process is gone, stopped or deadlocked, connection refused or 502 and 503 come back, and
@@ -566,7 +566,7 @@ pre_execution_checks:
     condition: >-
       !checks.?it_did_not_end_for_a_password.?stdout.orValue('').matches('(?s)Scheduled restart job.*start operation timed out')
     reason: The next start would be cut off as well, unless it is given more time.
-  - name: what_runs
+  - name: what_ran
     type: systemd_unit
     when: has(service.unit)
     unit: ${service.unit}
@@ -577,8 +577,8 @@ pre_execution_checks:
     when: >-
       (checks.?how_it_answers.?exit.orValue(0) == 7 || !has(service.health_url) && has(service.port) &&
       incident.events.exists(e, e.message.matches('^health check .* fails: connection refused'))) &&
-      checks.?what_runs.?active_state.orValue('') == 'active' && checks.?what_runs.?main_pid.orValue(0) > 0
-    argv: [ps, -o, etimes=, -p, "${string(checks.what_runs.main_pid)}"]
+      checks.?what_ran.?active_state.orValue('') == 'active' && checks.?what_ran.?main_pid.orValue(0) > 0
+    argv: [ps, -o, etimes=, -p, "${string(checks.what_ran.main_pid)}"]
     expect_exit: [0, 1]
     timeout_seconds: 5
     fail_action: warn
@@ -591,9 +591,18 @@ pre_execution_checks:
     expect: "result.exit == 7 || has(service.health_url) && result.exit > 8"
     timeout_seconds: 40
     reason: It was started a moment ago, as by a deployment, and needed its time.
+  # Between two falls it looked like one that starts; systemd may have given up on it meanwhile.
+  - name: what_runs
+    type: systemd_unit
+    when: has(service.unit)
+    unit: ${service.unit}
+    expect: "true"
+    fail_action: warn
   - name: it_was_not_started_a_moment_ago
     type: condition
-    condition: "!checks.?how_long_it_runs.?stdout.orValue('').trim().matches('^([0-9]|1[01])$')"
+    condition: >-
+      !checks.?how_long_it_runs.?stdout.orValue('').trim().matches('^([0-9]|1[01])$') ||
+      checks.?what_ran.?restarts.orValue(0) > 0 && checks.?what_runs.?active_state.orValue('') == 'failed'
     fail_action: escalate
     reason: It runs, and does not listen yet. What it does after a start would only begin anew.
   - name: it_blames_nobody_else_while_it_runs

@@ -1,6 +1,6 @@
 metadata:
   name: systemd_unit_restart
-  version: "1.5.0"
+  version: "1.5.1"
   description: >
     A systemd unit has failed and nobody starts it again: "systemd unit shop.service failed: result
     signal", "Main process exited, code=killed, status=9/KILL", "code=dumped, status=11/SEGV",
@@ -73,7 +73,8 @@ diagnose:
     expect: >-
       !has(service.health_url) && (result.active_state == 'failed' && result.restarts < 3 &&
       result.result in ['signal', 'core-dump', 'watchdog', 'timeout', 'exit-code'] ||
-      result.active_state == 'inactive' && incident.events.exists(e, e.message.matches('(nothing|nobody) starts it again')))
+      result.active_state == 'inactive' && incident.events.exists(e, e.message.matches('(nothing|nobody) starts it again') &&
+      !e.message.matches('^systemd unit [^ ]+[.](path|timer) ')))
     reason: A service that is asked whether it is well is restarted until it says so, by another.
   # A transient unit (systemd-run) is gone once its failure is forgotten; a job that ends by itself is
   # for what starts it to run again.
