@@ -132,6 +132,7 @@ fn starts_with(what: &str, config: &str) {
     for name in ["HALE_WEBHOOK", "HALE_WEBHOOK_URL"] {
         command.env(name, "http://127.0.0.1:9/");
     }
+    command.env("HALE_EMBEDDINGS_KEY", "key");
     let mut node = hale_tests::Guarded::spawn(&mut command);
     hale_tests::wait_until("the node answers or ends", SOON, || {
         node.ended().is_some() || scratch.path("data/api.json").exists()

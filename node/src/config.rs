@@ -5,6 +5,7 @@ mod software;
 mod units;
 mod upstreams;
 
+use crate::embeddings::EmbeddingsConfig;
 use crate::logging::LogFormat;
 use hale_baseline::BaselineConfig;
 use hale_decision::autonomy::{Autonomy, Rule};
@@ -129,6 +130,8 @@ pub(crate) struct DecisionConfig {
     pub(crate) autonomy: Autonomy,
     /// What holds for some playbooks, services or environments.
     pub(crate) rules: Vec<Rule>,
+    /// Another model than the embedded one.
+    pub(crate) embeddings: Option<EmbeddingsConfig>,
 }
 
 impl Default for DecisionConfig {
@@ -139,6 +142,7 @@ impl Default for DecisionConfig {
             learn_first: Span::secs(600),
             autonomy: Autonomy::default(),
             rules: Vec::new(),
+            embeddings: None,
         }
     }
 }

@@ -6,6 +6,7 @@
 use crate::config::Config;
 use crate::store::{HostStore, Part};
 use crate::{backtest, backup, replay};
+use hale_decision::external::Vectors;
 use hale_decision::replay as decisions;
 use hale_hostile::Parser;
 use std::collections::BTreeMap;
@@ -60,6 +61,16 @@ pub const PARSERS: &[Parser] = &[
             ]
         },
         feed: incidents,
+    },
+    Parser {
+        name: "embeddings_answer",
+        seeds: || {
+            vec![
+                br#"{"data":[{"index":1,"embedding":[0.5,-1e-3]},{"index":0,"embedding":[2,0]}]}"#
+                    .to_vec(),
+            ]
+        },
+        feed: embeddings_answer,
     },
 ];
 
@@ -169,6 +180,14 @@ fn incidents(bytes: &[u8]) {
     }
 }
 
+fn embeddings_answer(bytes: &[u8]) {
+    if let Ok(answer) = crate::embeddings::vectors(bytes) {
+        let is_finite = answer.iter().flatten().all(|v| v.is_finite());
+        let texts = (0..answer.len()).map(|n| n.to_string()).collect();
+        assert!(Vectors::default().insert(texts, answer).is_err() || is_finite);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -193,6 +212,11 @@ mod tests {
     fn what_is_replayed_may_be_anything() {
         hold_for(&PARSERS[3], 256);
         hold_for(&PARSERS[5], 48);
+    }
+
+    #[test]
+    fn an_embeddings_endpoint_may_answer_anything() {
+        hold_for(&PARSERS[6], 512);
     }
 
     #[test]

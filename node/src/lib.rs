@@ -15,6 +15,7 @@ mod config;
 mod daemon;
 mod demo;
 mod elsewhere;
+mod embeddings;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod identity;
@@ -95,12 +96,10 @@ async fn run(command: Command, globals: &Globals) -> ExitCode {
         Command::Baseline(BaselineCommand::Exclude(args)) => {
             return cli::run(cli::ClientCommand::Exclude(args), globals).await;
         }
-        Command::Decision(DecisionCommand::Replay {
-            incidents,
-            playbooks,
-            output,
-        }) => replay::decision_command(&incidents, playbooks.as_deref(), &output, globals.json)
-            .map_err(Into::into),
+        Command::Decision(DecisionCommand::Replay(args)) => {
+            let replayed = replay::decisions::command(&args, globals.json).await;
+            replayed.map_err(Into::into)
+        }
         Command::DemoService(DemoServiceCommand::Run(args)) => {
             let served = demo::service::run(&args.dir, args.port).await;
             served.map(|()| ExitCode::SUCCESS).map_err(Into::into)

@@ -8,6 +8,7 @@ mod reload;
 mod unrun;
 
 use crate::config::Config;
+use crate::embeddings::EmbeddingsConfig;
 use crate::library::Current;
 use crate::memory::Memory;
 use crate::notify::Notifier;
@@ -20,7 +21,9 @@ use hale_audit::actor::{Audit, Outbox, OutboxAnswer, Recorded};
 use hale_baseline::SeriesView;
 use hale_baseline::actor::BaselineActor;
 use hale_consensus::Consensus;
-use hale_decision::actor::{ConsumersAsked, Decided, DecisionActor, DiagnosisAsked, PolicyAsked};
+use hale_decision::actor::{
+    ConsumersAsked, Decided, DecisionActor, DiagnosisAsked, Endpoint, PolicyAsked,
+};
 use hale_decision::incident::Change;
 use hale_executor::actor::{self as executor, Executor};
 use hale_executor::journal::{Finished, JournalWrite};
@@ -121,6 +124,9 @@ impl Pipeline {
         };
         let notifier =
             Notifier::start(&parts.config.notify).map_err(|e| PipelineError(e.to_string()))?;
+        let embeddings = parts.config.decision.embeddings.as_ref();
+        let endpoint = embeddings.map(EmbeddingsConfig::endpoint).transpose();
+        let endpoint = endpoint.map_err(|e| PipelineError(e.to_string()))?;
         let secrets = Secrets::new(&parts.config);
         let line = Arc::new(Line {
             parts,
@@ -134,7 +140,7 @@ impl Pipeline {
         let children = vec![
             line.audit(),
             line.executor(),
-            line.decision(),
+            line.decision(endpoint),
             line.baseline(),
             line.telemetry(),
         ];
@@ -250,7 +256,7 @@ impl Line {
 
     // decision → executor
 
-    fn decision(self: &Arc<Self>) -> Child {
+    fn decision(self: &Arc<Self>, endpoint: Option<Endpoint>) -> Child {
         let line = Arc::clone(self);
         Child::new(
             "decision",
@@ -289,6 +295,7 @@ impl Line {
                     settings: hale_decision::incident::Settings::default(),
                     software: line.parts.config.software(),
                     playbooks: line.parts.library.now().playbooks(),
+                    endpoint: endpoint.clone(),
                     ports,
                 }
             },

@@ -1,15 +1,13 @@
 //! `hale baseline replay` and `hale decision replay`: what the engines say of recorded data, with
 //! no host and no cluster.
 
+pub(crate) mod decisions;
 mod plot;
 
 use crate::recorded::{self, Described, Descriptions, RecordedError, Row, at};
 use hale_baseline::moment::LocalTime;
 use hale_baseline::replay::{Replay, ReplayRow};
 use hale_baseline::{Profile, Sensitivity};
-use hale_decision::catalogue::Entry;
-use hale_decision::rank::Stage;
-use hale_decision::replay as decision;
 use indicatif::ProgressBar;
 use plot::Drawn;
 use std::fmt::Write as _;
@@ -34,9 +32,6 @@ pub(crate) enum ReplayError {
         #[source]
         source: hale_baseline::BaselineError,
     },
-    /// The decision's files.
-    #[error("the incidents can't be replayed")]
-    Decision(#[from] decision::ReplayError),
 }
 
 /// How recorded series are judged.
@@ -185,78 +180,6 @@ pub(crate) fn fuzzed(text: &str) {
     }
 }
 
-/// How many incidents were decided, and how long that took.
-#[derive(Debug, Default)]
-pub(crate) struct Decided {
-    incidents: usize,
-    /// Of each first look, and of all that followed where that was not sure, in microseconds.
-    glances: Vec<u64>,
-    both: Vec<u64>,
-}
-
-impl Decided {
-    /// The median; nothing of nothing.
-    fn median(mut times: Vec<u64>) -> Option<u64> {
-        times.sort_unstable();
-        times.get(times.len() / 2).copied()
-    }
-}
-
-/// So many incidents are glanced at before the first is looked at closely.
-const AT_ONCE: usize = 256;
-
-/// What came of it, and how many microseconds it took.
-fn timed<T>(work: impl FnOnce() -> T) -> (T, u64) {
-    let began = std::time::Instant::now();
-    let done = work();
-    (
-        done,
-        u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX),
-    )
-}
-
-/// Ranks the playbooks of a catalogue for each incident of a file.
-pub(crate) fn decisions(
-    incidents: &Path,
-    catalogue: Option<&Path>,
-    own: Vec<Entry>,
-    output: &Path,
-    bar: &ProgressBar,
-) -> Result<Decided, ReplayError> {
-    let read = |path: &Path| fs::read_to_string(path).map_err(at(path));
-    let entries = match catalogue {
-        Some(path) => decision::catalogue(&read(path)?)?,
-        None => own,
-    };
-    let incidents = decision::incidents(&read(incidents)?)?;
-    let replay = decision::Replay::new(entries)?;
-    bar.set_length(incidents.len() as u64);
-    let mut out = String::new();
-    let mut decided = Decided {
-        incidents: incidents.len(),
-        ..Decided::default()
-    };
-    for some in incidents.chunks(AT_ONCE) {
-        // First all glances: the network, which needs all the processor's caches, would slow each.
-        let glances: Vec<_> = some.iter().map(|i| timed(|| replay.glance(i))).collect();
-        for (incident, (glance, first)) in some.iter().zip(glances) {
-            let (ranked, more) = timed(|| replay.decide_after(incident, glance));
-            decided.glances.push(first);
-            if ranked.stage == Stage::Embedding {
-                decided.both.push(first + more);
-            }
-            let mut line = serde_json::to_value(&ranked).unwrap_or_default();
-            line["glance_us"] = first.into();
-            line["latency_us"] = (first + more).into();
-            let _ = writeln!(out, "{line}");
-            bar.inc(1);
-        }
-    }
-    bar.finish_and_clear();
-    fs::write(output, out).map_err(at(output))?;
-    Ok(decided)
-}
-
 /// `hale baseline replay IN OUT`.
 pub(crate) fn baseline_command(
     input: &Path,
@@ -267,43 +190,6 @@ pub(crate) fn baseline_command(
     let bar = bar(json);
     let count = baseline(input, output, options, &bar)?;
     told(json, count, "series", output);
-    Ok(ExitCode::SUCCESS)
-}
-
-/// `hale decision replay --incidents IN [--playbooks CATALOGUE] OUT`.
-pub(crate) fn decision_command(
-    incidents: &Path,
-    playbooks: Option<&Path>,
-    output: &Path,
-    json: bool,
-) -> Result<ExitCode, ReplayError> {
-    let bar = bar(json);
-    let (library, _) = crate::library::Library::load(&crate::config::PlaybooksConfig::default());
-    let own = library.entries();
-    let decided = decisions(incidents, playbooks, own, output, &bar)?;
-    let at_a_glance = decided.incidents - decided.both.len();
-    let [glance, both] = [decided.glances, decided.both].map(Decided::median);
-    let line = if json {
-        serde_json::json!({
-            "incidents": decided.incidents, "output": output, "at_a_glance": at_a_glance,
-            "median_glance_us": glance, "median_both_us": both,
-        })
-        .to_string()
-    } else {
-        let took = |median: Option<u64>| match median {
-            Some(us) if us >= 1000 => format!("{:.1} ms", us as f64 / 1000.0),
-            Some(us) => format!("{us} µs"),
-            None => "-".into(),
-        };
-        format!(
-            "{} incidents replayed into {}\n{at_a_glance} were decided at a glance, which takes {} (median); with the network it takes {}",
-            decided.incidents,
-            output.display(),
-            took(glance),
-            took(both)
-        )
-    };
-    writeln!(std::io::stdout(), "{line}").ok();
     Ok(ExitCode::SUCCESS)
 }
 

@@ -3,6 +3,7 @@
 
 mod aftermath;
 mod deciding;
+mod endpoint;
 mod known;
 mod passing;
 mod ripening;
@@ -14,6 +15,7 @@ use crate::incident::{Change, Correlator, Saved, Settings};
 use crate::rank::Ranker;
 use aftermath::Aftermath;
 use deciding::Deciding;
+pub use endpoint::{Answer, BATCH, Endpoint};
 use hale_model::ledger::History;
 use hale_model::port::Port;
 use hale_model::{
@@ -30,6 +32,7 @@ use ripening::Ripening;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 /// The actor.
@@ -108,6 +111,8 @@ pub struct Arguments {
     pub software: BTreeMap<ServiceName, String>,
     /// The playbooks to choose from.
     pub playbooks: Vec<Arc<Playbook>>,
+    /// Another model than the embedded one.
+    pub endpoint: Option<Endpoint>,
     /// Where it asks and hands on.
     pub ports: Ports,
 }
@@ -164,6 +169,9 @@ pub struct State {
     software: Arc<BTreeMap<ServiceName, String>>,
     ports: Ports,
     ranker: Option<Arc<Ranker>>,
+    endpoint: Option<Arc<endpoint::Asked>>,
+    /// Has the endpoint embed the library in use; it ends with the actor.
+    embedding: JoinSet<()>,
     /// The latest index asked for: one that took longer than its successor is not used.
     generation: u64,
     /// Incidents being decided on, and whether they changed meanwhile.
@@ -242,6 +250,7 @@ impl Actor for DecisionActor {
             settings,
             software,
             playbooks,
+            endpoint,
             ports,
         } = arguments;
         let mut kept: BTreeMap<String, Vec<u8>> = (ports.load)(()).await.into_iter().collect();
@@ -270,6 +279,8 @@ impl Actor for DecisionActor {
             software: Arc::new(software),
             ports,
             ranker: None,
+            endpoint: endpoint.map(|e| Arc::new(endpoint::Asked::new(e))),
+            embedding: JoinSet::new(),
             generation: 1,
             deciding: BTreeMap::new(),
             overtaken: BTreeMap::new(),
@@ -336,6 +347,10 @@ impl Actor for DecisionActor {
             }
             Message::Reconsider(id) => state.decide(&myself, &id),
             Message::Built(generation, ranker) if generation == state.generation => {
+                if let Some(endpoint) = state.endpoint.clone() {
+                    state.embedding.shutdown().await;
+                    state.embedding.spawn(endpoint.follow(Arc::clone(&ranker)));
+                }
                 state.ranker = Some(ranker);
                 for id in std::mem::take(&mut state.waiting) {
                     state.decide(&myself, &id);
@@ -507,6 +522,7 @@ impl State {
             spent: self.known.spent(&id),
             software: Arc::clone(&self.software),
             ranker,
+            endpoint: self.endpoint.clone(),
             ports: self.ports.clone(),
         };
         let myself = myself.clone();

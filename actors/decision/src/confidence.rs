@@ -223,6 +223,7 @@ pub fn route(grounds: &Grounds<'_>) -> Decision {
         incident: grounds.incident.id.clone(),
         at: grounds.incident.updated_at,
         text: grounds.text.to_owned(),
+        read_by: grounds.ranking.stage.reader().to_owned(),
         rationale: rationale(&matches, &confidence, route, &gates),
         matches,
         confidence,

@@ -14,6 +14,7 @@ pub mod describe;
 pub mod embed;
 pub mod enough;
 pub mod evidence;
+pub mod external;
 pub mod features;
 pub mod incident;
 pub mod index;

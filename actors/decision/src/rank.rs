@@ -6,6 +6,7 @@ use crate::coefficients::Coefficients;
 use crate::confidence;
 use crate::embed::{Embedder, Embedding, Mends};
 use crate::evidence::{self, Evidence};
+use crate::external::Cosines;
 use crate::features::{self, Asked, Features, Similar};
 use crate::index::Index;
 use crate::lexical::Lexical;
@@ -58,6 +59,14 @@ impl Stage {
         match self {
             Self::Glance => Coefficients::of_a_glance(),
             Self::Embedding => Coefficients::embedded(),
+        }
+    }
+
+    /// Who read the text, for people.
+    pub const fn reader(self) -> &'static str {
+        match self {
+            Self::Glance => "a glance at its words",
+            Self::Embedding => crate::embed::MODEL_NAME,
         }
     }
 
@@ -199,8 +208,12 @@ impl Ranker {
 
     /// The network's view of a query's text: some milliseconds, not for an async thread.
     pub fn embedding(&self, query: &Query) -> Embedding {
-        self.embedder
-            .embed(&words::condensed(&self.reading(query)).spaced())
+        self.embedder.embed(&self.text_to_embed(query))
+    }
+
+    /// What a model is given of a query.
+    pub fn text_to_embed(&self, query: &Query) -> String {
+        words::condensed(&self.reading(query)).spaced()
     }
 
     /// A glance at a text as it is searched with, which is [`Ranker::reading`]'s.
@@ -250,12 +263,23 @@ impl Ranker {
 
     /// Scores the candidates for a query. `embedding` is [`Ranker::embedding`]'s.
     pub fn rank(&self, query: &Query, embedding: &Embedding) -> Ranking {
+        self.scored(query, embedding, None)
+    }
+
+    /// The same where another model says how near the entries are. `cosines` are of this library.
+    pub fn rank_by(&self, query: &Query, embedding: &Embedding, cosines: &Cosines) -> Ranking {
+        self.scored(query, embedding, Some(cosines))
+    }
+
+    fn scored(&self, query: &Query, embedding: &Embedding, other: Option<&Cosines>) -> Ranking {
         let asked = Asked::of(query, &self.reading(query), &self.profiles);
-        let similar = self
-            .similar(Stage::Embedding, &asked, embedding)
-            .into_iter();
+        let mut similar = self.similar(Stage::Embedding, &asked, embedding);
+        if let Some(cosines) = other {
+            cosines.reorder(&mut similar);
+        }
         let evidence = evidence::of(query);
         let candidates = similar
+            .into_iter()
             .map(|s| self.candidate(&evidence, &asked, s))
             .collect();
         self.weigh(Stage::Embedding, query, &asked, candidates)
@@ -493,7 +517,7 @@ fn likeliest_first(candidates: &mut [Candidate]) -> Vec<Candidate> {
 }
 
 /// The sentences of a description that are long enough to mean something.
-fn sentences(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn sentences(text: &str) -> impl Iterator<Item = &str> {
     text.split(['.', ';', ':'])
         .map(str::trim)
         .filter(|s| s.len() >= 24)

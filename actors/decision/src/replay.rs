@@ -5,6 +5,7 @@ use crate::catalogue::{CatalogueLine, Entry};
 use crate::confidence::{self, Grounds, Looked, Policy};
 use crate::describe;
 use crate::embed::{BadModel, Embedder};
+use crate::external::Cosines;
 use crate::query::{Moved, Query};
 use crate::rank::{Ranker, Ranking, Stage};
 use hale_model::ledger::History;
@@ -176,6 +177,13 @@ impl Replay {
     /// What is decided after a first look.
     pub fn decide_after(&self, incident: &IncidentLine, glance: Option<Ranking>) -> RankedLine {
         self.answer(incident, &self.0.closer(&Query::from(incident), glance))
+    }
+
+    /// What is decided where another model says how near the playbooks are.
+    pub fn decide_by(&self, incident: &IncidentLine, cosines: &Cosines) -> RankedLine {
+        let query = Query::from(incident);
+        let embedding = self.0.embedding(&query);
+        self.answer(incident, &self.0.rank_by(&query, &embedding, cosines))
     }
 
     /// What would be decided about a whole incident on a host, with no history yet.

@@ -145,6 +145,7 @@ async fn house_that_shows(
         settings: Settings::default(),
         software: BTreeMap::new(),
         playbooks: playbooks().into_iter().map(Arc::new).collect(),
+        endpoint: None,
         ports,
     };
     let (actor, _) = Actor::spawn(None, DecisionActor, arguments).await.unwrap();

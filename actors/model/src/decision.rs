@@ -160,6 +160,9 @@ pub struct Decision {
     pub at: Timestamp,
     /// The incident as text, as it was embedded.
     pub text: String,
+    /// Which model read it; and why not the one that was to, if so.
+    #[serde(default)]
+    pub read_by: String,
     /// The best matches, best first, five at most.
     pub matches: Vec<Match>,
     /// The parts of the confidence in the first.

@@ -2,6 +2,7 @@
 //! with at most 11,000 points a series.
 
 use super::{BacktestError, Recorded};
+use crate::cli::with_causes;
 use hale_model::{Sample, SeriesKey, SeriesKind, Timestamp};
 use indicatif::ProgressBar;
 use serde::Deserialize;
@@ -106,9 +107,13 @@ async fn ask(
     let path = format!("{}/api/v1/query_range", url.trim_end_matches('/'));
     let mut whole = reqwest::Url::parse(&path).map_err(|e| format!("{path} is no address: {e}"))?;
     whole.query_pairs_mut().extend_pairs(form);
-    let mut response = client.get(whole).send().await.map_err(|e| chain(&e))?;
+    let mut response = client
+        .get(whole)
+        .send()
+        .await
+        .map_err(|e| with_causes(&e))?;
     let mut body = Vec::new();
-    while let Some(piece) = response.chunk().await.map_err(|e| chain(&e))? {
+    while let Some(piece) = response.chunk().await.map_err(|e| with_causes(&e))? {
         body.extend_from_slice(&piece);
         if body.len() > MOST_BYTES {
             return Err("an answer is over 512 MiB; name fewer series with --query".into());
@@ -140,17 +145,6 @@ pub(super) fn fuzzed(body: &[u8]) -> Vec<Recorded> {
         take(series, "up", &mut all);
     }
     all.into_values().map(Recorded::sorted).collect()
-}
-
-/// What went wrong, with its causes.
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(c) = cause {
-        text = format!("{text}: {c}");
-        cause = c.source();
-    }
-    text
 }
 
 fn take(series: Series, query: &str, all: &mut BTreeMap<(String, SeriesKey), Recorded>) {

@@ -264,6 +264,10 @@ fn decided(d: &Decision, out: &Out) -> Result<(), CliError> {
     for line in d.text.lines() {
         out.line(format!("  {}", out.paint(Look::Plain, line)))?;
     }
+    if !d.read_by.is_empty() {
+        let by = format!("read by {}", d.read_by);
+        out.line(format!("  {}", out.paint(Look::Dim, &by)))?;
+    }
     heading(out, "what fits")?;
     for (i, m) in d.matches.iter().enumerate() {
         let look = if i == 0 { Look::Bold } else { Look::Plain };

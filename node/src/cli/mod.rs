@@ -28,6 +28,7 @@ mod why_not;
 pub(crate) use baseline::BaselineCommand;
 use client::Client;
 pub(crate) use error::CliError;
+pub(crate) use out::with_causes;
 
 use clap::{Args, Parser, Subcommand};
 use out::Out;
@@ -329,18 +330,26 @@ pub(crate) enum DecisionCommand {
     #[command(after_help = "\
 Examples:
   hale decision replay --incidents incidents.jsonl rankings.jsonl
-  hale decision replay --incidents incidents.jsonl --playbooks ours.jsonl rankings.jsonl")]
-    Replay {
-        /// The incidents, one JSON object a line
-        #[arg(long, value_name = "FILE")]
-        incidents: PathBuf,
-        /// The playbooks, one JSON object a line [default: those in this binary]
-        #[arg(long, value_name = "FILE")]
-        playbooks: Option<PathBuf>,
-        /// Where the rankings are written
-        #[arg(value_name = "OUT")]
-        output: PathBuf,
-    },
+  hale decision replay --incidents incidents.jsonl --playbooks ours.jsonl rankings.jsonl
+  hale decision replay --incidents incidents.jsonl --config hale.toml rankings.jsonl")]
+    Replay(DecisionReplayArgs),
+}
+
+/// `hale decision replay`.
+#[derive(Debug, Args)]
+pub(crate) struct DecisionReplayArgs {
+    /// The incidents, one JSON object a line
+    #[arg(long, value_name = "FILE")]
+    pub(crate) incidents: PathBuf,
+    /// The playbooks, one JSON object a line [default: those in this binary]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) playbooks: Option<PathBuf>,
+    /// Decide as a node with this configuration: with its playbooks and its embeddings endpoint
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    /// Where the rankings are written
+    #[arg(value_name = "OUT")]
+    pub(crate) output: PathBuf,
 }
 
 /// The demo's own service.

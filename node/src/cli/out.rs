@@ -122,7 +122,7 @@ impl Out {
     pub(super) fn failed(&self, error: &dyn Error, next: &str, code: u8) {
         if self.json {
             let error = serde_json::json!({
-                "error": { "message": told(error), "next": next, "exit_code": code },
+                "error": { "message": with_causes(error), "next": next, "exit_code": code },
             });
             self.value(&error).ok();
             return;
@@ -146,7 +146,8 @@ impl Out {
     }
 }
 
-fn told(error: &dyn Error) -> String {
+/// What went wrong, with its causes, in one line.
+pub(crate) fn with_causes(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(inner) = cause {

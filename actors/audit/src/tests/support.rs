@@ -109,6 +109,7 @@ pub(crate) fn report() -> ExecutionReport {
         route: Route::Execute,
         rationale: "0.94 similarity + 0.02 recurrence".into(),
         gates: vec![],
+        read_by: "a glance at its words".into(),
         took_us: 800,
     };
     let plan = Plan {

@@ -1,6 +1,7 @@
 //! One decision: what takes the most is asked, the text is embedded off the async threads, the
 //! library is searched, history and policy are asked, the gates are passed.
 
+use super::endpoint;
 use super::known::Spent;
 use super::{ConsumersAsked, Decided, DiagnosisAsked, PolicyAsked, Ports, Ripeness};
 use crate::catalogue::Entry;
@@ -36,6 +37,7 @@ pub(super) struct Deciding {
     pub(super) spent: Spent,
     pub(super) software: Arc<BTreeMap<ServiceName, String>>,
     pub(super) ranker: Arc<Ranker>,
+    pub(super) endpoint: Option<Arc<endpoint::Asked>>,
     pub(super) ports: Ports,
 }
 
@@ -78,7 +80,10 @@ impl Deciding {
     ) -> Result<(Decision, Ripeness), NoDecision> {
         let (incident, ranker, ports) = (&self.incident, &self.ranker, &self.ports);
         let is_second = !found.is_empty();
-        let mut ranking = searched(ranker, query, Ranker::search).await?;
+        let (mut ranking, mut read_by) = match searched(ranker, query, Ranker::glance).await? {
+            Some(glance) => (glance, None),
+            None => self.read(query).await?,
+        };
         let (mut asked, mut looked) = (BTreeSet::new(), Looked::Nothing);
         if is_second {
             let foreign = ranker.for_other_products(query).into_iter();
@@ -111,16 +116,14 @@ impl Deciding {
             }
             // A playbook may run for it: a glance counts only where the host bears it out.
             if ranking.stage == Stage::Glance && !ranking.is_borne_out() {
-                let read =
-                    |ranker: &Ranker, query: &Query| ranker.rank(query, &ranker.embedding(query));
-                let closer = searched(ranker, query, read).await?;
-                ranking = ranker.diagnosed(query, closer, found.clone());
+                let (closer, by) = self.read(query).await?;
+                (ranking, read_by) = (ranker.diagnosed(query, closer, found.clone()), by);
             } else if is_last {
                 break;
             }
         }
         let (history, policy) = ledger(incident, ranker, &ranking, ports).await;
-        let decision = confidence::route(&Grounds {
+        let mut decision = confidence::route(&Grounds {
             incident,
             text: &query.text,
             ranking: &ranking,
@@ -129,7 +132,30 @@ impl Deciding {
             history,
             policy: &policy,
         });
+        decision.read_by = read_by.unwrap_or(decision.read_by);
         Ok((decision, Ripeness::of(&ranking, ranker.entries())))
+    }
+
+    /// The candidates by the text as a whole; and, where an endpoint is to read it, who did.
+    async fn read(&self, query: &Query) -> Result<(Ranking, Option<String>), NoDecision> {
+        let (mut cosines, mut read_by) = (None, None);
+        if let Some(endpoint) = &self.endpoint {
+            let (model, text) = (endpoint.model(), self.ranker.text_to_embed(query));
+            let answer = endpoint.cosines(&self.ranker, text).await;
+            read_by = Some(match &answer {
+                Ok(_) => format!("{model} (endpoint)"),
+                Err(why) => format!("{}, not {model}: {why}", Stage::Embedding.reader()),
+            });
+            cosines = answer.ok();
+        }
+        let rank = move |ranker: &Ranker, query: &Query| {
+            let embedding = ranker.embedding(query);
+            match &cosines {
+                Some(cosines) => ranker.rank_by(query, &embedding, cosines),
+                None => ranker.rank(query, &embedding),
+            }
+        };
+        Ok((searched(&self.ranker, query, rank).await?, read_by))
     }
 }
 
@@ -179,11 +205,11 @@ fn spent(ranker: &Ranker, spent: &Spent) -> BTreeMap<usize, Vec<Finding>> {
 }
 
 /// A search, off the async threads.
-async fn searched(
+async fn searched<T: Send + 'static>(
     ranker: &Arc<Ranker>,
     query: &Query,
-    search: impl FnOnce(&Ranker, &Query) -> Ranking + Send + 'static,
-) -> Result<Ranking, NoDecision> {
+    search: impl FnOnce(&Ranker, &Query) -> T + Send + 'static,
+) -> Result<T, NoDecision> {
     let (ranker, query) = (Arc::clone(ranker), query.clone());
     let searching = tokio::task::spawn_blocking(move || search(&ranker, &query));
     searching.await.map_err(NoDecision::Search)

@@ -422,6 +422,7 @@ pub(crate) fn decision(incident: &Incident, route: Route, playbook: &str) -> Dec
         route,
         rationale: "it fits".into(),
         gates: vec![],
+        read_by: "a glance at its words".into(),
         took_us: 5,
     }
 }

@@ -124,6 +124,7 @@ pub(crate) fn decision() -> Decision {
             needed: "0.90".into(),
             flip: "below 0.90 it would ask".into(),
         }],
+        read_by: "a glance at its words".into(),
         took_us: 900,
     }
 }
