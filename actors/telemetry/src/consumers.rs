@@ -1,9 +1,13 @@
 //! Who takes the most of what is short: the question, and how an answer is told.
 
 use hale_model::{Consumer, SeriesKey, ServiceName};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 /// The most consumers one answer holds.
 pub const MAX_CONSUMERS: usize = 20;
+/// So many directories in one were made by a program, one for each of its jobs or users.
+const CROWD: usize = 200;
 
 /// What is asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -111,6 +115,9 @@ pub fn of_directory(directory: &Directory) -> Consumer {
         (Some((file, _)), _) if is_log(file) => {
             format!("log files {size} under {}", directory.path)
         }
+        (Some((file, _)), _) if is_core_dump(file) => {
+            format!("core dumps {size} under {}", directory.path)
+        }
         _ => format!("{} files {size} under {}", directory.files, directory.path),
     };
     Consumer {
@@ -130,12 +137,39 @@ pub fn of_directories(mut all: Vec<Directory>, limit: usize) -> Vec<Consumer> {
     all.iter().map(of_directory).collect()
 }
 
-/// Those with the most files first, at most `limit`.
+/// Those with the most files first, at most `limit`. One with a crowd of directories in it, as a program
+/// leaves one for each job, counts with all that is below it.
 pub fn of_directories_by_files(mut all: Vec<Directory>, limit: usize) -> Vec<Consumer> {
+    let crowds = crowds(&all);
+    for directory in &mut all {
+        if let Some((entries, bytes)) = crowds.get(Path::new(&directory.path)) {
+            directory.files += entries;
+            directory.bytes += bytes;
+        }
+    }
     all.retain(|d| d.files > 0);
     all.sort_by(|a, b| b.files.cmp(&a.files).then_with(|| a.path.cmp(&b.path)));
     all.truncate(limit.min(MAX_CONSUMERS));
     all.iter().map(of_directory).collect()
+}
+
+/// The directories that have a crowd of others in them, with how many entries and bytes lie in those.
+fn crowds(all: &[Directory]) -> BTreeMap<PathBuf, (u64, u64)> {
+    let mut children: BTreeMap<&Path, usize> = BTreeMap::new();
+    for parent in all.iter().filter_map(|d| Path::new(&d.path).parent()) {
+        *children.entry(parent).or_default() += 1;
+    }
+    let is_crowded = |path: &&Path| children.get(path).is_some_and(|n| *n >= CROWD);
+    let mut crowds: BTreeMap<PathBuf, (u64, u64)> = BTreeMap::new();
+    for directory in all {
+        let mut above = Path::new(&directory.path).ancestors().skip(1);
+        if let Some(crowded) = above.find(is_crowded) {
+            let (entries, bytes) = crowds.entry(crowded.to_owned()).or_default();
+            *entries += directory.files + 1;
+            *bytes += directory.bytes;
+        }
+    }
+    crowds
 }
 
 /// A process as a consumer of memory.
@@ -177,6 +211,12 @@ pub fn of_connections(application: &str, state: &str, count: f64) -> Consumer {
     }
 }
 
+/// As the kernel calls them by default (core(5)).
+fn is_core_dump(file: &str) -> bool {
+    let pid = file.strip_prefix("core.");
+    file == "core" || pid.is_some_and(|pid| pid.parse::<u32>().is_ok())
+}
+
 fn is_log(file: &str) -> bool {
     file.ends_with(".log") || file.contains(".log.") || file.ends_with(".gz")
 }
@@ -184,6 +224,26 @@ fn is_log(file: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_crowd_of_small_directories_is_counted_to_the_one_that_holds_them() {
+        let directory = |path: String, files| Directory {
+            path,
+            bytes: 0,
+            files,
+            largest: None,
+        };
+        let most = |jobs| {
+            let jobs = (0..jobs).map(|n| directory(format!("/srv/tmp/job{n}"), 1));
+            let others = [("/srv", 0), ("/srv/tmp", 0), ("/srv/originals", 40)];
+            let others = others.map(|(path, files)| directory(path.into(), files));
+            of_directories_by_files(jobs.chain(others).collect(), 1)
+                .remove(0)
+                .text
+        };
+        assert_eq!(most(CROWD), "400 files 0 B under /srv/tmp");
+        assert_eq!(most(CROWD - 1), "40 files 0 B under /srv/originals");
+    }
 
     fn directory(path: &str, bytes: u64, largest: (&str, u64)) -> Directory {
         Directory {
