@@ -15,7 +15,7 @@ const REACH: Duration = Duration::from_hours(30 * 24);
 /// What `systemctl show` has to tell for it.
 pub(super) const PROPERTIES: &str = "ExecMainStartTimestampMonotonic,ExecMainExitTimestampMonotonic,\
                                      ExecMainCode,ExecMainStatus,ExecStart,FragmentPath,DropInPaths,\
-                                     EnvironmentFiles,Result,ActiveEnterTimestampMonotonic,\
+                                     EnvironmentFiles,Type,Result,ActiveEnterTimestampMonotonic,\
                                      InactiveExitTimestampMonotonic";
 /// systemd's messages that a unit was started, and that its process has ended (sd-messages(3)).
 const STARTED: &str = "MESSAGE_ID=39f53479d3a045ac8e11786248231fbf";
@@ -43,8 +43,9 @@ const MOST_DEPTH: usize = 3;
 /// Adds `fell_at_start` and `changed_settings`, the path of a file or nothing, to what is known of a unit.
 pub(super) async fn tell(unit: &str, shown: &str, state: &mut Map<String, Value>, stop: Stop) {
     let fell = fell_at_start(shown);
+    let is_job = property(shown, "Type") == Some("oneshot");
     let mut changed = None;
-    if fell && let Some((good, fall)) = last_runs(unit, stop).await {
+    if fell && let Some((good, fall)) = last_runs(unit, is_job, stop).await {
         let (unit, named) = (unit.to_owned(), named_in(shown));
         let look = move || {
             let changed = changed_between(good, fall, named);
@@ -86,7 +87,11 @@ fn fell_at_start(shown: &str) -> bool {
 }
 
 /// When it was last started for longer than a moment, and when it last ended, as the journal has it.
-async fn last_runs(unit: &str, stop: Stop) -> Option<(SystemTime, Option<SystemTime>)> {
+async fn last_runs(
+    unit: &str,
+    is_job: bool,
+    stop: Stop,
+) -> Option<(SystemTime, Option<SystemTime>)> {
     let argv = [
         "journalctl",
         "--unit",
@@ -110,6 +115,10 @@ async fn last_runs(unit: &str, stop: Stop) -> Option<(SystemTime, Option<SystemT
         .iter()
         .rfind(|line| line.contains(": Main process exited"));
     let end = end.and_then(|line| line.split_once(' ')?.0.parse().ok());
+    // Of a job systemd tells no start: one that has only ever failed did not run well long ago.
+    if is_job && !said.iter().any(|line| line.contains(": Finished ")) {
+        return None;
+    }
     Some((good_start_in(&said.join("\n"))?, end.and_then(at_second)))
 }
 
