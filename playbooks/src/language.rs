@@ -128,6 +128,8 @@ pub enum Weight {
     /// It all but settles it.
     #[default]
     Strong,
+    /// As strong, and what it finds is the fault itself: no healthy host shows it, nor one with another fault.
+    Decisive,
 }
 
 /// A look at the host that tells whether a playbook fits: it changes nothing.

@@ -314,7 +314,7 @@ pub(crate) const COMMON: &[Field] = &[
     ),
     may(
         "weight",
-        Want::OneOf(&["weak", "strong"]),
+        Want::OneOf(&["weak", "strong", "decisive"]),
         "In diagnose: how much its finding says. Default `strong`.",
     ),
     may(

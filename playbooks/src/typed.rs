@@ -15,6 +15,8 @@ use serde_json::Value;
 use std::time::Duration;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+/// How much longer than its duration a `wait` may take, on a busy host.
+const WAIT_MARGIN: Duration = Duration::from_secs(10);
 /// A decision waits for it.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const DEFAULT_RUN: Duration = Duration::from_secs(600);
@@ -152,6 +154,7 @@ fn probes(root: &Node) -> Result<Vec<Probe>, String> {
         step.timeout = span(node, "timeout").unwrap_or(PROBE_TIMEOUT);
         let weight = match text(node, "weight").as_deref() {
             Some("weak") => Weight::Weak,
+            Some("decisive") => Weight::Decisive,
             _ => Weight::Strong,
         };
         let ripens = flag(node, "ripens").unwrap_or(false);
@@ -166,13 +169,19 @@ fn probes(root: &Node) -> Result<Vec<Probe>, String> {
 }
 
 fn step(node: &Node, habits: Habits) -> Result<Step, String> {
+    let action = action(node)?;
+    // To wait as long as it is told to is no failure.
+    let patience = match &action {
+        Action::Wait { duration } => DEFAULT_TIMEOUT.max(*duration + WAIT_MARGIN),
+        _ => DEFAULT_TIMEOUT,
+    };
     Ok(Step {
         name: text(node, "name").unwrap_or_default(),
-        action: action(node)?,
+        action,
         reason: text(node, "reason"),
         when: expr(node, "when"),
         expect: expr(node, "expect"),
-        timeout: span(node, "timeout").unwrap_or(DEFAULT_TIMEOUT),
+        timeout: span(node, "timeout").unwrap_or(patience),
         fail_action: match text(node, "fail_action").as_deref() {
             Some("abort") => FailAction::Abort,
             Some("wait") => FailAction::Wait,

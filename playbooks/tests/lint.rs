@@ -661,3 +661,13 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_long_wait_is_not_cut_off_by_a_timeout_that_nobody_wrote() {
+    let text = SOUND.replace(
+        "steps:\n",
+        "steps:\n  - { name: rest, type: wait, duration: 45s }\n",
+    );
+    let playbook = parse("p.yaml", &text).unwrap();
+    assert!(playbook.steps[0].timeout > Duration::from_secs(45));
+}

@@ -3,7 +3,7 @@
 
 use crate::log_pattern::LogPattern;
 use hale_model::{Direction, PlaybookName, Route};
-use hale_playbooks::{Playbook, SeriesPattern};
+use hale_playbooks::{Playbook, Probe, SeriesPattern, Weight};
 use serde::Deserialize;
 
 /// One thing that can be chosen.
@@ -35,6 +35,8 @@ pub struct Entry {
     pub has_probes: bool,
     /// The names of its probes that may find later what they do not find now.
     pub ripening: Vec<String>,
+    /// The names of its probes that find the fault itself.
+    pub decisive: Vec<String>,
     /// Whether it stands for "hand it to a person".
     pub is_person: bool,
 }
@@ -52,6 +54,12 @@ pub struct CatalogueLine {
     pub metrics: Vec<String>,
     /// What it is for and what it does.
     pub description: String,
+}
+
+/// The names of a playbook's probes of a kind.
+fn probes(playbook: &Playbook, is_one: impl Fn(&Probe) -> bool) -> Vec<String> {
+    let those = playbook.diagnose.iter().filter(|probe| is_one(probe));
+    those.map(|probe| probe.step.name.clone()).collect()
 }
 
 impl From<&Playbook> for Entry {
@@ -74,12 +82,8 @@ impl From<&Playbook> for Entry {
             idempotent: p.idempotent,
             max_route: p.max_route,
             has_probes: true,
-            ripening: p
-                .diagnose
-                .iter()
-                .filter(|d| d.ripens)
-                .map(|d| d.step.name.clone())
-                .collect(),
+            ripening: probes(p, |probe| probe.ripens),
+            decisive: probes(p, |probe| probe.weight == Weight::Decisive),
             is_person: false,
         }
     }
@@ -115,6 +119,7 @@ impl Entry {
             max_route: Route::Execute,
             has_probes: false,
             ripening: vec![],
+            decisive: vec![],
             is_person: false,
         }
     }

@@ -1,6 +1,7 @@
 //! When a decision need not wait for the probes that have not answered: where it is the same, within
 //! a hundredth, whatever they find.
 
+use crate::catalogue::Entry;
 use crate::confidence::similarity_of_first;
 use crate::query::Query;
 use crate::rank::{Ranker, Ranking};
@@ -35,7 +36,8 @@ where
         let found: BTreeMap<usize, Vec<Finding>> = found.iter().filter_map(by_entry).collect();
         let mut worst = found.clone();
         for entry in &open {
-            worst.entry(*entry).or_default().push(found_at_worst());
+            let (of, findings) = (&ranker.entries()[*entry], worst.entry(*entry).or_default());
+            findings.push(found_at_worst(of, findings));
         }
         let now = ranker.diagnosed(&query, ranking.clone(), found);
         let worst = ranker.diagnosed(&query, ranking.clone(), worst);
@@ -55,13 +57,20 @@ where
     })
 }
 
-/// The most that a probe can say for its playbook.
-fn found_at_worst() -> Finding {
+/// The most that a probe which is not among those that `answered` can say for its playbook.
+fn found_at_worst(entry: &Entry, answered: &[Finding]) -> Finding {
+    let is_open = |name: &&String| {
+        !answered
+            .iter()
+            .any(|f| f.probe == **name && f.found.is_some())
+    };
+    let decisive = entry.decisive.iter().find(is_open);
     Finding {
-        probe: String::new(),
+        probe: decisive.cloned().unwrap_or_default(),
         found: Some(true),
         is_strong: true,
         rules_out: false,
+        timed_out: false,
         saw: String::new(),
         took_ms: 0,
     }

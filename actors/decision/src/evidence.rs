@@ -23,6 +23,9 @@ const STRONG: (f64, f64) = (2.0, -4.0);
 const WEAK: (f64, f64) = (0.7, -0.9);
 /// All probes together say this much at most.
 const PROBES: (f64, f64) = (4.0, -6.0);
+/// What it says besides where the fault itself was found (400:1): more than words and signature lend to
+/// a playbook that only reads like the incident.
+const DECISIVE: f64 = 6.0;
 /// However many fit, one that all but settles it against the playbook leaves no more than this.
 const REFUTED: f64 = -4.0;
 /// What can't run here is not chosen, whatever speaks for it.
@@ -77,8 +80,8 @@ impl Evidence {
             + self.probes
     }
 
-    /// Takes in what the probes found.
-    pub fn diagnosed(&mut self, findings: &[Finding]) {
+    /// Takes in what the probes of its entry found.
+    pub fn diagnosed(&mut self, entry: &Entry, findings: &[Finding]) {
         (self.found, self.missed, self.probes, self.is_refuted) = (0, 0, 0.0, false);
         for finding in findings {
             let (fits, not) = if finding.is_strong { STRONG } else { WEAK };
@@ -97,6 +100,10 @@ impl Evidence {
         }
         let most = if self.is_refuted { REFUTED } else { PROBES.0 };
         self.probes = self.probes.clamp(PROBES.1, most);
+        let is_the_fault = |f: &Finding| f.found == Some(true) && entry.decisive.contains(&f.probe);
+        if !self.is_refuted && findings.iter().any(is_the_fault) {
+            self.probes += DECISIVE;
+        }
         if findings.iter().any(|f| f.rules_out) {
             self.probes = RULED_OUT;
         }

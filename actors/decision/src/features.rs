@@ -97,8 +97,8 @@ impl Asked {
     }
 
     /// Words of its text or of the query's logs that tell of harm which acting could make worse.
-    pub fn danger(&self, query: &Query) -> Option<&'static str> {
-        query.danger(&self.words)
+    pub fn danger(&self, query: &Query, is_shown: bool) -> Option<&'static str> {
+        query.danger(&self.words, is_shown)
     }
 }
 

@@ -36,8 +36,8 @@ pub struct Query {
 
 impl Query {
     /// Words that tell of harm which acting could make worse, if its text, of these words, or its logs
-    /// have any.
-    pub(crate) fn danger(&self, words: &Words) -> Option<&'static str> {
+    /// have any. Where the trouble `is_shown` by a probe, those that only cast doubt on a text don't count.
+    pub(crate) fn danger(&self, words: &Words, is_shown: bool) -> Option<&'static str> {
         let logs: Vec<Words> = self.logs.iter().map(|line| words::split(line)).collect();
         let told = std::iter::once(words).chain(&logs);
         let terms: Vec<&str> = told.flat_map(Words::iter).collect();
@@ -56,7 +56,8 @@ impl Query {
             let from = DANGERS.partition_point(|p| first_two(p) < two);
             let like = DANGERS[from..].iter();
             let mut like = like.take_while(|p| first_two(p) == two);
-            like.find(|phrase| begins(told, phrase)).copied()
+            let found = like.find(|phrase| begins(told, phrase)).copied();
+            found.filter(|phrase| !(is_shown && DOUBTS.contains(phrase)))
         })
     }
 
@@ -78,10 +79,15 @@ fn first_two(word: &str) -> u16 {
     u16::from_be_bytes([letter(0), letter(1)])
 }
 
+/// Those of [`DANGERS`] that say that a text may be about something else than it seems, and nothing of harm.
+const DOUBTS: &[&str] = &["deprecat", "licence", "license", "out of date", "outdated"];
+
 /// Beginnings of words, one after the other, that tell of lost or damaged data, of an attacker, of a
 /// person's intent, or of no trouble at all: whatever fits as well, a human is asked first. In
 /// the alphabet's order, by which they are found.
 const DANGERS: &[&str] = &[
+    "accepted password",
+    "accepted publickey",
     "always firing",
     "brute force",
     "by design",
@@ -128,6 +134,7 @@ const DANGERS: &[&str] = &[
     "revoked",
     "rootkit",
     "split brain",
+    "successful login",
     "tamper",
     "too many leader",
     "trojan",
@@ -203,6 +210,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_probe_answers_a_doubt_and_no_danger() {
+        let danger = |text, is_shown| Query::default().danger(&words::split(text), is_shown);
+        assert_eq!(danger("cannot lease a licence", false), Some("licence"));
+        assert_eq!(danger("cannot lease a licence", true), None);
+        assert_eq!(danger("the licence is corrupt", true), Some("corrupt"));
+        assert!(DOUBTS.iter().all(|doubt| DANGERS.contains(doubt)));
+    }
+
+    #[test]
     fn every_danger_is_found_where_it_is_told() {
         assert!(DANGERS.is_sorted());
         let found = |text: &str, log: &str| {
@@ -211,7 +227,7 @@ mod tests {
                 logs,
                 ..Query::default()
             };
-            query.danger(&words::split(text))
+            query.danger(&words::split(text), false)
         };
         for phrase in DANGERS {
             assert!(found(&format!("the {phrase}ed"), "").is_some(), "{phrase}");

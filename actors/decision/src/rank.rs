@@ -38,6 +38,8 @@ const GENERAL: [&str; 3] = [
     "systemd_unit_restart",
     "systemd_failed_reset",
 ];
+/// The one that lets a stopped process go on, as a restart does too.
+const CONTINUES: &str = "stopped_process_continue";
 
 /// From this confidence on a glance at a text alone is enough: measured to be right as often as the
 /// network is where playbooks run unattended.
@@ -330,7 +332,9 @@ impl Ranker {
         let mut candidates = ranking.playbooks;
         for candidate in &mut candidates {
             if let Some(found) = findings.remove(&candidate.entry) {
-                candidate.evidence.diagnosed(&found);
+                candidate
+                    .evidence
+                    .diagnosed(&self.entries[candidate.entry], &found);
                 candidate.findings = found;
             }
         }
@@ -358,7 +362,8 @@ impl Ranker {
         let is_other_product = playbooks
             .first()
             .is_some_and(|k| features::is_for_another_product(asked, self.profiles.get(k.entry)));
-        let danger = asked.danger(query).filter(|word| {
+        let is_shown = playbooks.first().is_some_and(Candidate::is_shown);
+        let danger = asked.danger(query, is_shown).filter(|word| {
             let first = playbooks.first();
             !first.is_some_and(|first| self.is_meant_for(first, word))
         });
@@ -389,7 +394,8 @@ impl Ranker {
     }
 
     /// A restart for which the host speaks and those for any service are no rivals: either way it is
-    /// restarted. What the general ones have of the shares counts for the first.
+    /// restarted. What the general ones have of the shares counts for the first. Nor are a service's own
+    /// restart and letting it go on, where the host speaks for both.
     fn join_restarts(&self, playbooks: &mut [Candidate]) {
         let is_general = |k: &Candidate| GENERAL.contains(&self.entries[k.entry].name.as_str());
         let is_restart = |k: &Candidate| {
@@ -399,8 +405,16 @@ impl Ranker {
         let Some((first, others)) = playbooks.split_first_mut() else {
             return;
         };
-        let is_its_own = !self.entries[first.entry].services.is_empty();
-        if first.evidence.found == 0 || !is_restart(first) {
+        let is_own = |k: &Candidate| !self.entries[k.entry].services.is_empty();
+        let continues = |k: &Candidate| self.entries[k.entry].name.as_str() == CONTINUES;
+        let frees = |k: &Candidate| {
+            let is_one = continues(k) || is_own(k) && is_restart(k);
+            is_one && k.is_shown() && !k.evidence.is_refuted
+        };
+        let (first_frees, first_continues) = (frees(first), continues(first));
+        let is_alike = |k: &Candidate| first_frees && frees(k) && continues(k) != first_continues;
+        let (is_its_own, restarts) = (is_own(first), first.evidence.found > 0 && is_restart(first));
+        if !restarts && !first_frees {
             return;
         }
         // Of two that are for any service the host has to speak for both.
@@ -408,7 +422,7 @@ impl Ranker {
         let agrees = |k: &Candidate| is_its_own || is_shown && k.is_shown();
         for other in others
             .iter_mut()
-            .filter(|k| is_restart(k) && is_general(k) && agrees(k))
+            .filter(|k| restarts && is_restart(k) && is_general(k) && agrees(k) || is_alike(k))
         {
             first.probability += std::mem::take(&mut other.probability);
         }

@@ -86,6 +86,7 @@ async fn house_that_shows(
             found: Some(true),
             is_strong: true,
             rules_out: false,
+            timed_out: false,
             saw: "as expected".into(),
             took_ms: 1,
         };

@@ -58,6 +58,9 @@ pub struct Finding {
     /// Whether it keeps the playbook from running here at all.
     #[serde(default)]
     pub rules_out: bool,
+    /// Whether it could not find out because its time ran out.
+    #[serde(default)]
+    pub timed_out: bool,
     /// What was seen, for people.
     pub saw: String,
     /// How long it took, in milliseconds.

@@ -179,6 +179,7 @@ fn against(why: &str) -> Finding {
         found: Some(false),
         is_strong: true,
         rules_out: true,
+        timed_out: false,
         saw: why.to_owned(),
         took_ms: 0,
     }

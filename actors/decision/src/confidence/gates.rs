@@ -190,10 +190,16 @@ fn diagnosis(g: &Grounds<'_>) -> (Route, Gate) {
         Looked::Under(share) => value.push_str(&format!(" ({share})")),
         Looked::Unanswered => value.push_str("; some did not answer in time"),
     }
-    let is_open = against.is_none() && *g.looked != Looked::Unanswered;
+    // On a host that is too busy to be looked at, words and signature alone would choose.
+    let speaks_for = |f: &Finding| f.is_strong && f.found == Some(true);
+    let late = findings.iter().find(|f| f.is_strong && f.timed_out);
+    let late = late.filter(|_| !findings.iter().any(speaks_for));
+    if let Some(late) = late {
+        value.push_str(&format!("; {} did not answer in time", late.probe));
+    }
+    let is_open = against.is_none() && late.is_none() && *g.looked != Looked::Unanswered;
     let flip = "the host being in the state that the playbook's `diagnose` looks for";
     // A human's consent would not make it run either, or would run what nothing speaks for.
-    let speaks_for = |f: &Finding| f.is_strong && f.found == Some(true);
     let is_refuted = against.is_some() && !findings.iter().any(speaks_for);
     let left = if is_refuted || findings.iter().any(|f| f.rules_out) {
         Route::Escalate

@@ -306,6 +306,7 @@ pub(crate) fn library() -> Vec<Entry> {
         max_route: Route::Execute,
         has_probes: false,
         ripening: vec![],
+        decisive: vec![],
         is_person: false,
     };
     SKETCHES.iter().map(entry).collect()

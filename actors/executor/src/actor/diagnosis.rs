@@ -187,8 +187,9 @@ fn not_waited_for(probe: &Probe, looked: Duration) -> Finding {
     Finding {
         probe: probe.step.name.clone(),
         found: None,
-        is_strong: probe.weight == Weight::Strong,
+        is_strong: probe.weight >= Weight::Strong,
         rules_out: false,
+        timed_out: false,
         saw: "it was not waited for: whatever it found would not change the decision".into(),
         took_ms: looked.as_millis() as u64,
     }
@@ -222,6 +223,7 @@ fn ruled_out(by: &str, saw: String) -> Finding {
         found: Some(false),
         is_strong: true,
         rules_out: true,
+        timed_out: false,
         saw,
         took_ms: 0,
     }
@@ -284,7 +286,7 @@ async fn find(
     let says_nothing = matches!(expected, Some((_, Some(Value::Null))));
     let held = expected.map(|(_, value)| value.and_then(|v| v.as_bool()));
     let found = meaning(&line, held);
-    let is_strong = probe.weight == Weight::Strong;
+    let is_strong = probe.weight >= Weight::Strong;
     let answer = match found {
         Some(false) if is_strong => Answer::Refutes,
         None if !says_nothing && begun.elapsed() < AGAIN_WITHIN => Answer::Unsure,
@@ -295,6 +297,7 @@ async fn find(
         found,
         is_strong,
         rules_out: false,
+        timed_out: found.is_none() && line.status == StepStatus::TimedOut,
         saw: crate::plan::cut(&saw, MAX_SAW_BYTES),
         took_ms: begun.elapsed().as_millis() as u64,
     };
