@@ -1,6 +1,6 @@
 metadata:
   name: borg_own_lock_break
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     Every borg backup fails since one of this host was killed or lost its power half way: "Failed to create/acquire the
     lock /backup/home/lock.exclusive (timeout)", and the systemd unit of the backup failed with result exit-code. The
@@ -133,12 +133,17 @@ pre_execution_checks:
     expect: result.stdout.trim().matches('^[A-Za-z0-9.-]+$')
     timeout_seconds: 5
     fail_action: escalate
+  - name: its_short_name
+    type: command
+    argv: [hostname]
+    timeout_seconds: 5
+    fail_action: escalate
   - name: whose_lock_it_is
     type: command
     argv: [find, "${checks.the_locked_repository.stdout}/lock.exclusive", -mindepth, "1", -maxdepth, "1", -printf, "%f\n"]
     expect: >-
       result.stdout.trim().matches('^[A-Za-z0-9.-]+@[0-9]+[.][0-9]+-[0-9a-f]+$') &&
-      result.stdout.startsWith(checks.name_of_this_host.stdout.trim() + '@')
+      (result.stdout.startsWith(checks.name_of_this_host.stdout.trim() + '@') || result.stdout.startsWith(checks.its_short_name.stdout.trim() + '@'))
     timeout_seconds: 10
     fail_action: escalate
     reason: The lock of another host may be in use, and whoever breaks it lets two write at a time.

@@ -1,6 +1,6 @@
 metadata:
   name: cron_job_hung
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     A job of cron hangs: it waits for an answer that never comes, holds the lock that its later runs need, and what
     it writes gets old while cron itself is well: "the rates are 900 s old", "not updated since", "previous run is
@@ -46,6 +46,31 @@ parameters:
       sub(/.*[)] /, "", stat); split(stat, word, " "); name = ""; getline name < ("/proc/" word[2] "/comm"); if (name !~ /^crond?$/) continue;
       runs = longest = before = 0; for (j = 1; j < k; j++) if (what[j] == what[k]) { runs++; before = began[j]; if (!ended[j]) longest = 1e9; if (took[j] > longest) longest = took[j] }
       age = systime() - began[k] + ARGV[2]; if (runs && age > 10 * longest && age > began[k] - before + 1) print who[k] } }
+  listed:
+    type: text
+    description: An awk program over cron's tables that prints the processes without a terminal which run a script, as the user
+      for whom it is due every minute or was due again since they began. None of an installed unit, and none of cron's own whose
+      other runs are known.
+    default: >-
+      BEGIN { n = split(ARGV[1], line, "\n"); ran = ARGV[2]; ARGV[1] = ARGV[2] = ""; runs = "(^|/)(env|flock|nice|timeout|(ba|da)?sh|python[0-9.]*|perl|php|ruby|node|java)$" }
+      $1 ~ /^[*](\/[0-9]+)?$/ && $2 == "*" { every = substr($1, 3) + 0; user = $6; if (FILENAME ~ /^\/var/) { user = FILENAME; sub(/.*\//, "", user) }
+      for (i = 6; i <= NF; i++) if ($i ~ /^\/(opt|srv|home|root|usr\/local)\/[A-Za-z0-9_.\/-]+$/ && $i !~ /[.](lock|lck|log|pid)$/ && $i !~ runs && $(i - 1) != "cd") {
+      due[user " " $i] = every > 1 ? 60 * every : 5; break } }
+      END { for (i = 1; i <= n; i++) { m = split(line[i], word, " "); crons = word[6] ~ /^crond?[.]service$/; file = "/run/systemd/transient/" word[6];
+      installed = word[6] ~ /[.]service$/ && !crons && (getline none < file) < 0; close(file);
+      if (word[4] != "?" || installed || word[7] !~ runs && !((word[5] " " word[7]) in due)) continue;
+      for (j = 7; j <= m; j++) if ((word[5] " " word[j]) in due && word[3] >= due[word[5] " " word[j]] && !(crons && split(ran, part, word[j]) > 2)) { job[word[1]] = word[2]; break } }
+      for (pid in job) if (!(job[pid] in job)) print pid }
+  leaves:
+    type: text
+    description: An awk program that prints the last descendant of each job, if each has one, which waits for
+      a pipe to be opened, or sleeps for an hour or more. Before a sleep stands its script, which would else go on at once.
+    default: >-
+      BEGIN { k = split(ARGV[1], job, /[ \n]+/); n = split(ARGV[2], pid, /[ \n]+/); for (i = 1; i <= n; i++) if (pid[i] != "" && (getline line < ("/proc/" pid[i] "/stat")) > 0) {
+      sub(/.*[)] /, "", line); split(line, word, " "); above[pid[i]] = word[2]; parent[word[2]] }
+      RS = "\001"; for (p in above) if (!(p in parent)) { all++; at = args = ""; getline at < ("/proc/" p "/wchan"); getline args < ("/proc/" p "/cmdline"); gsub(/[^[:graph:]]+/, " ", args);
+      if (at ~ /wait_for_partner|fifo_open/ || args ~ /^([^ ]*\/)?sleep (infinity|[0-9]+[hd]|(3[6-9]|[4-9][0-9]|[1-9][0-9][0-9]+)[0-9][0-9]) ?$/) out = out (found++ ? " " : "") (args ~ /sleep / && above[p] in above ? above[p] " " : "") p }
+      if (found == all && found == k) print out }
   family:
     type: text
     description: An awk program that prints a process and all that descend from it.
@@ -74,13 +99,17 @@ parameters:
       for (j = 5; j <= m; j++) if (word[j] ~ /^(bytes_|segs_|data_segs_)/) out = out " " word[j]; print out; break } }
 
 diagnose:
-  # The daemon's parent is the first process; it has a child for each job that runs.
+  # The daemon's parent is the first process; it has a child for each job that runs. A run that somebody else began
+  # holds the lock of cron's.
   - name: one_runs_for_long
     type: command
     ripens: true
-    argv: [ps, -C, "cron,crond", -o, "etimes=,ppid="]
+    argv: [find, /etc/crontab, /etc/cron.d, /var/spool/cron, -maxdepth, "2", "(", -path, /etc/crontab, -exec, ps, -C, "cron,crond", -o, "etimes=,ppid=", ";",
+      -exec, ps, -C, flock, -o, "etimes=,tty=,args=", ";", ",", -type, f, ")", -exec, grep, -h, "^[*]", "{}", +]
     expect_exit: [0, 1]
-    expect: result.stdout.matches('(?m)^ *([5-9]|[1-9][0-9]+) +([2-9]|[1-9][0-9]+) *$')
+    expect: >-
+      result.stdout.matches('(?m)^ *([5-9]|[1-9][0-9]+) +([2-9]|[1-9][0-9]+) *$') ||
+      result.stdout.matches('(?m)^ *([5-9]|[1-9][0-9]+) +[?] +[^ ]*flock ') && result.stdout.matches('(?m)^[*].*flock ')
   - name: it_is_not_at_work
     type: command
     argv: [ps, -e, -L, -o, "stat=,unit:80="]
@@ -103,24 +132,43 @@ pre_execution_checks:
   - name: what_cron_ran
     type: command
     argv: [journalctl, --identifier=CRON, --identifier=CROND, --identifier=crond, --boot, --lines=400, --output=short-unix, --quiet, --no-pager]
-    expect: result.stdout.contains(' CMD (')
+    expect_exit: [0, 1]
     timeout_seconds: 15
     fail_action: escalate
   - name: one_is_due_again_soon
     type: command
     argv: [awk, "${params.hung}", "${checks.what_cron_ran.stdout}", "70"]
+    timeout_seconds: 5
+    fail_action: escalate
+  - name: what_runs
+    type: command
+    when: checks.one_is_due_again_soon.stdout == ''
+    argv: [ps, -ww, --ppid, "2", --deselect, -o, "pid=,ppid=,etimes=,tty=,user:32=,unit:48=,args="]
+    timeout_seconds: 5
+    fail_action: escalate
+  - name: one_is_in_the_tables
+    type: command
+    when: checks.one_is_due_again_soon.stdout == ''
+    argv: [find, /etc/crontab, /etc/cron.d, /var/spool/cron, -maxdepth, "2", -type, f, -exec, awk, "${params.listed}", "${checks.what_runs.stdout}", "${checks.what_cron_ran.stdout}", "{}", +]
+    expect_exit: [0, 1]
     expect: result.stdout.trim().matches('^[0-9]+(\n[0-9]+)*$')
     timeout_seconds: 5
     fail_action: escalate
-    reason: One that runs seldom, or has taken long before, may be at work.
+    reason: One that runs seldom may be at work.
   - name: it_is_due_again
     type: command
+    when: checks.one_is_due_again_soon.stdout != ''
     argv: [awk, "${params.hung}", "${checks.what_cron_ran.stdout}", "8"]
     expect: result.stdout.trim().matches('^[0-9]+(\n[0-9]+)*$')
     timeout_seconds: 5
     fail_action: wait
     max_wait: 75s
     reason: It is ended some seconds before, so that the next run finds its lock free.
+  - name: the_jobs
+    type: command
+    argv: [printf, "%s", "${checks.?it_is_due_again.?stdout.orValue('').trim() + checks.?one_is_in_the_tables.?stdout.orValue('').trim()}"]
+    timeout_seconds: 5
+    fail_action: escalate
   - name: all_processes
     type: command
     argv: [ps, -e, -o, "pid=,ppid="]
@@ -128,7 +176,7 @@ pre_execution_checks:
     fail_action: escalate
   - name: who_they_are
     type: command
-    argv: [awk, "${params.family}", "${checks.all_processes.stdout}", "${checks.it_is_due_again.stdout.trim()}"]
+    argv: [awk, "${params.family}", "${checks.all_processes.stdout}", "${checks.the_jobs.stdout}"]
     expect: result.stdout.trim() != ''
     timeout_seconds: 5
     fail_action: escalate
@@ -150,6 +198,11 @@ pre_execution_checks:
   - name: give_it_time
     type: wait
     duration: 2s
+  - name: give_it_more_time
+    type: wait
+    when: checks.one_is_due_again_soon.stdout == ''
+    duration: 15s
+    reason: Nothing tells how long it takes at other times.
   # curl and others look at the clock each second while they wait.
   - name: none_of_them_did_anything
     type: command
@@ -163,14 +216,13 @@ pre_execution_checks:
     argv: [ss, -t, -n, -H, -p, -i, -O, state, established, "( sport ge :32768 )"]
     timeout_seconds: 10
     fail_action: escalate
-  - name: one_waits_for_an_answer_and_nothing_came
+  - name: nothing_came
     type: command
     argv: [awk, "${params.traffic}", "${checks.connections_since.stdout}", "${checks.who_they_are.stdout}"]
-    expect: result.stdout.matches('^([0-9]+ [^\n]+\n?)+$') && result.stdout == checks.what_had_come.stdout
+    expect: result.stdout.matches('^([0-9]+ [^\n]+\n?)*$') && result.stdout == checks.what_had_come.stdout
     timeout_seconds: 5
     fail_action: escalate
-    reason: They ask again, or get their answer bit by bit; or without a connection they wait for something on this host,
-      which a person has to look for.
+    reason: They ask again, or get their answer bit by bit.
   - name: connections_to_who_may_work_for_it
     type: command
     argv: [ss, -t, -n, -H, -p, state, established,
@@ -186,11 +238,11 @@ pre_execution_checks:
     reason: A long statement or command is at work elsewhere, and would be cut off.
   - name: who_waits
     type: command
-    argv: [awk, "${params.waiting}", "${checks.one_waits_for_an_answer_and_nothing_came.stdout}", "${checks.it_is_due_again.stdout.trim()}"]
+    argv: [awk, "${checks.nothing_came.stdout == '' ? [params.leaves, checks.the_jobs.stdout, checks.who_they_are.stdout] : [params.waiting, checks.nothing_came.stdout, checks.the_jobs.stdout]}"]
     expect: result.stdout.trim().matches('^[1-9][0-9]+( [1-9][0-9]+)*$')
     timeout_seconds: 5
     fail_action: escalate
-    reason: Each of them has to wait for one answer, and for nothing else.
+    reason: Each of them has to wait for one thing that does not come, and for nothing else.
 
 steps:
   - name: end_the_one_that_waits
@@ -203,7 +255,7 @@ steps:
 verification:
   - name: the_job_has_ended
     type: command
-    argv: [awk, 'BEGIN { n = split(ARGV[1], pid, /[ \n]+/); for (i = 1; i <= n; i++) if ((getline line < ("/proc/" pid[i] "/stat")) > 0) exit 0; exit 1 }', "${checks.it_is_due_again.stdout.trim()}"]
+    argv: [awk, 'BEGIN { n = split(ARGV[1], pid, /[ \n]+/); for (i = 1; i <= n; i++) if ((getline line < ("/proc/" pid[i] "/stat")) > 0) exit 0; exit 1 }', "${checks.the_jobs.stdout}"]
     expect_exit: 1
     timeout_seconds: 5
     retries: 20

@@ -1,6 +1,6 @@
 metadata:
   name: inode_cleanup
-  version: "1.5.0"
+  version: "1.6.0"
   description: >
     A file system runs out of inodes although it has free space: millions of tiny files such as
     expired sessions, cache entries, mail queue or spool leftovers, "No space left on device" while
@@ -54,6 +54,10 @@ parameters:
     type: text
     description: A regular expression of find over paths that nobody makes anew, even in a cache. They stay for a day.
     default: '.*\(sess\|token\|login\|cart\|basket\|upload\|queue\|spool\|[.]lock$\|[.]pid$\).*'
+  temporary:
+    type: text
+    description: A regular expression of find over directories that programs make for one job each, as mkdtemp(3) calls them.
+    default: '.*/\(tmp\|temp\|scratch\)/\(.*/\)?\(tmp\|temp\|job\|work\|build\|run\)[^/][^/][^/][^/]+\(/.*\)?'
 
 diagnose:
   - name: inodes_are_short
@@ -67,7 +71,8 @@ diagnose:
     type: command
     ripens: true
     argv: [find, "${params.directory}", -xdev, -mindepth, "1", -maxdepth, "4", -type, f, -size, "-64k",
-      "(", -mmin, "+${params.older_than_minutes}", "${params.older_than_minutes > 0 ? ['-amin', '+' + string(params.older_than_minutes < 60 ? params.older_than_minutes : 60)] : ['(', '-mmin', '+1440', '-o', '!', '-iregex', params.no_cache, ')']}", -o, -empty, "!", -iname, "*lock*", "!", -name, ".*", ")", -printf, "."]
+      "(", -mmin, "+${params.older_than_minutes}", "${params.older_than_minutes > 0 ? ['-amin', '+' + string(params.older_than_minutes < 60 ? params.older_than_minutes : 60)] : ['(', '-mmin', '+1440', '-o', '!', '-iregex', params.no_cache, ')']}", -o, -empty, "!", -iname, "*lock*", "!", -name, ".*", ")", -printf, ".",
+      -o, -type, d, -empty, -mmin, "+1440", -regex, "${params.temporary}", -printf, "."]
     expect: size(result.stdout) >= 1000
     timeout: 3500ms
     reason: A dot for each of them. What is empty needs no age to be missed by nobody.
@@ -103,6 +108,11 @@ pre_execution_checks:
     argv: [find, "${params.directory}", -ignore_readdir_race, -xdev, -mindepth, "1", -maxdepth, "4", -type, f, -empty, "!", -iname, "*lock*", "!", -name, ".*", -printf, "."]
     timeout: 2m
     fail_action: escalate
+  - name: empty_directories
+    type: command
+    argv: [find, "${params.directory}", -ignore_readdir_race, -xdev, -mindepth, "1", -maxdepth, "4", -type, d, -empty, -mmin, "+1440", -regex, "${params.temporary}", -printf, "."]
+    timeout: 2m
+    fail_action: escalate
   # Who unpacks or copies files gives them the times that they had; only their last access and change tell that they are
   # new here. Where the host itself is of today, by a restore or an installation, all of its files are. One that was
   # booted before is older, however short it is up.
@@ -114,7 +124,7 @@ pre_execution_checks:
     fail_action: warn
   - name: there_are_stale_files
     type: command
-    when: size(checks.empty_files.stdout) < 1000
+    when: size(checks.empty_files.stdout) + size(checks.empty_directories.stdout) < 1000
     argv: [find, "${params.directory}", -ignore_readdir_race, -xdev, -mindepth, "1", -maxdepth, "4", -type, f, -mmin, "+${params.older_than_minutes}",
       "${params.older_than_minutes > 0 ? ['-amin', '+' + string(params.older_than_minutes < 60 ? params.older_than_minutes : 60)] : []}", "${params.older_than_minutes == 0 || checks.?how_long_the_host_is_up.?stdout.orValue('').trim().matches('^[1-8]?[0-9]{1,4}$') ? [] : ['!', '(', '-mmin', '+1500', '-cmin', '-1440', ')']}", -print, -quit]
     expect: result.stdout != ''
@@ -153,6 +163,13 @@ pre_execution_checks:
     reason: Somebody left a note with them.
 
 steps:
+  # Before the files: a directory from which one is deleted is new.
+  - name: delete_empty_directories_of_jobs
+    type: command
+    when: size(checks.empty_directories.stdout) >= 200
+    argv: [find, "${params.directory}", -ignore_readdir_race, -xdev, -mindepth, "1", -maxdepth, "4", -type, d, -empty, -mmin, "+1440", -regex, "${params.temporary}", -delete]
+    timeout: 10m
+    fail_action: warn
   - name: delete_stale_files
     type: command
     argv: [find, "${params.directory}", -ignore_readdir_race, -xdev, -mindepth, "1", -maxdepth, "4", -type, f, -mmin, "+${params.older_than_minutes == 0 ? 1440 : params.older_than_minutes}",

@@ -1,6 +1,6 @@
 metadata:
   name: dns_resolver_restart
-  version: "1.1.6"
+  version: "1.2.0"
   description: >
     The local DNS resolver (unbound, dnsmasq) is gone or hangs: names do not resolve any more,
     "Temporary failure in name resolution" and "Could not resolve host" are logged everywhere on the
@@ -28,6 +28,8 @@ metadata:
       - "(temporary failure in name resolution|could not resolve host|name or service not known)"
       - "(unbound|dnsmasq|named)\\.service failed"
       - "health check .*(unbound|dns|dnsmasq).*fails: (connection refused|no answer within|connection reset|its process)"
+      - "check [a-z0-9_.-]*(dns|lookup|resol)[a-z0-9_.-]* fails: it says nothing"
+      - "check .* fails: .*(dns lookup|lookup of|(cannot|can.t|does not|failed to|unable to) resolve|nxdomain|servfail)"
       - "(no servers could be reached|resolver .*(does not answer|timed out|no answer))"
   max_route: execute
   scope: service
@@ -248,6 +250,25 @@ steps:
     argv: ["${service.restart_command}"]
     timeout_seconds: 120
     fail_action: escalate
+  - name: see_what_its_check_says
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 40
+    retry_delay: 300ms
+    fail_action: warn
+  - name: restart_it_once_more
+    type: systemd_unit
+    when: has(service.unit) && steps.?see_what_its_check_says.?value.orValue(0.0) > 0.0
+    unit: ${service.unit}
+    operation: restart
+    expect_state: active
+    timeout_seconds: 120
+    fail_action: escalate
+    reason: What was wrong above it may have lasted a moment longer, and be in its cache again.
 
 verification:
   - name: the_name_resolves
@@ -265,5 +286,14 @@ verification:
     expect_state: active
     retries: 5
     hold: 2s
+  - name: the_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 30
+    retry_delay: 1s
 
 no_rollback_reason: A restart can't be undone; the cache that is lost fills again by itself.

@@ -1,6 +1,6 @@
 metadata:
   name: haproxy_connections_release
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     HAProxy holds as many connections as maxconn allows, and others keep theirs without using them:
     its health check gets no answer within its time, new clients wait in the listen queue, though
@@ -62,10 +62,12 @@ diagnose:
     reason: A worker that hangs has to be restarted.
   - name: its_limit_is_not_the_trouble
     type: command
-    argv: [socat, -t1, -T1, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
+    argv: [find, /, -maxdepth, "0", -exec, socat, -t1, -T1, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}", ";", ",",
+      -exec, ss, -t, -n, -H, -p, -i, -O, state, established, sport, lt, ":32768", ";"]
     expect_exit: [0, 1]
     expect: >-
       (result.stdout.matches('(?m)^[^,]*,FRONTEND,([^,]*,){31}([0-9],([^,]*,){12}[0-9]{2}|[0-9]{2},([^,]*,){12}[0-9]{3})') ||
+      result.stdout.matches('(?s)("haproxy"[^\\n]* data_segs_in:([2-9]|[0-9]{2,}) [^\\n]*lastrcv:[0-9]{1,4} .*?){10}') ||
       incident.events.exists(e, e.message.matches('(?i)^check [a-z0-9_.-]+ fails: ') && e.message.matches('(?i)sessions|connections|maxconn'))) ? false : null
     timeout: 3500ms
     reason: Clients that use the connections they keep fill a new worker as well; haproxy_maxconn_raise is for them.

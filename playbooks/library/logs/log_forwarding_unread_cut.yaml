@@ -1,6 +1,6 @@
 metadata:
   name: log_forwarding_unread_cut
-  version: "1.0.1"
+  version: "1.1.0"
   description: >
     Log forwarding stalls and no forwarded line arrives, although rsyslog or the shipper runs and logs no error: the
     collector, relay or tunnel on this host no longer reads its session, and what was sent lies unread in the socket.
@@ -115,10 +115,15 @@ pre_execution_checks:
     argv: [awk, 'BEGIN { RS = "," } /^pid=[0-9]+$/ { file = "/proc/" substr($0, 5) "/stat"; line = "?"; getline line < file; close(file);
       sub(/.*[)] /, "", line); printf "%s", substr(line, 1, 1) }']
     stdin: ${checks.its_other_end.stdout}
-    expect: result.stdout.matches('^T+$')
-    reason: A reader that is not stopped may only pause.
+    expect: result.stdout.matches('^[ST]+$')
+    reason: A reader that computes, or waits for its disk, is at work.
     timeout_seconds: 5
     fail_action: escalate
+  - name: give_it_more_time
+    type: wait
+    when: checks.the_states_of_its_readers.stdout.contains('S')
+    duration: 20s
+    reason: A reader that is not stopped may only pause.
   - name: its_port
     type: command
     argv: [expr, "${checks.its_collector.stdout}", ":", '.*\(:[0-9]*\)']

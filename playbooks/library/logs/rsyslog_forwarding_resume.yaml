@@ -1,6 +1,6 @@
 metadata:
   name: rsyslog_forwarding_resume
-  version: "1.0.1"
+  version: "1.1.0"
   description: >
     rsyslog forwards nothing to the log server any more, though that is back: "cannot connect to
     10.0.0.9:514: Connection refused", "action omfwd suspended", a line that was logged did not arrive.
@@ -26,11 +26,14 @@ metadata:
   references:
     - https://www.rsyslog.com/doc/configuration/actions.html
 
+# It tells of itself in the journal, or else in the file to which it writes everybody's lines.
 diagnose:
   - name: it_suspended_its_forwarding
     type: command
     when: has(service.unit)
-    argv: [journalctl, --unit, "${service.unit}", --lines=1, --since=-1d, "--grep=builtin:omfwd.* (suspended|resumed) ", --output=cat, --quiet, --no-pager]
+    argv: [find, /, /var/log/syslog, /var/log/messages, -maxdepth, "0",
+      -path, /, -exec, journalctl, --unit, "${service.unit}", --lines=1, --since=-1d, "--grep= (suspended|resumed) .module .builtin:omfwd", --output=cat, --quiet, --no-pager, ";", -quit,
+      -o, -type, f, -exec, awk, "/ rsyslogd[^ ]*: .* (suspended|resumed) .module .builtin:omfwd/ { last = $0 } END { print last }", "{}", ";"]
     expect_exit: [0, 1]
     expect: result.stdout.contains(' suspended ')
     timeout: 3500ms
@@ -66,12 +69,26 @@ pre_execution_checks:
     fail_action: escalate
   - name: whom_it_did_not_reach
     type: command
-    argv: [journalctl, --unit, "${service.unit}", --lines=1, --since=-1d, "--grep=cannot connect to [0-9.]+:[0-9]+:", --output=cat, --quiet, --no-pager]
+    argv: [find, /, /var/log/syslog, /var/log/messages, -maxdepth, "0",
+      -path, /, -exec, journalctl, --unit, "${service.unit}", --lines=1, --since=-1d, "--grep=(cannot connect to|remote server at) [a-z0-9.-]+:[0-9]+", --output=cat, --quiet, --no-pager, ";", -quit,
+      -o, -type, f, -exec, awk, "/ rsyslogd[^ ]*: .*(cannot connect to|remote server at) [a-z0-9.-]+:[0-9]+/ { last = $0 } END { print last }", "{}", ";"]
+    expect_exit: [0, 1]
     timeout_seconds: 10
     fail_action: escalate
   - name: its_server
     type: command
-    argv: [expr, "${checks.whom_it_did_not_reach.stdout.trim()}", ":", '.*cannot connect to \([0-9.]*:[0-9]*\):']
+    argv: [expr, "${checks.whom_it_did_not_reach.stdout.trim()}", ":", '.* [at][to] \([A-Za-z0-9][A-Za-z0-9.-]*:[0-9][0-9]*\)[: ]']
+    timeout_seconds: 5
+    fail_action: escalate
+  # Anybody can write a line in its name.
+  - name: its_host
+    type: command
+    argv: [expr, "${checks.its_server.stdout.trim()}", ":", '\(.*\):']
+    timeout_seconds: 5
+    fail_action: escalate
+  - name: it_is_told_to_forward_there
+    type: command
+    argv: [grep, -rqsE, "^[^#]*(@|[Tt]arget *= *\")${checks.its_host.stdout.trim()}([^A-Za-z0-9.-]|$)", /etc/rsyslog.conf, /etc/rsyslog.d]
     timeout_seconds: 5
     fail_action: escalate
   - name: its_server_is_back

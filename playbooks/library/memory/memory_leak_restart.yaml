@@ -1,6 +1,6 @@
 metadata:
   name: memory_leak_restart
-  version: "1.3.1"
+  version: "1.4.0"
   description: >
     A service leaks memory: the resident memory of its process rises without end and never falls,
     memory is used up by that one process, allocation may soon fail or the OOM killer come, "memory
@@ -25,7 +25,7 @@ metadata:
       - "(memory|rss|resident|heap).*(leak|grow|above|over|exceed|high)"
       - "CRITICAL.*\\b(uses|holds|takes)\\b.*\\b(memory|rss|resident)\\b"
       - "RSS (WARNING|CRITICAL)"
-      - "MemoryError|cannot allocate memory|allocation failed"
+      - "MemoryError|cannot allocate memory|allocation failed|(error|fatal).{0,20} out of memory"
   max_route: execute
   proof: proven
   scope: service
@@ -37,12 +37,13 @@ parameters:
   least_digits:
     type: integer
     description: How many digits its resident memory in kilobytes has to have; 7 means 1 GB or more. Where a check
-      of an application calls its memory critical, its owner has said what is too much.
+      of an application calls its memory critical, its owner has said what is too much; so has one that is ill and says that it is out of it.
     from: >-
       !service.unit.matches('(?i)^(pg|percona|valkey|keydb|solr|cassandra|scylla|influx|prometheus|victoria|squid|etcd|consul|vault|kafka|zookeeper|rabbitmq|nats|ceph|minio|libvirt|containerd|docker|kube|k3s)') &&
       incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: .*CRITICAL') &&
       e.message.matches('(?i)[ _](mem|memory|rss|resident)([^a-z]|$)') &&
-      !e.message.matches('(?i)\\b(free|available|swap|host|system|shared|cannot|queued?|unsaved|pending|wait(s|ing)?)\\b')) ? 5 : 7
+      !e.message.matches('(?i)\\b(free|available|swap|host|system|shared|cannot|queued?|unsaved|pending|wait(s|ing)?)\\b')) ? 5 :
+      incident.events.exists(e, e.message.startsWith('health check ')) && incident.events.exists(e, e.message.matches('(?i)out of memory|MemoryError')) ? 6 : 7
     default: 7
     min: 4
     max: 10

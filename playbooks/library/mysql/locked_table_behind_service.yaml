@@ -1,6 +1,6 @@
 metadata:
   name: locked_table_behind_service
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     A shop, site or API runs but answers with HTTP status 500 or 503, or not in time, its health
     check fails, and a restart would not help: its database on the same host lets clients in, yet their
@@ -100,6 +100,7 @@ diagnose:
     timeout: 3500ms
     reason: Where no MariaDB runs or answers, no lock in it is to blame.
     ripens: true
+    weight: decisive
   - name: the_service_runs
     type: systemd_unit
     when: has(service.unit)

@@ -1,6 +1,6 @@
 metadata:
   name: mysql_blocking_read_kill
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     Writes to MySQL or MariaDB hang or fail with "Lock wait timeout exceeded; try restarting transaction" behind a slow
     report that is still running: a SELECT with LOCK IN SHARE MODE or FOR UPDATE holds the rows, one over a MyISAM table
@@ -55,7 +55,8 @@ parameters:
     description: SQL for running statements `p` that only read, and wait for nobody, with their transactions `t`.
     default: >-
       information_schema.processlist p LEFT JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id
-      WHERE p.time >= 2 AND p.info RLIKE '^[[:space:](]*SELECT[[:space:](]' AND p.info NOT RLIKE 'SQL_NO_CACHE|OUTFILE'
+      WHERE p.time >= 2 AND p.info NOT RLIKE '(?s)SQL_NO_CACHE|OUTFILE|WITH[[:space:]].*[)][[:space:]]*(UPDATE|DELETE)[[:space:]]'
+      AND p.info RLIKE '^([[:space:](]|/[*][^!*]*[*]/|SET STATEMENT [[:alnum:]_=., ]+ FOR)*(SELECT|WITH)[[:space:](]'
       AND COALESCE(t.trx_rows_modified, 0) = 0 AND NOT t.trx_state <=> 'LOCK WAIT' AND COALESCE(p.state, '') NOT LIKE 'Waiting for%'
   waited_for:
     type: text
@@ -93,6 +94,7 @@ diagnose:
     expect: result.stdout.contains('1')
     timeout: 5s
     ripens: true
+    weight: decisive
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -1,6 +1,6 @@
 metadata:
   name: mysql_foreign_option_loosen
-  version: "1.0.1"
+  version: "1.1.0"
   description: >
     MySQL or MariaDB does not start any more since its configuration has a tuning option that only the other of the two,
     or an older version, knows: "unknown variable 'innodb_dedicated_server=1'", "unknown variable 'query_cache_size=0'"
@@ -40,10 +40,11 @@ parameters:
       newer versions always have on.
     default: "(innodb[-_](redo[-_]log[-_]capacity|dedicated[-_]server|log[-_]writer[-_]threads|parallel[-_]read[-_]threads|ddl[-_](threads|buffer[-_]size)|doublewrite[-_](pages|batch[-_]size)|idle[-_]flush[-_]pct|fsync[-_]threshold|additional[-_]mem[-_]pool[-_]size|buffer[-_]pool[-_]instances|page[-_]cleaners|thread[-_]concurrency|support[-_]xa|checksums|file[-_]io[-_]threads|use[-_]sys[-_]malloc|adaptive[-_]flushing[-_]method|checkpoint[-_]age[-_]target|flush[-_]neighbor[-_]pages|read[-_]ahead|ibuf[-_](max[-_]size|accel[-_]rate|active[-_]contract)|foreground[-_]preflush|empty[-_]free[-_]list[-_]algorithm|cleaner[-_]lsn[-_]age[-_]factor|(use[-_])?mtflush([-_]threads)?|use[-_](fallocate|trim|fdatasync)|mirrored[-_]log[-_]groups)|temptable[-_](max[-_](ram|mmap)|use[-_]mmap)|information[-_]schema[-_]stats[-_]expiry|query[-_]cache[-_](size|type|limit|min[-_]res[-_]unit)|thread[-_]pool[-_]size|thread[-_]concurrency|aria[-_]pagecache[-_]buffer[-_]size)"
 
+# Asked for its help, the server makes a file in its data directory to see whether case matters there: it is shown another.
 diagnose:
   - name: it_stops_at_a_tuning_option
     type: command
-    argv: ["${has(service.config_check_command) ? service.config_check_command : ['env', 'mariadbd', '--help', '--verbose']}"]
+    argv: ["${has(service.config_check_command) ? service.config_check_command : ['env', 'mariadbd', '--help', '--verbose', '--datadir=/proc']}"]
     expect_exit: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 127]
     expect: "result.exit == 127 ? null : result.exit != 0 && result.stderr.matches(\"unknown (variable|option) '(--)?\" + params.tuning + \"[=']\")"
     timeout: 3500ms
@@ -85,7 +86,7 @@ pre_execution_checks:
     reason: Whoever put it aside does not want it to run, and on a standby it has to stay down.
   - name: it_stops_at_nothing_graver
     type: command
-    argv: ["${has(service.config_check_command) ? service.config_check_command : ['env', 'mariadbd', '--help', '--verbose']}"]
+    argv: ["${has(service.config_check_command) ? service.config_check_command : ['env', 'mariadbd', '--help', '--verbose', '--datadir=/proc']}"]
     expect_exit: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]
     expect: "result.stderr.matches(\"unknown (variable|option) '(--)?\" + params.tuning + \"[=']\")"
     timeout_seconds: 20
@@ -119,7 +120,7 @@ steps:
     reason: To a server that knows an option it means the same with `loose-` before it.
   - name: it_accepts_its_configuration
     type: command
-    argv: ["${has(service.config_check_command) ? service.config_check_command : ['env', 'mariadbd', '--help', '--verbose']}"]
+    argv: ["${has(service.config_check_command) ? service.config_check_command : ['env', 'mariadbd', '--help', '--verbose', '--datadir=/proc']}"]
     expect: "!result.stderr.matches('(?i)(unknown suffix|error while setting value)')"
     timeout_seconds: 20
     fail_action: escalate

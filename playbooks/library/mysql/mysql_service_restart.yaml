@@ -1,6 +1,6 @@
 metadata:
   name: mysql_service_restart
-  version: "1.4.3"
+  version: "1.5.0"
   description: >
     MySQL or MariaDB is down or hangs: mysqld was killed, crashed or is stopped, "Can't connect to
     local server through socket", "Can't connect to MySQL server", "Lost connection to server",
@@ -58,6 +58,7 @@ parameters:
     min: 0
     max: 10000
 
+# Asked for its help, the server makes a file in its data directory to see whether case matters there: it is shown another.
 diagnose:
   - name: nothing_answers
     type: command
@@ -74,7 +75,7 @@ diagnose:
   - name: its_configuration_is_sound
     type: command
     when: has(service.config_check_command) || has(service.unit)
-    argv: ["${has(service.config_check_command) ? service.config_check_command : ['env', 'mariadbd', '--help', '--verbose']}"]
+    argv: ["${has(service.config_check_command) ? service.config_check_command : ['env', 'mariadbd', '--help', '--verbose', '--datadir=/proc']}"]
     expect_exit: [0, 127]
     expect: "result.stderr.matches('(?i)(unknown suffix|error while setting value)') ? false : has(service.config_check_command) ? true : null"
     timeout: 3500ms
@@ -123,7 +124,7 @@ pre_execution_checks:
   - name: its_configuration_can_be_read
     type: command
     when: has(service.config_check_command) || has(service.unit)
-    argv: ["${has(service.config_check_command) ? service.config_check_command : ['env', 'mariadbd', '--help', '--verbose']}"]
+    argv: ["${has(service.config_check_command) ? service.config_check_command : ['env', 'mariadbd', '--help', '--verbose', '--datadir=/proc']}"]
     expect_exit: [0, 127]
     expect: "!result.stderr.matches('(?i)(unknown suffix|error while setting value)')"
     timeout_seconds: 20

@@ -1,6 +1,6 @@
 metadata:
   name: nats_connection_limit
-  version: "1.0.4"
+  version: "1.1.0"
   description: >
     NATS has no connection left: "maximum connections exceeded" is logged, clients are turned
     away right after they connect, connections in varz have reached max_connections because a
@@ -126,6 +126,7 @@ verification:
     timeout_seconds: 5
     retries: 20
     retry_delay: 500ms
-    hold: 2s
+    hold: 4s
+    reason: A leak that goes on fills it again within seconds.
 
 no_rollback_reason: A closed connection is opened anew by its client when it needs one.

@@ -1,6 +1,6 @@
 metadata:
   name: conntrack_table_expand
-  version: "1.1.2"
+  version: "1.2.0"
   description: >
     The connection tracking table is full: "nf_conntrack: nf_conntrack: table full, dropping packet",
     "nf_conntrack: expectation table full", nf_conntrack_count is close to nf_conntrack_max. Health checks get
@@ -156,13 +156,25 @@ steps:
     when: checks.it_may_be_set_here.exit == 1
     argv: [conntrack, -F]
     timeout_seconds: 20
+  - name: let_the_burst_end
+    type: wait
+    when: checks.it_may_be_set_here.exit == 1
+    duration: 5s
+  - name: empty_it_once_more
+    type: command
+    when: checks.it_may_be_set_here.exit == 1
+    argv: [find, /, -maxdepth, "0", -exec, awk, "NR == 1 { n = $1 } NR == 2 { exit n * 2 < $1 }",
+      /proc/sys/net/netfilter/nf_conntrack_count, /proc/sys/net/netfilter/nf_conntrack_max, ";", -exec, conntrack, -F, ";"]
+    timeout_seconds: 30
+    fail_action: warn
+    reason: What was on its way may have filled it again.
 
 verification:
   - name: it_has_room
     type: command
     argv: [awk, "NR == 1 { n = $1 } NR == 2 { exit n * 10 >= $1 * 9 }", /proc/sys/net/netfilter/nf_conntrack_count, /proc/sys/net/netfilter/nf_conntrack_max]
     timeout_seconds: 5
-    hold: 2s
+    hold: 4s
     retries: 3
   - name: it_answers
     type: http_check

@@ -1,6 +1,6 @@
 metadata:
   name: network_interface_up
-  version: "1.3.2"
+  version: "1.4.0"
   description: >
     A network interface was taken down: "Interface eth1 is DOWN", operstate down, `ip link` shows it
     without UP, "Network is unreachable" or "No route to host" towards everything behind it, its
@@ -70,11 +70,14 @@ diagnose:
       incident.events.exists(e, e.message.matches('(?i)no route to host')) &&
       result.stdout.matches('(?m)^[0-9]+: [^ ]+: <(NO-CARRIER|BROADCAST|MULTICAST|POINTOPOINT|NOARP|PROMISC|ALLMULTI|MASTER|SLAVE|LOOPBACK|DYNAMIC|ECHO|,)*>[^\n]* master ') &&
       result.stdout.matches('(?m)^[0-9]+: [^ ]+: <NO-CARRIER,([^>]*,)?UP[,>][^\n]*(\n +[^\n]*)*\n +inet ') ? true :
+      incident.events.exists(e, e.message.matches('(?i)no route to host|unreachable')) &&
+      result.stdout.matches('(?m)^[0-9]+: [^ ]+@[^ ]+: <NO-CARRIER,[^>]*,UP,M-DOWN>[^\n]*(\n +[^\n]*)*\n +inet ') ? true :
       incident.events.exists(e, e.message.matches('(?i)no route to host')) &&
       result.stdout.matches('(?m)^[0-9]+: [^ ]+@if[0-9]+: <(BROADCAST|MULTICAST|NOARP|PROMISC|ALLMULTI|,)*>[^\n]* master ') ? true :
       result.stdout.matches('(?m)^[0-9]+: [^ ]+: <(NO-CARRIER|BROADCAST|MULTICAST|POINTOPOINT|NOARP|PROMISC|ALLMULTI|MASTER|SLAVE|LOOPBACK|DYNAMIC|ECHO|,)*>') ? null : false
     reason: One that was set down keeps its address, unless systemd-networkd has it; or it is a port without which
-      its bridge, which has the address, has no carrier; or the port of a container, which nobody else closes.
+      its bridge, which has the address, has no carrier; or the port of a container, which nobody else closes; or what a VLAN
+      with an address lies on.
   - name: nothing_is_reached_through_it
     type: command
     when: params.interface != ''
@@ -128,9 +131,11 @@ pre_execution_checks:
       - >-
         BEGIN { n = split(ARGV[1], line, "\n"); for (i = 1; i <= n; i++) { split(line[i], f, " ");
         if (line[i] ~ /^[0-9]/) { name = f[2]; sub(/(@.*)?:$/, "", name); down = f[3] !~ /[<,]UP[,>]/; idle = f[3] ~ /NO-CARRIER/ && !down;
+        below = ""; if (idle && f[3] ~ /M-DOWN/ && f[2] ~ /@/) { below = f[2]; gsub(/^.*@|:$/, "", below) }
         if (down && match(line[i], / master [^ ]+/)) { port[name] = substr(line[i], RSTART + 8, RLENGTH - 8); if (f[2] ~ /@if[0-9]+:$/) inner[name] } }
         else if (f[1] == "inet" && down) { print name; down = 0; found = 1 }
-        else if (f[1] == "inet" && idle) cut[name] }
+        else if (f[1] == "inet" && idle) { cut[name]; if (below != "") under[below] } }
+        if (!found) for (name in under) { print name; found = 1 }
         if (!found) for (name in port) if (port[name] in cut) { print name; found = 1 }
         if (!found) for (name in inner) print name }
       - ${checks.all_links.stdout}
@@ -251,7 +256,9 @@ verification:
     hold: 2s
   - name: it_has_an_address
     type: command
-    when: checks.the_interface.stdout.trim() != 'lo' && !checks.?it_is_down.?stdout.orValue('').contains(' master ')
+    when: >-
+      checks.the_interface.stdout.trim() != 'lo' && !checks.?it_is_down.?stdout.orValue('').contains(' master ') &&
+      !checks.?all_links.?stdout.orValue('').contains('@' + checks.the_interface.stdout.trim() + ': <NO-CARRIER')
     argv: [ip, -o, addr, show, dev, "${checks.the_interface.stdout.trim()}", scope, global]
     expect: result.stdout != ''
     timeout_seconds: 5

@@ -1,6 +1,6 @@
 metadata:
   name: postgres_idle_in_transaction_kill
-  version: "1.4.0"
+  version: "1.5.0"
   description: >
     PostgreSQL sessions sit idle in transaction: a client began a transaction and went away
     without commit or rollback. They hold row locks that others wait for, keep autovacuum from
@@ -91,6 +91,14 @@ diagnose:
       is in somebody's way for some milliseconds between two statements. Of a superuser's, which
       may hold the snapshot of a dump, only those count that others wait for.
     ripens: true
+  - name: others_wait_for_it
+    type: sql_query
+    query: >
+      SELECT count(*) AS n FROM pg_stat_activity
+      WHERE state LIKE 'idle in transaction%' AND state_change < clock_timestamp() - interval '1s'
+        AND pid IN (SELECT unnest(pg_blocking_pids(pid)) FROM pg_stat_activity WHERE wait_event_type = 'Lock')
+    expect: "result.rows[0].n > 0 ? true : null"
+    weight: decisive
 
 pre_execution_checks:
   - name: not_in_maintenance

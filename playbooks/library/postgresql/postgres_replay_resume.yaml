@@ -1,6 +1,6 @@
 metadata:
   name: postgres_replay_resume
-  version: "1.1.1"
+  version: "1.2.0"
   description: >
     A PostgreSQL standby falls behind although it receives everything, because its WAL replay was
     paused by pg_wal_replay_pause() and nobody resumed it: a snapshot or backup job died half way,
@@ -72,6 +72,7 @@ diagnose:
       SELECT coalesce(pg_last_xact_replay_timestamp() < clock_timestamp() - make_interval(secs => $1::float8), true) AS forgotten
     bind: ["${params.forgotten_after}"]
     expect: result.rows[0].forgotten
+    ripens: true
 
 pre_execution_checks:
   - name: not_in_maintenance

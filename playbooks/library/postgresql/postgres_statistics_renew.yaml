@@ -1,6 +1,6 @@
 metadata:
   name: postgres_statistics_renew
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     A query or report of PostgreSQL that took milliseconds takes seconds or minutes since a table was loaded, imported or
     changed at large: "canceling statement due to statement timeout", "takes longer than", nobody waits for a lock. The
@@ -60,10 +60,13 @@ diagnose:
       result.stdout.trim() != '0' &&
       (incident.events.exists(e, e.message.startsWith('check ') && !e.message.matches('FATAL|connection to server')) || has(service.health_url))
     timeout: 3500ms
+  # Who gave up waiting is in no list any more.
   - name: nobody_waits_for_a_lock
     type: sql_query
-    query: SELECT count(*) AS n FROM pg_stat_activity WHERE wait_event_type = 'Lock'
-    expect: "result.rows[0].n == 0 ? null : false"
+    query: >
+      SELECT count(*) AS n FROM pg_stat_activity a WHERE wait_event_type = 'Lock' OR xact_start < clock_timestamp() - interval '1s'
+        AND EXISTS (SELECT 1 FROM pg_locks l WHERE l.pid = a.pid AND l.locktype = 'relation' AND l.mode = 'AccessExclusiveLock')
+    expect: "result.rows[0].n == 0 && !incident.events.exists(e, e.message.matches('(?i)lock timeout|could not obtain lock')) ? null : false"
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -1,6 +1,6 @@
 metadata:
   name: postgres_wal_archival_recovery
-  version: "1.3.1"
+  version: "1.4.0"
   description: >
     PostgreSQL WAL archiving fails: archive_command returns an error, "archive command failed with
     exit code", archiver failures rise, WAL segment files pile up in pg_wal and the database volume
@@ -219,15 +219,22 @@ pre_execution_checks:
     argv: [dirname, "${checks.where_it_archives_to.rows[0].directory}"]
     timeout_seconds: 5
     fail_action: escalate
+  - name: its_plain_name
+    type: command
+    when: checks.?where_it_archives_to.?rows.orValue([]).exists(r, r.directory != '')
+    argv: [realpath, --canonicalize-missing, --no-symlinks, --, "${checks.where_it_archives_to.rows[0].directory}"]
+    timeout_seconds: 5
+    fail_action: escalate
   - name: that_is_no_empty_mount_point
     type: command
     when: "checks.?where_it_archives_to.?rows.orValue([]).exists(r, r.directory != '') && !(checks.?where_it_lies.?stdout.orValue('').trim() in ['/', '/srv', '/opt', '/var/lib', '/var/backups'])"
-    argv: [find, "${checks.where_it_lies.stdout.trim()}", -maxdepth, "0", -type, d, -empty]
+    argv: [find, "${checks.where_it_lies.stdout.trim()}", -maxdepth, "0", -type, d, -empty, "!", -newermt, "@${checks.where_it_archives_to.rows[0].started}"]
     expect_exit: [0, 1]
     expect: result.stdout == ''
     timeout_seconds: 5
     fail_action: escalate
-    reason: An empty directory above it may be where a disk or a share belongs that is away.
+    reason: An empty directory above it may be where a disk or a share belongs that is away, unless something was taken out
+      of it while the server ran.
 
 steps:
   - name: move_the_half_segment_aside
@@ -246,30 +253,40 @@ steps:
     path: ${params.archive_dir}
     operation: stat
     fail_action: warn
-  - name: bring_the_destination_back
-    type: command
-    when: params.archive_dir != ''
-    argv: [install, -d, -m, "0700", -o, "${params.archive_owner}", "${params.archive_dir}"]
-    reason: A directory that is there keeps its content; only its owner and mode are set right.
-    timeout_seconds: 10
-    fail_action: escalate
   - name: make_the_directory_again
     type: command
     when: >-
-      params.archive_dir == '' && checks.?it_is_there.?exit.orValue(0) == 1 && checks.?that_is_no_empty_mount_point.?exit.orValue(0) == 0
+      params.archive_dir != '' || checks.?it_is_there.?exit.orValue(0) == 1 && checks.?that_is_no_empty_mount_point.?exit.orValue(0) == 0
       && checks.?whose_segments_they_are.?stdout.orValue('').trim().matches('^[a-z_][a-z0-9_-]*$')
-    argv: [install, -d, -m, "0700", -o, "${checks.whose_segments_they_are.stdout.trim()}", "${checks.where_it_archives_to.rows[0].directory}"]
+    argv: [mkdir, --parents, --mode=700, "${checks.its_plain_name.stdout.trim()}"]
     timeout_seconds: 10
     fail_action: escalate
-  - name: give_the_directory_back
+  # Who owns a directory above it can lay a link at any moment. So it is entered first, and changed from within, if the
+  # kernel says that this is the place.
+  - name: give_it_to_the_server
+    type: command
+    when: steps.?make_the_directory_again.?exit.orValue(1) == 0
+    argv: [env, "--chdir=${checks.its_plain_name.stdout.trim()}", find, /proc/self/cwd, -maxdepth, "0", -lname, "${checks.its_plain_name.stdout.trim()}",
+      -exec, chown, "${params.archive_dir != '' ? params.archive_owner : checks.whose_segments_they_are.stdout.trim()}", ".", ";", -exec, chmod, "0700", ".", ";"]
+    timeout_seconds: 10
+    fail_action: escalate
+    reason: A directory that is there keeps its content; only its owner and mode are set right.
+  - name: what_is_not_the_servers
     type: command
     when: >-
       checks.?it_is_there.?stdout.orValue('').trim() in ['root', 'UNKNOWN']
       && checks.?earlier_segments_lie_there.?stdout.orValue('') + checks.?it_was_changed_before_its_first_segment.?stdout.orValue('') != ''
       && checks.?whose_segments_they_are.?stdout.orValue('').trim().matches('^[a-z_][a-z0-9_-]*$')
-    argv: [find, "${checks.where_it_archives_to.rows[0].directory}", -maxdepth, "1", "(", -user, root, -o, -nouser, ")",
-      "(", -type, d, -path, "${checks.where_it_archives_to.rows[0].directory}", -o, -type, f, -links, "1", -regextype, posix-extended, -regex, ".*/[0-9A-F]{8}(\\.history|[0-9A-F]{16}[^/]*)", ")",
-      -exec, chown, --no-dereference, "${checks.whose_segments_they_are.stdout.trim()}:", "{}", +]
+    argv: [find, "${checks.its_plain_name.stdout.trim()}", -maxdepth, "1", "(", -user, root, -o, -nouser, ")", "(", -type, d, -path, "${checks.its_plain_name.stdout.trim()}", -printf, ".\\n",
+      -o, -type, f, -links, "1", -regextype, posix-extended, -regex, ".*/[0-9A-F]{8}(\\.history|[0-9A-F]{16}[A-Za-z0-9._-]*)", -printf, "%f\\n", ")"]
+    timeout_seconds: 60
+    fail_action: escalate
+  - name: give_the_directory_back
+    type: command
+    when: steps.?what_is_not_the_servers.?stdout.orValue('') != ''
+    argv: [env, "--chdir=${checks.its_plain_name.stdout.trim()}", find, /proc/self/cwd, -maxdepth, "0", -lname, "${checks.its_plain_name.stdout.trim()}",
+      -exec, xargs, chown, --no-dereference, "${checks.whose_segments_they_are.stdout.trim()}:", ";"]
+    stdin: ${steps.what_is_not_the_servers.stdout}
     timeout_seconds: 60
     fail_action: escalate
     reason: It holds what was archived before, and the server that writes there may not any more. Only the directory and its segments

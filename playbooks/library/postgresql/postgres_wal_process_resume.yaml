@@ -1,6 +1,6 @@
 metadata:
   name: postgres_wal_process_resume
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     A PostgreSQL standby is behind and takes nothing any more,
     with no error in the log: the walreceiver, a walsender or the archiver is frozen by
@@ -33,6 +33,7 @@ diagnose:
     operation: count
     match: { cmdline: "^postgres: ([^ ]+: )?(walreceiver|walsender|archiver)( |$)", state: T, limit: 20 }
     expect: result.count > 0
+    weight: decisive
   - name: the_rest_of_the_server_runs
     type: process
     operation: count

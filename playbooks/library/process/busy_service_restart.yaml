@@ -1,14 +1,14 @@
 metadata:
   name: busy_service_restart
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     A check of a service's CPU usage is critical: "CPU CRITICAL - the service takes 99% CPU", it has used a whole
     core for minutes while there is little for it to do, as when a worker is caught in an endless loop, and yet it
-    is active. Only its owner knows whether it computes something that is needed; after a person agreed, the service
-    is restarted, and the check has to be content.
+    is active. Where it has nothing to show for it, no data read or written, no memory taken, nothing logged and
+    nobody served, the service is restarted, and the check has to be content.
   tags: [process, cpu, loop, restart]
   idempotent: true
-  proof: linted
+  proof: proven
   services: []
   not_when:
     - the process belongs to no service
@@ -20,7 +20,7 @@ metadata:
     logs:
       - "\\bcpu\\b.*\\b(WARNING|CRITICAL)\\b"
       - "\\b(takes|uses|at) +[0-9.]+ ?% +(of )?(a |the )?cpu\\b"
-  max_route: ask
+  max_route: execute
   scope: service
   max_duration: 10m
   references:
@@ -32,6 +32,13 @@ parameters:
     description: A regular expression over units whose load is that of those who ask them.
     default: >-
       (?i)^(postgres|pgb|pgpool|mysql|mariadb|percona|mongo|redis|valkey|keydb|memcached|elastic|opensearch|solr|cassandra|scylla|clickhouse|influx|prometheus|etcd|consul|vault|kafka|zookeeper|rabbitmq|nats|ceph|minio|libvirt|qemu|containerd|docker|podman|kube|crio|k3s|hale|ssh|systemd-|dbus|user@|nginx|haproxy|apache|httpd)
+  progress:
+    type: text
+    description: An awk program over the processes of a control group that prints how many kilobytes they have read and
+      written and how many they hold.
+    default: >-
+      { split("", of); while ((getline line < ("/proc/" $1 "/status")) > 0 || (getline line < ("/proc/" $1 "/io")) > 0) { split(line, word, " "); of[word[1]] = word[2] }
+      moved += of["rchar:"] + of["wchar:"]; held += of["VmRSS:"] } END { printf "%d %d", moved / 1000, held }
 
 diagnose:
   - name: a_check_tells_of_its_cpu
@@ -81,22 +88,74 @@ pre_execution_checks:
     expect: result.active_state == 'active' && result.main_pid > 0
     timeout_seconds: 10
     fail_action: escalate
-  - name: it_is_busy_still
-    type: process
-    match: { pid: "${checks.its_process.main_pid}", min_cpu_percent: 10 }
-    operation: count
-    expect: result.count == 1
+  - name: it_is_no_job
+    type: command
+    argv: [systemctl, show, "--property=SubState,TriggeredBy,Transient", --, "${service.unit}"]
+    expect: result.stdout.contains('SubState=running') && !result.stdout.matches('[.]timer|Transient=yes')
+    timeout_seconds: 5
+    fail_action: escalate
+    reason: What was started to compute something is meant to be busy.
+  - name: what_it_had_done
+    type: command
+    argv: [find, /sys/fs/cgroup, -maxdepth, "5", "!", -path, "*/user.slice/*", -path, "*/${service.unit}/cgroup.procs", -exec, awk, "${params.progress}", "{}", ";", -quit]
+    expect_exit: [0, 1]
+    expect: result.stdout.matches('^[0-9]+ [1-9][0-9]*$')
     timeout_seconds: 10
     fail_action: escalate
-    reason: If it is another process of the service, or of another one, it has to be looked at first.
+  - name: watch_it
+    type: wait
+    duration: 20s
+  - name: what_it_has_done
+    type: command
+    argv: [find, /sys/fs/cgroup, -maxdepth, "5", "!", -path, "*/user.slice/*", -path, "*/${service.unit}/cgroup.procs", -exec, awk, "${params.progress}", "{}", ";", -quit]
+    expect_exit: [0, 1]
+    timeout_seconds: 10
+    fail_action: escalate
+  - name: it_has_nothing_to_show
+    type: command
+    argv: [awk, 'NR == 1 { moved = $1; held = $2 } END { exit NR != 2 || $1 - moved > 100 || ($2 - held) ^ 2 > 2000 ^ 2 || $2 > 200000 }']
+    stdin: "${checks.what_it_had_done.stdout}\n${checks.what_it_has_done.stdout}"
+    timeout_seconds: 5
+    fail_action: escalate
+    reason: What reads, writes, takes memory or holds much of it may compute something that is needed.
+  - name: it_tells_of_no_progress
+    type: command
+    argv: [find, "${service.?log_path.orValue('/')}", /, -maxdepth, "0", -type, f, -newermt, "20 seconds ago", -exec, tail, --lines=20, "{}", ";",
+      -o, -path, /, -exec, journalctl, --unit, "${service.unit}", --since=-20s, --lines=20, --output=cat, --quiet, --no-pager, ";", -quit]
+    expect_exit: [0, 1]
+    expect: result.stdout.matches('^([^\n]*(GET|HEAD) /[^\n]*\n?)*$')
+    timeout_seconds: 10
+    fail_action: escalate
+    reason: What logs more than requests may be at work on something.
+  - name: its_connections
+    type: command
+    argv: [ss, --tcp, --numeric, --cgroup, --info, --oneline, --no-header, state, established]
+    timeout_seconds: 10
+    fail_action: escalate
+  - name: it_talked_to_nobody
+    type: condition
+    condition: >-
+      checks.its_connections.dropped_bytes == 0 &&
+      !checks.its_connections.stdout.matches('/' + service.unit + ' [^\n]* bytes_(sent|received):[0-9]{4,} [^\n]*last(snd|rcv):(1?[0-9]{1,4}) ')
+    fail_action: escalate
+    reason: What is sent and received does not count as written and read. One that works for a broker or a database is at work.
+  - name: it_is_busy_still
+    type: command
+    argv: [ps, -e, -L, -o, "stat=,unit:200="]
+    expect: result.stdout.matches('(?m)^R[^ ]* +' + service.unit + ' *$')
+    timeout_seconds: 10
+    retries: 2
+    retry_delay: 200ms
+    reason: What it was at is done.
   - name: a_restart_loses_nothing
     type: systemd_unit
     when: has(service.unit)
     unit: ${service.unit}
     operation: may_restart
+    expect: result.serves < 10000
     timeout_seconds: 15
     fail_action: escalate
-    reason: What it holds in a deleted file would be gone, a copy of its files torn, or it waits for the lock of another.
+    reason: What it holds in a deleted file would be gone, a copy of its files torn, its clients cut off, or it waits for the lock of another.
 
 steps:
   - name: restart_it

@@ -1,6 +1,6 @@
 metadata:
   name: file_descriptors_exhausted
-  version: "1.5.1"
+  version: "1.6.0"
   description: >
     A service runs out of file descriptors: it leaks sockets or files, logs "Too many open files",
     accept and open fail with EMFILE, and new clients hang. Restarting it frees what it leaked; the
@@ -59,12 +59,11 @@ diagnose:
     weight: weak
   - name: it_is_not_that_its_usual_clients_are_allowed_too_little
     type: command
-    when: has(service.unit) && has(service.port)
-    argv: [find, /, -maxdepth, "0", -exec, systemctl, show, --property=LimitNOFILESoft, --, "${service.unit}", ";", ",",
-      -exec, ss, -t, -n, -H, -p, -i, -O, state, established, sport, "=", ":${service.port}", ";"]
-    expect: "result.stdout.matches('(?m)^LimitNOFILESoft=[0-9]{1,3}$') && result.stdout.matches('(?s)(pid=[^\\n]*(bytes_received:[^\\n]*lastrcv|bytes_sent:[^\\n]*lastsnd):[0-9]{1,4} .*?){15}') ? false : null"
+    when: has(service.unit)
+    argv: [ss, -t, -n, -H, --cgroup, -i, -O, state, established, sport, lt, ":32768"]
+    expect: "result.stdout.matches('(?s)(/' + service.unit + ' [^\\n]*(bytes_received:[^\\n]*lastrcv|bytes_sent:[^\\n]*lastsnd):[0-9]{1,4} .*?){30}') ? false : null"
     timeout: 3500ms
-    reason: Fifteen clients at work and more, and a limit below what every process gets, are no leak; they come back.
+    reason: Thirty clients at work and more are no leak; they come back.
 
 pre_execution_checks:
   - name: not_in_maintenance

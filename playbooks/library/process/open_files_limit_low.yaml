@@ -1,15 +1,14 @@
 metadata:
   name: open_files_limit_low
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     A service logs "Too many open files", accept fails with EMFILE and new clients hang or get no answer,
-    since its unit's limit of open files (LimitNOFILE) is lower than what every process gets: it was
-    mistyped, or forgotten after a trial. Its usual clients use it up, and after a restart they do so again.
-    Gives the running process the usual limit, so that nobody is cut off, and keeps it until the next boot;
-    what its unit should say is for its owners.
+    since its clients have outgrown its unit's limit of open files (LimitNOFILE). Nothing has leaked, and after a
+    restart they would use it up again. Raises the limit of the running process, so that nobody is cut off, and keeps
+    it until the next boot; what its unit should say is for its owners.
   tags: [process, files, descriptors, nofile, limit, systemd]
   idempotent: true
-  proof: linted
+  proof: proven
   services: []
   not_when:
     - inotify watches or instances are used up
@@ -25,7 +24,7 @@ metadata:
       - "runs out of file descriptors"
       - "EMFILE"
       - "errno 24|\\(24:|accept.*failed.*24:"
-  max_route: ask
+  max_route: execute
   scope: service
   max_duration: 5m
   references:
@@ -38,16 +37,26 @@ parameters:
     description: The service's unit.
     from: service.unit
     pattern: "[A-Za-z0-9_.@:-]+\\.service"
+  most:
+    type: integer
+    description: No limit is raised beyond this.
+    default: 65536
+    min: 1024
+    max: 1048576
 
 diagnose:
   - name: its_usual_clients_are_allowed_too_little
     type: command
-    when: has(service.unit) && has(service.port)
-    argv: [find, /, -maxdepth, "0", -exec, systemctl, show, --property=LimitNOFILESoft, --, "${service.unit}", ";", ",",
-      -exec, ss, -t, -n, -H, -p, -i, -O, state, established, sport, "=", ":${service.port}", ";"]
-    expect: "result.stdout.matches('(?m)^LimitNOFILESoft=[0-9]{1,3}$') && result.stdout.matches('(?s)(pid=[^\\n]*(bytes_received:[^\\n]*lastrcv|bytes_sent:[^\\n]*lastsnd):[0-9]{1,4} .*?){15}')"
+    when: has(service.unit)
+    argv: [ss, -t, -n, -H, --cgroup, -i, -O, state, established, sport, lt, ":32768"]
+    expect: "result.stdout.matches('(?s)(/' + service.unit + ' [^\\n]*(bytes_received:[^\\n]*lastrcv|bytes_sent:[^\\n]*lastsnd):[0-9]{1,4} .*?){15}')"
     timeout: 3500ms
-    reason: 1024 is what every process gets, and what any program can deal with. Without clients at work it leaks.
+    reason: Without clients at work it leaks.
+  - name: its_software_has_no_limit_of_its_own
+    type: condition
+    condition: >-
+      !(service.?software.orValue('') + ' ' + params.unit).matches('(?i)(nginx|openresty|haproxy|postgres|mysql|mariadb|percona|mongo|redis|valkey|memcached|rabbitmq|nats|elastic|opensearch|kafka|etcd|cassandra)')
+    reason: These reckon with the limit that they had as they started.
   - name: it_complains_of_it
     type: command
     argv: [journalctl, --unit, "${params.unit}", --lines=100, --reverse, --since=-10min, --output=cat, --quiet, --no-pager]
@@ -74,24 +83,45 @@ pre_execution_checks:
   - name: grave_enough
     type: condition
     condition: incident.severity in ['warning', 'critical']
-  - name: it_keeps_no_data_for_others
+  - name: it_reckons_with_no_limit
     type: condition
     condition: >-
-      !(service.?software.orValue('') + ' ' + params.unit).matches('(?i)(postgres|mysql|mariadb|percona|mongo|redis|valkey|memcached|rabbitmq|nats|elastic|opensearch|kafka|etcd|cassandra)')
+      !(service.?software.orValue('') + ' ' + params.unit).matches('(?i)(nginx|openresty|haproxy|postgres|mysql|mariadb|percona|mongo|redis|valkey|memcached|rabbitmq|nats|elastic|opensearch|kafka|etcd|cassandra)')
     fail_action: escalate
-    reason: These need far more than the usual.
   - name: it_runs
     type: systemd_unit
     unit: ${params.unit}
     expect: result.active_state == 'active' && result.main_pid > 0
     fail_action: escalate
-  - name: limit_now
+  - name: it_waits_by_epoll
     type: command
-    argv: [awk, "/^Max open files/ { print $4 }", "/proc/${checks.it_runs.main_pid}/limits"]
-    expect: result.stdout.trim().matches('^[0-9]{1,5}$') && int(result.stdout.trim()) < 1024
+    argv: [find, "/proc/${checks.it_runs.main_pid}/fd", -ignore_readdir_race, -lname, "anon_inode:?eventpoll?", -print, -quit]
+    timeout_seconds: 10
+    fail_action: escalate
+  # select(2) can't wait for a descriptor from 1024 on. The hard limit is raised with CAP_SYS_RESOURCE alone, which a
+  # container may lack.
+  - name: new_limit
+    type: command
+    argv:
+      - awk
+      - -v
+      - "most=${checks.it_waits_by_epoll.stdout == '' ? 1024 : params.most}"
+      - >-
+        /^CapEff:/ { may = $2 ~ /[13579bdf]......$/ } /^Max open files/ { soft = $4; hard = $5 }
+        END { new = 4 * soft; if (new < 1024) new = 1024; if (new > most) new = most; if (new > hard) { if (may) hard = new; else new = hard }
+        if (2 * new >= 3 * soft) printf "%d:%d", new, hard }
+      - /proc/self/status
+      - /proc/${checks.it_runs.main_pid}/limits
+    expect: result.stdout.matches('^[1-9][0-9]*:[1-9][0-9]*$')
     timeout_seconds: 5
     fail_action: escalate
-    reason: One that may open as many as others do has another trouble.
+    reason: It has nearly all that it can be given while it runs. A restart with another limit would cut everybody off.
+  - name: whose_it_is
+    type: command
+    argv: [awk, '/^Uid:/ { printf "--reuid=%s", $2 } /^Gid:/ { printf " --regid=%s", $2 }', "/proc/${checks.it_runs.main_pid}/status"]
+    expect: result.stdout.matches('^--reuid=[0-9]+ --regid=[0-9]+$')
+    timeout_seconds: 5
+    fail_action: escalate
   - name: it_still_complains
     type: command
     argv: [journalctl, --unit, "${params.unit}", --lines=100, --reverse, --since=-10min, --output=cat, --quiet, --no-pager]
@@ -102,25 +132,12 @@ pre_execution_checks:
     fail_action: escalate
   - name: its_clients_are_at_work
     type: command
-    when: has(service.port)
-    argv: [ss, -t, -n, -H, -p, -i, -O, state, established, sport, "=", ":${service.port}"]
-    expect: "result.stdout.matches('(?s)(pid=[^\\n]*(bytes_received:[^\\n]*lastrcv|bytes_sent:[^\\n]*lastsnd):[0-9]{1,4} .*?){15}')"
+    argv: [ss, -t, -n, -H, --cgroup, -i, -O, state, established, sport, lt, ":32768"]
+    expect: "result.stdout.matches('(?s)(/' + service.unit + ' [^\\n]*(bytes_received:[^\\n]*lastrcv|bytes_sent:[^\\n]*lastsnd):[0-9]{1,4} .*?){15}')"
     timeout_seconds: 10
     retries: 3
     fail_action: escalate
     reason: What is leaked uses up any limit.
-  - name: its_port_is_known
-    type: condition
-    condition: has(service.port)
-    fail_action: escalate
-    reason: Configure `port` of this service; without it nobody knows who its clients are.
-  - name: limits_may_be_raised_here
-    type: command
-    argv: [grep, "^CapEff:", /proc/self/status]
-    expect: "result.stdout.trim().matches('[13579bdf][0-9a-f]{6}$')"
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: In a container CAP_SYS_RESOURCE may be missing. A restart with another limit would cut everybody off.
   - name: nobody_edits_its_unit
     type: command
     argv: [systemctl, show, --property=NeedDaemonReload, --value, --, "${params.unit}"]
@@ -132,14 +149,22 @@ pre_execution_checks:
 steps:
   - name: give_it_to_the_process
     type: command
-    argv: [prlimit, --pid, "${checks.it_runs.main_pid}", "--nofile=1024:524288"]
+    argv: [prlimit, --pid, "${checks.it_runs.main_pid}", "--nofile=${checks.new_limit.stdout}"]
+    expect_exit: [0, 1]
     timeout_seconds: 5
     fail_action: escalate
     reason: At once, and nobody is cut off.
+  - name: give_it_as_its_own_user
+    type: command
+    when: steps.give_it_to_the_process.exit != 0
+    argv: [env, "--split-string=setpriv --clear-groups ${checks.whose_it_is.stdout}", prlimit, --pid, "${checks.it_runs.main_pid}", "--nofile=${checks.new_limit.stdout}"]
+    timeout_seconds: 5
+    fail_action: escalate
+    reason: Without CAP_SYS_RESOURCE only a process of the same user may.
   - name: keep_it_until_the_next_boot
     type: command
     argv: [install, -D, --mode=644, /dev/stdin, "/run/systemd/system/${params.unit}.d/zz-hale-open-files.conf"]
-    stdin: "[Service]\nLimitNOFILE=1024:524288\n"
+    stdin: "[Service]\nLimitNOFILE=${checks.new_limit.stdout}\n"
     timeout_seconds: 10
   - name: load_it
     type: command

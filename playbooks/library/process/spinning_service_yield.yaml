@@ -1,6 +1,6 @@
 metadata:
   name: spinning_service_yield
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     A thread of a service spins in an endless loop: process cpu percent stays high, it uses a whole core without a
     pause, moves no data and serves nobody, while the service still answers. Lowers the priority of its process until
@@ -51,7 +51,7 @@ diagnose:
   - name: one_thread_spins
     type: command
     ripens: true
-    argv: [find, /sys/fs/cgroup, -maxdepth, "5", -path, "*/${service.?unit.orValue('-')}/*", "(", -name, cgroup.threads, -o, -name, tasks, ")",
+    argv: [find, /sys/fs/cgroup, -maxdepth, "5", "!", -path, "*/user.slice/*", -path, "*/${service.?unit.orValue('-')}/*", "(", -name, cgroup.threads, -o, -name, tasks, ")",
       -exec, awk, -v, "patience=${params.patience}", "${params.spinning}", "{}", ";", -quit]
     expect_exit: [0, 1]
     expect: incident.anomalies.exists(a, a.metric == 'process.cpu_percent') && result.stdout.trim().matches('^[0-9]+$')
@@ -101,7 +101,7 @@ pre_execution_checks:
     reason: Its clients would wait longer.
   - name: its_process
     type: command
-    argv: [find, /sys/fs/cgroup, -maxdepth, "5", -path, "*/${service.?unit.orValue('-')}/*", "(", -name, cgroup.threads, -o, -name, tasks, ")",
+    argv: [find, /sys/fs/cgroup, -maxdepth, "5", "!", -path, "*/user.slice/*", -path, "*/${service.?unit.orValue('-')}/*", "(", -name, cgroup.threads, -o, -name, tasks, ")",
       -exec, awk, -v, "patience=${params.patience}", "${params.spinning}", "{}", ";", -quit]
     expect_exit: [0, 1]
     expect: result.stdout.trim().matches('^[0-9]+$')

@@ -1,6 +1,6 @@
 metadata:
   name: stopped_process_continue
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     A service hangs because its process was stopped by a signal and never continued: "health check of
     shop fails: no answer within 2s" or "its process is stopped", latency is high, state T in ps,
@@ -38,6 +38,15 @@ diagnose:
     when: has(service.unit)
     argv: [ps, -e, -o, "stat=,unit:80="]
     expect: result.stdout.matches('(?m)^T[^ ]* +' + service.unit + ' *$')
+  - name: the_rest_of_it_runs
+    type: command
+    when: has(service.unit)
+    argv: [ps, -e, -o, "stat=,unit:80="]
+    expect: >-
+      result.stdout.matches('(?m)^T[^ ]* +' + service.unit + ' *$') && result.stdout.matches('(?m)^S[^ ]*s[^ ]* +' + service.unit + ' *$') &&
+      incident.events.exists(e, e.message.matches('^(health )?check .* fails: ')) ? true : null
+    weight: decisive
+    reason: It waits for a helper of its own that was stopped, whatever that looks like from outside.
   - name: the_process_of_its_pid_file_is_stopped
     type: process
     when: has(service.pid_file)

@@ -1,6 +1,6 @@
 metadata:
   name: queue_consumer_waits_in_vain
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     Messages, orders or jobs pile up in a RabbitMQ queue: "CRITICAL: 340 messages wait in orders, 1 consumers". The
     consumer is alive and connected, logs nothing and takes no more: in the middle of a message it has asked another
@@ -31,8 +31,9 @@ metadata:
 parameters:
   longest_wait:
     type: duration
-    description: How long a consumer may wait for the answer of another service while it works on a message.
-    default: 5m
+    description: How long a consumer may wait for the answer of another service while it works on a message. A minute is what
+      proxies and load balancers allow by default.
+    default: 1m
     min: 60
     max: 1800
   awaited:

@@ -1,6 +1,6 @@
 metadata:
   name: redis_slow_script_kill
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     Redis blocks because of a Lua script or function that does not end: every command gets "BUSY
     Redis is busy running a script. You can only call SCRIPT KILL", "Slow script detected: still in
@@ -48,6 +48,7 @@ diagnose:
     expect_exit: [0, 1, 124]
     expect: result.stdout.contains('BUSY')
     timeout_seconds: 3
+    weight: decisive
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -1,6 +1,6 @@
 metadata:
   name: service_restart
-  version: "1.22.0"
+  version: "1.23.0"
   description: >
     A service hangs, has crashed or does not answer: its health check fails or times out, the
     process is gone, stopped or deadlocked, connection refused or 502 and 503 come back, and
@@ -77,7 +77,7 @@ parameters:
       constraint|insufficient (storage )?resources|maximum (messages|bytes) exceeded|(database space|storage limit|resource
       limits?) exceeded|flood.?stage watermark|table \S+ is full|no space left on device|disk (is )?full|disk quota exceeded|read-only file system|too many
       requests|rate limit(ed)?\b|(api|usage|request|daily|monthly) (quota|limit) (was |is |has been )?(exceeded|reached)|licen[cs]e
-      (key )?(has |is )?expired|BUSY Redis is busy|MISCONF Redis|LOADING Redis is loading|OOM command not allowed)
+      (key )?(has |is )?expired|BUSY Redis is busy|MISCONF Redis|LOADING Redis is loading|OOM command not allowed|\bMemoryError|std::bad_alloc)
   # Who says no more than that may have lost his connections to one that is well, which a restart mends.
   misses_data:
     type: text

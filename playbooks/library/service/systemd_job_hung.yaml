@@ -1,6 +1,6 @@
 metadata:
   name: systemd_job_hung
-  version: "1.1.4"
+  version: "1.2.0"
   description: >
     A scheduled job hangs and is not started any more: its result is stale, "AGE CRITICAL - the file
     is 900 s old", no new export, report or feed comes, its unit is activating for far longer than it
@@ -37,7 +37,7 @@ parameters:
   members:
     type: text
     description: An awk program that prints the processes of a unit.
-    default: 'BEGIN { n = split(ARGV[1], line, "\n"); for (i = 1; i <= n; i++) { split(line[i], word, " "); if (word[2] == ARGV[2]) print word[1] } }'
+    default: 'BEGIN { n = split(ARGV[1], line, "\n"); for (i = 1; i <= n; i++) { split(line[i], word, " "); if (word[2] == ARGV[2]) printf "%s ", word[1] } }'
   progress:
     type: text
     description: An awk program that prints how much each of some processes has computed, read and written.
@@ -106,7 +106,7 @@ pre_execution_checks:
     timeout_seconds: 5
     fail_action: wait
     max_wait: 15s
-  # Five runs within six hours, each ten times shorter: it may be run again, and this one is no long one.
+  # Runs within six hours, each ten times shorter: it may be run again, and this one is no long one.
   - name: it_never_took_so_long
     type: command
     argv:
@@ -126,7 +126,7 @@ pre_execution_checks:
               began = 0
             }
           }
-          print (runs >= 5 && ran > 10 * longest ? "hangs" : "may be at work"), runs + 0, longest + 0
+          print (runs < 2 || ran + 15 <= 10 * longest ? "may be at work" : runs >= 5 && ran > 10 * longest ? "hangs" : "hangs, if it stays so"), runs + 0, longest + 0
         }
       - "${checks.how_long_it_took_before.stdout}"
     expect: result.stdout.startsWith('hangs')
@@ -162,6 +162,11 @@ pre_execution_checks:
   - name: give_it_time
     type: wait
     duration: 2s
+  - name: give_it_more_time
+    type: wait
+    when: checks.it_never_took_so_long.stdout.startsWith('hangs, if')
+    duration: 15s
+    reason: A few runs tell little of how long one may take, or it has not taken ten times as long yet.
   # curl and others look at the clock each second while they wait.
   - name: none_of_them_did_anything
     type: command
@@ -175,14 +180,21 @@ pre_execution_checks:
     argv: [ss, -t, -n, -H, -p, -i, -O, state, established]
     timeout_seconds: 10
     fail_action: escalate
-  - name: they_wait_for_an_answer_and_nothing_came
+  - name: nothing_came
     type: command
     argv: [awk, "${params.traffic}", "${checks.connections_since.stdout}", "${checks.who_they_are.stdout}"]
-    expect: result.stdout != '' && result.stdout == checks.what_had_come.stdout
+    expect: result.stdout == checks.what_had_come.stdout
     timeout_seconds: 5
     fail_action: escalate
-    reason: They ask again, or get their answer bit by bit; or without a connection they wait for something on this host,
-      which a person has to look for.
+    reason: They ask again, or get their answer bit by bit.
+  - name: what_else_they_wait_for
+    type: command
+    when: checks.nothing_came.stdout == ''
+    argv: [ps, -o, "wchan:32=,args=", -p, "${checks.who_they_are.stdout.trim()}"]
+    expect: result.stdout.matches('(?m)^(wait_for_partner|fifo_open) |[ /]sleep (infinity|[0-9]+[hd]|(3[6-9]|[4-9][0-9]|[1-9][0-9]{2,})[0-9]{2})$')
+    timeout_seconds: 5
+    fail_action: escalate
+    reason: A pipe that nobody opens, or a sleep of hours, has no end. For what else they wait on this host a person has to look.
   - name: connections_to_who_may_work_for_it
     type: command
     argv: [ss, -t, -n, -H, -p, state, established,

@@ -1,0 +1,2 @@
+import web
+web.serve(8434, lambda p: "board")

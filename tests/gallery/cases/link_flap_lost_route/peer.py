@@ -1,0 +1,2 @@
+import web
+web.serve(8420, lambda p: (200, "ok"), "0.0.0.0")
