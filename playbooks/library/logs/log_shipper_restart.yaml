@@ -1,6 +1,6 @@
 metadata:
   name: log_shipper_restart
-  version: "1.2.2"
+  version: "1.3.0"
   description: >
     Log messages no longer arrive: the log daemon or shipper (rsyslog, syslog-ng, Fluent Bit,
     Fluentd, Filebeat, Promtail, Vector, Logstash) was killed, is stopped or hangs, /var/log/syslog
@@ -52,7 +52,7 @@ parameters:
   process:
     type: text
     description: The name of its process.
-    from: "has(service.process) ? service.process : service.name == 'rsyslog' || service.?unit.orValue('') == 'rsyslog.service' ? 'rsyslogd' : service.name"
+    from: "has(service.process) ? service.process : service.name == 'rsyslog' || service.?software.orValue('') == 'rsyslog' || service.?unit.orValue('').startsWith('rsyslog') ? 'rsyslogd' : service.name"
     default: rsyslogd
     pattern: "[A-Za-z0-9_.-]+"
   arrives_in:

@@ -1,6 +1,6 @@
 metadata:
   name: redis_client_limit
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     Redis has too many clients: connected clients are close to maxclients, idle connections leak,
     new ones are rejected with "max number of clients reached" and rejected connections rise.
@@ -160,9 +160,40 @@ steps:
     argv: [timeout, "3", redis-cli, "${params.connect}", --raw, CONFIG, GET, timeout]
     expect_exit: [0, 1, 124]
     timeout_seconds: 5
-  - name: close_all_connections
+  # A subscriber that is cut off misses what is published meanwhile, and may not come back.
+  - name: clients_on_this_host
     type: command
     when: steps.look_whether_it_lets_anybody_in.stdout.contains('max number of clients')
+    argv: [ss, -t, -n, -H, -p, state, established, dport, "=", ":${params.port}"]
+    timeout_seconds: 10
+    fail_action: warn
+  - name: the_largest_holder
+    type: command
+    when: steps.?clients_on_this_host.?stdout.orValue('') != ''
+    argv:
+      - awk
+      - >-
+        match($0, /pid=[0-9]+,/) { pid = substr($0, RSTART, RLENGTH); all++; ends[pid] = ends[pid] (n[pid]++ ? " or\n" : "") "dst " $3 }
+        END { for (pid in n) if (n[pid] >= 10 && 2 * n[pid] > all) print "sport = :${params.port} and ( " ends[pid] " )" }
+    stdin: ${steps.clients_on_this_host.stdout}
+    timeout_seconds: 5
+    fail_action: warn
+  - name: close_those_of_the_largest_holder
+    type: command
+    when: steps.?the_largest_holder.?stdout.orValue('').startsWith('sport = ')
+    argv: [ss, -K, -t, -n, --filter=-, state, established]
+    stdin: ${steps.the_largest_holder.stdout}
+    timeout_seconds: 20
+    fail_action: warn
+  - name: look_once_more
+    type: command
+    when: steps.?close_those_of_the_largest_holder.?exit.orValue(1) == 0
+    argv: [timeout, "3", redis-cli, "${params.connect}", --raw, CONFIG, GET, timeout]
+    expect_exit: [0, 1, 124]
+    timeout_seconds: 5
+  - name: close_all_connections
+    type: command
+    when: steps.?look_once_more.?stdout.orValue(steps.look_whether_it_lets_anybody_in.stdout).contains('max number of clients')
     argv: [ss, -K, -t, -n, state, established, sport, "=", ":${params.port}"]
     timeout_seconds: 20
     fail_action: warn

@@ -1,6 +1,6 @@
 metadata:
   name: systemd_socket_restart
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     A socket unit of systemd has failed and nobody listens any more: connection refused although the
     service is only started on demand, "systemd unit shop.socket failed: result
@@ -68,16 +68,22 @@ pre_execution_checks:
     type: command
     argv: [systemctl, show, --property=Triggers, --value, "${params.socket}"]
     timeout_seconds: 10
-    expect: result.stdout.matches('^[A-Za-z0-9_.@:-]+\\.service$')
+    expect: result.stdout.matches('^([A-Za-z0-9_.@:-]+\\.service)?$')
     fail_action: escalate
 
 steps:
   - name: forget_the_services_failures
     type: systemd_unit
+    when: checks.what_it_triggers.stdout != ''
     unit: ${checks.what_it_triggers.stdout}
     operation: reset_failed
     timeout_seconds: 30
     fail_action: warn
+  - name: let_the_burst_pass
+    type: wait
+    when: checks.what_it_triggers.stdout == ''
+    duration: 3s
+    reason: One that starts a process for each connection counts them for two seconds, and would fail again.
   - name: forget_the_sockets_failure
     type: systemd_unit
     unit: ${params.socket}
