@@ -18,8 +18,8 @@ use std::time::Duration;
 /// Between two files a copier has none open, so that it is looked at several times.
 const LOOKS: u32 = 5;
 const BETWEEN: Duration = Duration::from_millis(100);
-/// How long a look may take.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// How long a look may take: some milliseconds as a rule, seconds on a host that a copier keeps busy.
+const PATIENCE: Duration = Duration::from_secs(10);
 /// Who began so short a time ago may be done in a moment, and is waited for where the check waits. A person
 /// is told of any other.
 const MAY_END_SOON: Duration = Duration::from_secs(10);
@@ -103,7 +103,8 @@ fn told(unit: &str, pid: i32, line: &str, does: &str) -> ActionResult {
     }
 }
 
-fn units(env: &Env) -> BTreeSet<String> {
+/// The units that a run is about, but for those that are started for others.
+pub(super) fn units(env: &Env) -> BTreeSet<String> {
     let unit = |group: &str| env.get(group)?.get("unit")?.as_str().map(str::to_owned);
     let named = ["service", "params"].into_iter().filter_map(unit);
     let is_its_own = |unit: &String| {

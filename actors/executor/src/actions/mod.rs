@@ -16,6 +16,7 @@ mod may_restart;
 mod metric_check;
 mod packages;
 mod process;
+mod settling;
 mod sql_query;
 mod stop;
 mod systemd_unit;
@@ -173,10 +174,11 @@ impl Tools {
 
     async fn act(&self, context: &Context, perform: &Perform, env: &Env, stop: Stop) -> Tried {
         let step = &perform.step;
-        if matches!(step.action, Action::ConcurrencyCheck { .. })
-            && let Some(in_hand) = hands::who_has_it(env, stop.clone()).await
-        {
-            return Ok(in_hand);
+        if matches!(step.action, Action::ConcurrencyCheck { .. }) {
+            settling::wait(env, stop.clone()).await;
+            if let Some(in_hand) = hands::who_has_it(env, stop.clone()).await {
+                return Ok(in_hand);
+            }
         }
         match &step.action {
             // These three end their own work before they return, stopped or not.

@@ -25,6 +25,9 @@ const CONNECT: Duration = Duration::from_secs(5);
 const HEAD_START: Duration = Duration::from_millis(200);
 /// How long a cancelled query may take to end.
 const CANCEL: Duration = Duration::from_secs(2);
+/// How long a query that only reads may still take once it is not wanted any more. Most are done by then, and each
+/// one that is cancelled is an error in the server's log.
+const ALMOST_DONE: Duration = Duration::from_millis(400);
 /// What can't run within a transaction, by how it begins.
 const ALONE: [&str; 5] = [
     "VACUUM",
@@ -237,6 +240,9 @@ async fn ask(client: &Client, query: &Query<'_>, mut stop: Stop) -> ActionResult
         answered = &mut work => Some(answered),
         () = stop.asked() => None,
     };
+    if answered.is_none() && !query.writes && timeout(ALMOST_DONE, &mut work).await.is_ok() {
+        return ActionResult::interrupted();
+    }
     let answered = match answered {
         Some(answered) => answered,
         None => {
