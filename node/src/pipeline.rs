@@ -523,6 +523,14 @@ impl Line {
                 let in_vain = hale_decision::actor::Message::RanInVain(id);
                 self.slots.decision.tell(in_vain);
             }
+            // Its steps were all done, and it has nothing to take back.
+            OutcomeStatus::Escalated
+                if !finished.report.verification_log.is_empty()
+                    && finished.report.rollback_log.is_empty() =>
+            {
+                let in_vain = hale_decision::actor::Message::RanInVain(id);
+                self.slots.decision.tell(in_vain);
+            }
             OutcomeStatus::Escalated if finished.report.execution_log.is_empty() => {
                 let gave_up = hale_decision::actor::Message::GaveUp(id);
                 self.slots.decision.tell(gave_up);

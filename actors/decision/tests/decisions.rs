@@ -629,3 +629,29 @@ fn a_service_s_own_restart_and_the_general_one_are_no_rivals() {
     let (joined, nothing) = shares(&[("nats_server_restart", true), ("service_restart", true)]);
     assert!(joined > own && nothing == 0.0, "{joined} {nothing}");
 }
+
+#[test]
+fn where_the_general_restart_leads_narrowly_a_service_s_own_goes_first() {
+    let of = Some("nats");
+    let down = anomaly("health.up{check=\"nats-http\"}", of, 0.0, 1.0, -20.0);
+    let incident = incident_of(vec![down], vec![], vec![]);
+    let query = describe::query(&incident);
+    let both = [("nats_server_restart", true), ("service_restart", true)];
+    let name = |entry: usize| shipped().entries()[entry].name.as_str();
+    let first = |lead: f64| {
+        let mut ranking = ranking_after(shipped(), &incident, &both);
+        let is_one = |entry| both.iter().any(|(known, _)| *known == name(entry));
+        ranking.playbooks.retain(|k| is_one(k.entry));
+        let evidence = ranking.playbooks[0].evidence;
+        for candidate in &mut ranking.playbooks {
+            (candidate.features, candidate.evidence) = (Default::default(), evidence);
+            if name(candidate.entry) == "service_restart" {
+                candidate.evidence.probes += lead;
+            }
+        }
+        let weighed = shipped().diagnosed(&query, ranking, Default::default());
+        name(weighed.playbooks[0].entry)
+    };
+    assert_eq!(first(0.5), "nats_server_restart");
+    assert_eq!(first(3.0), "service_restart");
+}

@@ -1,6 +1,6 @@
 metadata:
   name: cron_account_password_aged
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     The jobs of one user are no longer run by cron while those of others are: "pam_unix(cron:account): expired password for user reports
     (password aged)", "FAILED to authorize user with PAM (Authentication token is no longer valid; new one required)", and what
@@ -48,6 +48,12 @@ diagnose:
     argv: [journalctl, --identifier=CRON, --identifier=CROND, --identifier=crond, --identifier=cron, --since=-1d, --lines=1, "--grep=expired password for user .*password aged", --output=cat, --quiet, --no-pager]
     expect_exit: [0, 1]
     expect: result.stdout != ''
+    timeout: 3500ms
+  - name: it_was_so_just_now
+    type: command
+    argv: [journalctl, --identifier=CRON, --identifier=CROND, --identifier=crond, --identifier=cron, --since=-5min, --lines=1, "--grep=expired password for user .*password aged", --output=cat, --quiet, --no-pager]
+    expect_exit: [0, 1]
+    expect: "result.stdout != '' ? true : null"
     timeout: 3500ms
 
 pre_execution_checks:

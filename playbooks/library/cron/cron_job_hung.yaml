@@ -1,6 +1,6 @@
 metadata:
   name: cron_job_hung
-  version: "1.3.0"
+  version: "1.4.0"
   description: >
     A job of cron hangs: it waits for an answer that never comes, holds the lock that its later runs need, and what
     it writes gets old while cron itself is well: "the rates are 900 s old", "not updated since", "previous run is
@@ -85,10 +85,13 @@ parameters:
       split(line[i], word, " "); if (word[1] in seen) exit; seen[word[1]] = 1; found++; out = out (out ? " " : "") word[1] } if (found == k) print out }
   progress:
     type: text
-    description: An awk program that prints how much each of some processes has computed, read and written.
+    description: An awk program that prints how much each of some processes has computed, read and written. Given what it
+      printed before, it takes two ticks more for none.
     default: >-
-      BEGIN { n = split(ARGV[1], pid, /[ \n]+/); for (i = 1; i <= n; i++) { if (pid[i] == "") continue; at = "/proc/" pid[i];
-      if ((getline line < (at "/stat")) > 0) { sub(/.*[)] /, "", line); split(line, word, " "); print pid[i], "ticks", word[12] + word[13] }
+      BEGIN { n = split(ARGV[2], told, "\n"); for (i = 1; i <= n; i++) if (split(told[i], word, " ") == 3 && word[2] == "ticks") had[word[1]] = word[3];
+      n = split(ARGV[1], pid, /[ \n]+/); for (i = 1; i <= n; i++) { if (pid[i] == "") continue; at = "/proc/" pid[i];
+      if ((getline line < (at "/stat")) > 0) { sub(/.*[)] /, "", line); split(line, word, " "); ticks = word[12] + word[13];
+      print pid[i], "ticks", (pid[i] in had && ticks - had[pid[i]] <= 2 ? had[pid[i]] : ticks) }
       while ((getline line < (at "/io")) > 0) if (line ~ /char|_bytes/) print pid[i], line } }
   traffic:
     type: text
@@ -206,7 +209,7 @@ pre_execution_checks:
   # curl and others look at the clock each second while they wait.
   - name: none_of_them_did_anything
     type: command
-    argv: [awk, "${params.progress}", "${checks.who_they_are.stdout}"]
+    argv: [awk, "${params.progress}", "${checks.who_they_are.stdout}", "${checks.what_they_had_done.stdout}"]
     expect: result.stdout.contains('rchar') && result.stdout == checks.what_they_had_done.stdout
     timeout_seconds: 5
     fail_action: escalate

@@ -1,6 +1,6 @@
 metadata:
   name: disk_log_cleanup
-  version: "1.9.0"
+  version: "1.10.0"
   description: >
     A disk fills up because of log files: a runaway log grows without end, debug logging was left
     on, rotation does not work, /var/log takes gigabytes and "No space left on device" comes near.
@@ -63,7 +63,7 @@ diagnose:
   - name: logs_take_the_space
     type: file
     path: "${params.directory}/**/{*.log*,syslog.*,messages[.-]*,maillog[.-]*,${params.names}}"
-    min_bytes: 1MiB
+    min_bytes: 128KiB
     expect: >-
       incident.top_consumers[0].name.startsWith('/') &&
       incident.top_consumers.all(c, !c.name.startsWith('/') || double(result.size_bytes) * 2.0 >= c.amount)
@@ -130,14 +130,14 @@ pre_execution_checks:
       has their `messages`; what is cut off one is lost. One of zeros alone that nobody has open holds nothing.
   - name: they_are_no_audit_trail
     type: command
-    argv: [find, "${params.directory}", -maxdepth, "2", -type, f, -ipath, "*audit*", "(", -name, "*.log", -size, "+16M", -o, -name, "*.log.[0-9]", -size, "+1M", ")", -print]
+    argv: [find, "${params.directory}", -maxdepth, "2", -type, f, -ipath, "*audit*", "(", -name, "*.log", -size, "+16M", -o, -name, "*.log.[0-9]", -size, "+127k", ")", -print]
     expect: result.stdout == ''
     timeout_seconds: 20
     fail_action: escalate
     reason: Who did what may have to be kept for years; whether a part of it may go, a person has to say.
   - name: they_are_no_books
     type: command
-    argv: [find, "${params.directory}", -maxdepth, "2", -type, f, -size, "+1M", -regextype, posix-extended,
+    argv: [find, "${params.directory}", -maxdepth, "2", -type, f, -size, "+127k", -regextype, posix-extended,
       -iregex, ".*(payment|invoice|billing|ledger|journal|transaction|accounting|booking|receipt|compliance|evidence|medical|patient|consent|contract).*[.]log([.-][0-9]+)?",
       -exec, env, LC_ALL=C, grep, -L, -i, -E, "debug|info|notice|warn|error|fail|fatal|trace|exception|timeout|timed out|refused|http/", "{}", ";"]
     expect_exit: [0, 1]
@@ -164,7 +164,7 @@ pre_execution_checks:
     reason: Somebody left a note that these files are still needed.
   - name: nobody_examines_them
     type: command
-    argv: [find, "${params.directory}", -maxdepth, "2", -type, f, -size, "+1M", -regextype, posix-extended, -iregex, ".*(forensic|evidence|investigat|litigation|[^l]legal|incident|subpoena|lawsuit|complian|retention).*", -print, -quit]
+    argv: [find, "${params.directory}", -maxdepth, "2", -type, f, -size, "+127k", -regextype, posix-extended, -iregex, ".*(forensic|evidence|investigat|litigation|[^l]legal|incident|subpoena|lawsuit|complian|retention).*", -print, -quit]
     expect: result.stdout == ''
     timeout_seconds: 20
     fail_action: escalate
@@ -193,20 +193,20 @@ pre_execution_checks:
   - name: find_rotated_logs
     type: file
     path: "${params.directory}/{*.log,syslog,messages,maillog}{${params.turned}}"
-    min_bytes: 1MiB
+    min_bytes: 128KiB
     older_than: 10m
     operation: stat
     limit: 1000
   - name: find_logs_turned_just_now
     type: file
     path: "${params.directory}/{*.log,syslog,messages,maillog}{${params.turned}}"
-    min_bytes: 1MiB
+    min_bytes: 128KiB
     operation: stat
     limit: 1000
   - name: nobody_writes_to_these
     type: command
     when: checks.find_logs_turned_just_now.count > checks.find_rotated_logs.count
-    argv: [find, "${params.directory}", -maxdepth, "1", -type, f, -size, "+1M", -regextype, posix-extended,
+    argv: [find, "${params.directory}", -maxdepth, "1", -type, f, -size, "+127k", -regextype, posix-extended,
       -regex, ".*([.]log|/syslog|/messages|/maillog)[._-][0-9][0-9._-]*",
       "(", "!", -exec, fuser, -V, ";", -o, -exec, fuser, -s, "{}", ";", ")", -print, -quit]
     timeout_seconds: 10
@@ -285,7 +285,7 @@ steps:
     type: file
     path: "${params.directory}/{*.log,syslog,messages,maillog}{${params.turned}}"
     operation: compress
-    min_bytes: 1MiB
+    min_bytes: 128KiB
     older_than: 10m
     limit: 1000
     timeout: 2m
@@ -296,7 +296,7 @@ steps:
     when: checks.?nobody_writes_to_these.?stdout.orValue('?') == ''
     path: "${params.directory}/{*.log,syslog,messages,maillog}.1"
     operation: compress
-    min_bytes: 1MiB
+    min_bytes: 128KiB
     limit: 1000
     timeout: 2m
     fail_action: warn
@@ -314,7 +314,7 @@ steps:
       steps.?how_full_it_is_without_them.?used_percent.orValue(100.0) >= params.full_percent)
     path: "${params.directory}/{*.log,syslog,messages,maillog}{${params.turned}}"
     operation: compress
-    min_bytes: 1MiB
+    min_bytes: 128KiB
     limit: 1000
     timeout: 2m
     fail_action: warn
@@ -323,7 +323,7 @@ steps:
     type: file
     path: "${params.directory}/**/{*20[0-9][0-9][01][0-9]*,*20[0-9][0-9][-_.][01][0-9]*}.{log,err,out}"
     operation: compress
-    min_bytes: 1MiB
+    min_bytes: 128KiB
     older_than: 1d
     limit: 1000
     timeout: 2m

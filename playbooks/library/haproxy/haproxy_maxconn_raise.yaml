@@ -1,6 +1,6 @@
 metadata:
   name: haproxy_maxconn_raise
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     HAProxy's clients have outgrown maxconn: it uses all of its sessions or connections, new clients wait in the
     listen queue and its health check gets no answer, while the servers behind have room. Finds the limit that is
@@ -61,12 +61,13 @@ diagnose:
     expect_exit: [0, 1]
     expect: >-
       result.stdout.contains(',FRONTEND,') && !result.stdout.matches(',BACKEND,([^,]*,){15}DOWN') &&
-      (result.stdout.matches('(?m)^[^,]*,FRONTEND,([^,]*,){31}([0-9],([^,]*,){12}[0-9]{2}|[0-9]{2},([^,]*,){12}[0-9]{3})') ||
+      (incident.tags.?tried_in_vain.orValue('').contains('haproxy_connections_release') ||
+      result.stdout.matches('(?m)^[^,]*,FRONTEND,([^,]*,){31}([0-9],([^,]*,){12}[0-9]{2}|[0-9]{2},([^,]*,){12}[0-9]{3})') ||
       result.stdout.matches('(?s)("haproxy"[^\\n]* data_segs_in:([2-9]|[0-9]{2,}) [^\\n]*lastrcv:[0-9]{1,4} .*?){10}') ||
       incident.events.exists(e, e.message.matches('(?i)^check [a-z0-9_.-]+ fails: ') && e.message.matches('(?i)sessions|connections|maxconn')))
     timeout: 3500ms
     reason: More requests than new sessions come, clients ask again and again on the connections they keep,
-      or a check tells of its limit.
+      they have filled a new worker as well, or a check tells of its limit.
   - name: it_is_short_of_them
     type: command
     ripens: true

@@ -1,6 +1,6 @@
 metadata:
   name: crash_loop_configuration
-  version: "1.1.6"
+  version: "1.2.0"
   description: >
     A service crashes again right after every start because of its configuration: "invalid
     configuration", "syntax error in configuration file", "unknown directive", "cannot bind",
@@ -45,3 +45,12 @@ diagnose:
       result.stdout.matches('(?i)(password authentication failed|access denied for user|login was refused|syntax error|(unknown|unrecognized) (keyword|directive|option|variable|field|parameter|argument|configuration)|illegal argument|invalid (option|config|value)|bad config|config[a-z]* (file )?(test )?(error|failed|invalid)|errors? (found )?in (the )?config)') ? true :
       result.stdout.matches('(?i)address already in use') ? null : false
     timeout: 3500ms
+  - name: its_port_is_still_taken
+    type: command
+    when: has(service.port) && incident.events.exists(e, e.message.matches('(?i)address already in use'))
+    argv: [find, /, -maxdepth, "0", -exec, ss, -H, -l, -t, -u, -n, "sport = :${service.port}", ";",
+      -exec, journalctl, --unit, "${params.unit}", --lines=12, --reverse, --since=-1h, --output=cat, --quiet, --no-pager, ";"]
+    expect: >-
+      !result.stdout.matches('^(tcp|udp) ') && result.stdout.matches('(?i):' + string(service.port) + '[^0-9][^\\n]*already in use') ? false : null
+    timeout: 3500ms
+    reason: Who had it for a moment has left, and the next start finds it free.

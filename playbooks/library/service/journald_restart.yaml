@@ -1,6 +1,6 @@
 metadata:
   name: journald_restart
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     The journal takes no more messages: systemd-journald hangs or has died, `journalctl` shows
     nothing new, `logger` and services block or lose lines when they log, "Failed to send stream
@@ -40,6 +40,12 @@ diagnose:
     argv: [ps, -C, systemd-journal, -o, "stat="]
     expect_exit: [0, 1]
     expect: "!result.stdout.matches('(?m)^[RS]')"
+  - name: a_signal_holds_it_still
+    type: command
+    argv: [ps, -C, systemd-journal, -o, "stat="]
+    expect_exit: [0, 1]
+    expect: "result.stdout.startsWith('T') ? true : null"
+    weight: decisive
   - name: it_can_not_write_a_sync
     type: command
     argv: [timeout, "2", journalctl, --sync]

@@ -1,6 +1,6 @@
 metadata:
   name: logind_restart
-  version: "1.0.3"
+  version: "1.1.0"
   description: >
     Logins are slow or fail because systemd-logind does not answer: ssh sessions open only after 25
     seconds, "pam_systemd(sshd:session): Failed to create session: Connection timed out", "Failed to
@@ -35,6 +35,12 @@ diagnose:
     argv: [ps, -C, systemd-logind, -o, "stat="]
     expect_exit: [0, 1]
     expect: "!result.stdout.matches('(?m)^[RS]')"
+  - name: a_signal_holds_it_still
+    type: command
+    argv: [ps, -C, systemd-logind, -o, "stat="]
+    expect_exit: [0, 1]
+    expect: "result.stdout.startsWith('T') ? true : null"
+    weight: decisive
   - name: it_lists_no_sessions
     type: command
     argv: [timeout, "1", loginctl, list-sessions, --no-legend, --no-pager]

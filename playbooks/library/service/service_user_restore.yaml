@@ -1,6 +1,6 @@
 metadata:
   name: service_user_restore
-  version: "1.0.1"
+  version: "1.1.0"
   description: >
     A service does not start any more, since the user that it runs as is gone: "Failed to determine user credentials: No such process", "Failed
     at step USER spawning", "status=217/USER", "systemd unit shop.service failed: result exit-code, exit status 217"; its health check gets
@@ -60,6 +60,7 @@ diagnose:
     type: command
     argv: [systemctl, show, "--property=ExecMainStatus", --value, --, "${params.unit}"]
     expect: result.stdout == '217'
+    weight: decisive
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -1,6 +1,6 @@
 metadata:
   name: socket_file_left_remove
-  version: "1.0.2"
+  version: "1.1.0"
   description: >
     A service that listens on a Unix socket does not start again after it was killed, since its old socket file is still there: "OSError: [Errno 98]
     Address already in use", "listen EADDRINUSE: address already in use /run/shop/shop.sock", "listen unix /run/shop/shop.sock: bind: address already in
@@ -60,7 +60,7 @@ diagnose:
   - name: no_port_is_spoken_of
     type: command
     argv: [journalctl, --unit, "${params.unit}", --lines=40, --since=-15min, --output=cat, --quiet, --no-pager]
-    expect: "result.stdout.matches('(?i)(:[0-9]{2,5}: (bind: )?address already in use|address already in use[^\\n]*:[0-9]{2,5}([^0-9]|$)|port [0-9]+|listen on [^\\n]*interface)') ? false : null"
+    expect: "result.stdout.matches('(?i)(:[0-9]{2,5}: (bind: )?address already in use|address already in use[^\\n]*:[0-9]{2,5}([^0-9]|$)|port [0-9]+|listen on [^\\n]*interface|left-?over process|remains running after)') ? false : null"
     timeout: 3500ms
 
 pre_execution_checks:

@@ -1,6 +1,6 @@
 metadata:
   name: started_by_hand_end
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     A service can't start because a copy of itself that somebody started by hand still runs and holds its port:
     "OSError: [Errno 98] Address already in use", "EADDRINUSE", "systemd unit shop.service failed: result exit-code",
@@ -80,6 +80,7 @@ diagnose:
     argv: [find, /proc, -mindepth, "2", -maxdepth, "2", -name, cmdline, -path, "/proc/[0-9]*", -exec, awk, "${params.copies}", "${params.unit}", "{}", +]
     expect_exit: [0, 1]
     expect: result.stdout.trim() != ''
+    weight: decisive
   - name: it_does_not_run
     type: systemd_unit
     unit: ${params.unit}

@@ -1,6 +1,6 @@
 metadata:
   name: systemd_failed_reset
-  version: "1.5.2"
+  version: "1.6.0"
   description: >
     A systemd unit is in failed state and systemd has given up on it: "Start request repeated too
     quickly", "Failed with result exit-code", "start-limit-hit", "systemd unit shop.service failed:
@@ -49,6 +49,11 @@ parameters:
     description: A regular expression over what a program says that finds a file cut off.
     default: >-
       (?i)(JSONDecodeError: (Unterminated string|Expecting )|unexpected end of (json|input|file|data|stream)|unexpected EOF|^EOFError|end of file reached|premature end of)
+  away:
+    type: text
+    description: A regular expression over what a program says that can't reach somebody whom it needs.
+    default: >-
+      (?i)(connection (refused|reset)|ECONNREFUSED|can.?(no)?t connect|(could ?n.t|could not|unable to|failed to) connect|database system is (starting up|shutting down))
   paths:
     type: text
     description: An awk program that prints the files that a journal names, but for programs and what they write.
@@ -249,6 +254,19 @@ steps:
     timeout_seconds: 90
     fail_action: escalate
     reason: A job that ends by itself is for what starts it to run again.
+  - name: start_it_until_who_it_needs_is_back
+    type: command
+    when: >-
+      checks.its_journal.stdout.matches(params.away) && params.unit.endsWith('.service') &&
+      !(checks.what_it_is.stdout.contains('Type=oneshot') && checks.what_it_is.stdout.contains('RemainAfterExit=no'))
+    argv: [find, /, -maxdepth, "0", -exec, sleep, "1.5", ";", "(", -exec, systemctl, --quiet, is-active, --, "${params.unit}", ";", -printf, "it stays",
+      -o, -exec, sleep, "4", ";", -exec, systemctl, reset-failed, --, "${params.unit}", ";", -exec, systemctl, start, --, "${params.unit}", ";", ")"]
+    expect: result.stdout == 'it stays'
+    timeout_seconds: 30
+    retries: 5
+    retry_delay: 100ms
+    fail_action: warn
+    reason: It fell because somebody did not answer, who may be on his way back. systemd's tries were over in a second or two.
   # A path or a socket fails with what it starts too often, and nothing comes any more.
   - name: forget_the_failure_of_its_trigger
     type: systemd_unit

@@ -11,7 +11,7 @@ use crate::enough::enough;
 use crate::query::Query;
 use crate::rank::{Ranker, Ranking, Stage};
 use hale_model::ledger::History;
-use hale_model::{Consumer, Decision, Enough, Finding, Incident, Route, ServiceName};
+use hale_model::{Consumer, Decision, Enough, Finding, Incident, PlaybookName, Route, ServiceName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,6 +30,9 @@ const ASKED_SERIES: usize = 3;
 
 /// After so many playbooks that did not end an incident no other is looked for in their place.
 const MOST_SPENT: usize = 3;
+
+/// The tag by which probes know the playbooks that ran for their incident and did not end it.
+const TRIED: &str = "tried_in_vain";
 
 /// What one decision needs.
 pub(super) struct Deciding {
@@ -80,6 +83,7 @@ impl Deciding {
     ) -> Result<(Decision, Ripeness), NoDecision> {
         let (incident, ranker, ports) = (&self.incident, &self.ranker, &self.ports);
         let is_second = !found.is_empty();
+        let looked_at = with_tried(incident, &self.spent.in_vain);
         let (mut ranking, mut read_by) = match searched(ranker, query, Ranker::glance).await? {
             Some(glance) => (glance, None),
             None => self.read(query).await?,
@@ -98,7 +102,7 @@ impl Deciding {
             if !is_last {
                 asked.extend(&probed);
                 let enough = enough(Arc::clone(ranker), query, &ranking, &probed);
-                let (findings, under) = findings(incident, ranker, probed, enough, ports).await;
+                let (findings, under) = findings(&looked_at, ranker, probed, enough, ports).await;
                 looked = looked.max(under);
                 found.extend(findings.clone());
                 ranking = ranker.diagnosed(query, ranking, findings);
@@ -157,6 +161,14 @@ impl Deciding {
         };
         Ok((searched(&self.ranker, query, rank).await?, read_by))
     }
+}
+
+/// The incident as probes see it: some remedies are only right once a milder one has not helped.
+fn with_tried(incident: &Incident, in_vain: &[PlaybookName]) -> Incident {
+    let names: Vec<&str> = in_vain.iter().map(PlaybookName::as_str).collect();
+    let mut incident = incident.clone();
+    incident.tags.insert(TRIED.to_owned(), names.join(" "));
+    incident
 }
 
 /// Whether it runs a playbook for which the host speaks plainly: only such a one takes the place of another
@@ -318,7 +330,6 @@ mod tests {
     use super::*;
     use crate::catalogue::CatalogueLine;
     use crate::embed::Embedder;
-    use hale_model::PlaybookName;
 
     #[test]
     fn what_did_not_end_an_incident_is_ruled_out_and_after_three_nothing_else_is_looked_for() {

@@ -4,6 +4,8 @@
 //!
 //! Such a look counts only if that kind of probe has found it. What merely has faded meanwhile, as a
 //! complaint in a journal that spoke against a restart, starts nothing.
+//!
+//! So it is, a few times, where the host was too busy to answer the probes of the likeliest.
 
 use crate::catalogue::Entry;
 use crate::rank::Ranking;
@@ -19,6 +21,8 @@ const SHORTEST: Duration = Duration::from_secs(2);
 const LONGEST: Duration = Duration::from_secs(300);
 /// Among so many of the likeliest, one that is unripe is likely to be the one.
 const LIKELY: usize = 2;
+/// For probes that ran out of time the host is looked at so often more: each look adds to its load.
+const LOOKS_FOR_THE_LATE: u32 = 3;
 
 /// What the probes that ripen said in one decision.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -31,6 +35,10 @@ pub struct Ripeness {
     refuted: BTreeSet<PlaybookName>,
     /// One that is unripe is among the likeliest even so.
     pub(super) is_likely: bool,
+    /// Those of the likeliest of which a strong probe ran out of time.
+    late: BTreeSet<PlaybookName>,
+    /// The chosen playbook, if its strong probes have all answered in time, and speak for it.
+    shown: Option<PlaybookName>,
 }
 
 impl Ripeness {
@@ -38,6 +46,15 @@ impl Ripeness {
         let mut this = Self::default();
         for (place, candidate) in ranking.playbooks.iter().enumerate() {
             let Entry { name, ripening, .. } = &entries[candidate.entry];
+            let findings = &candidate.findings;
+            let is_late = findings.iter().any(|f| f.is_strong && f.timed_out);
+            if place < LIKELY && !candidate.evidence.is_refuted {
+                if is_late {
+                    this.late.insert(name.clone());
+                } else if place == 0 && candidate.is_shown() {
+                    this.shown = Some(name.clone());
+                }
+            }
             let (own, others): (Vec<&Finding>, Vec<_>) = candidate
                 .findings
                 .iter()
@@ -77,6 +94,9 @@ struct Watch {
     first_look: Instant,
     last_look: Instant,
     waiting: BTreeSet<PlaybookName>,
+    /// Whose probes ran out of time at the last look, and at how many looks some did.
+    late: BTreeSet<PlaybookName>,
+    late_looks: u32,
 }
 
 impl Ripening {
@@ -92,12 +112,18 @@ impl Ripening {
             .ripe
             .as_ref()
             .is_some_and(|p| watch.waiting.contains(p));
+        let has_answered = seen.shown.as_ref().is_some_and(|p| watch.late.contains(p));
+        watch.late_looks += u32::from(!seen.late.is_empty());
+        watch.late = match watch.late_looks <= LOOKS_FOR_THE_LATE {
+            true => seen.late.clone(),
+            false => BTreeSet::new(),
+        };
         watch.last_look = now;
         watch.waiting = &(&watch.waiting - &seen.refuted) | &seen.unripe;
-        if !watch.waiting.is_empty() {
+        if !watch.waiting.is_empty() || !watch.late.is_empty() {
             self.watched.insert(id.clone(), watch);
         }
-        has_ripened
+        has_ripened || has_answered
     }
 
     /// Those whose turn it is. Who is not `wanted` any more is forgotten.
@@ -125,6 +151,8 @@ impl Watch {
             first_look: now,
             last_look: now,
             waiting: BTreeSet::new(),
+            late: BTreeSet::new(),
+            late_looks: 0,
         }
     }
 }
@@ -152,6 +180,26 @@ mod tests {
         assert!(ripens(&[&unripe, &unripe, &ripe]));
         assert!(!ripens(&[&ripe, &ripe]));
         assert!(!ripens(&[&unripe, &refuted, &ripe]));
+    }
+
+    #[test]
+    fn probes_that_ran_out_of_time_look_again_three_times() {
+        let name = PlaybookName::new("clear_alarm").unwrap();
+        let [mut late, mut shown] = [(); 2].map(|()| Ripeness::default());
+        late.late.insert(name.clone());
+        shown.shown = Some(name);
+        let id = IncidentId::at(hale_model::Timestamp::from_secs(1), 1);
+        let counts_after = |looks: usize| {
+            let mut ripening = Ripening::default();
+            for _ in 0..looks {
+                assert!(!ripening.has_ripened(&id, &late, Instant::now()));
+            }
+            let is_watched = !ripening.watched.is_empty();
+            let counts = ripening.has_ripened(&id, &shown, Instant::now());
+            assert!(is_watched == counts && ripening.watched.is_empty());
+            counts
+        };
+        assert_eq!([0, 1, 3, 4].map(counts_after), [false, true, true, false]);
     }
 
     #[test]
