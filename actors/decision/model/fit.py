@@ -3,8 +3,7 @@
 
 Fits what the decision knows by heart, for each of its two stages: the coefficients of the search and
 of its calibration (OUT/coefficients.json; OUT/glance.json for what is seen without the network), and
-the learned relation of troubles and playbooks (OUT/relation.bin, OUT/glance.bin). Beside the network's
-vector a trouble has a component for each frequent term (OUT/terms.txt, OUT/terms.bin).
+the learned relation of troubles and playbooks (OUT/relation.bin, OUT/glance.bin).
 
 INCIDENTS has a labelled incident a line, as incidents.jsonl beside this file: `accept` names the
 playbooks that are right, `route` is `human` where none is. SIGNALS is what `examples/signals.rs` wrote
@@ -19,7 +18,6 @@ bilinear form t'Wp of the vectors of trouble and playbook, with ridges; the cali
 and so may the files.
 """
 
-import collections
 import json
 import sys
 
@@ -36,11 +34,8 @@ VECTORS = {"glance": "glance", "embedding": "vector"}
 FILES = {"glance": ("glance.json", "glance.bin"), "embedding": ("coefficients.json", "relation.bin")}
 OF_THE_NETWORK = ("dense", "dense_sentence")
 # Ridges, chosen by cross-validation on a coarse grid.
-RIDGE, RIDGE_CALIBRATION = 2e-3, 0.5
-RIDGE_RELATION = {"glance": 5e-5, "embedding": 1e-5}
-# How many terms are learned, the most frequent ones.
-TERMS = 3000
-STEPS, FOLDS, NEIGHBOURS = 500, 5, 10
+RIDGE, RIDGE_RELATION, RIDGE_CALIBRATION = 2e-3, 1e-4, 0.5
+STEPS, FOLDS = 500, 5
 # How many incidents of each catalogue a step looks at.
 BATCH = 700
 # What the incidents to calibrate on count, all together, beside all others.
@@ -71,8 +66,6 @@ class Set:
         self.ids = [r["query_id"] for r in rows]
         self.playbooks = np.array([e["vector"] for e in entries], np.float32)
         self.troubles = np.array([r[VECTORS[stage]] for r in rows], np.float32)
-        self.stage = stage
-        self.terms = [set(r["terms"]) for r in rows]
         self.features = np.array([r["features"] for r in rows], np.float32)
         if stage == "glance":
             self.features[:, :, [self.names.index(n) for n in OF_THE_NETWORK]] = 0
@@ -82,15 +75,6 @@ class Set:
         self.right = np.array(
             [hands_over if labels[i]["route"] == "human" else np.isin(self.entries, labels[i]["accept"])
              for i in self.ids])
-
-    def know(self, terms):
-        """Gives each trouble a component for each of these terms, as `Terms::add_to` weighs them."""
-        places = {term: place for place, term in enumerate(terms)}
-        told = np.zeros((len(self.ids), len(terms)), np.float32)
-        for row, own in zip(told, self.terms):
-            known = [places[term] for term in own if term in places]
-            row[known] = max(len(known), 1) ** -0.5
-        self.troubles = np.c_[self.troubles, told]
 
     def scores(self, weights, relation):
         rows, entries, features = self.features.shape
@@ -152,7 +136,7 @@ def fit_search(sets, learns):
 
     def gradient(values):
         weights, relation = values
-        by_weight, by_relation = RIDGE * weights, RIDGE_RELATION[sets[0].stage] * relation
+        by_weight, by_relation = RIDGE * weights, RIDGE_RELATION * relation
         for s, own in zip(sets, rows):
             drawn = chance.choice(own, min(len(own), BATCH), False)
             features, troubles, right = s.features[drawn], s.troubles[drawn], s.right[drawn]
@@ -167,8 +151,8 @@ def fit_search(sets, learns):
             by_relation = by_relation + troubles.T @ (pull @ s.playbooks)
         return by_weight, by_relation
 
-    shape = sets[0].troubles.shape[1], sets[0].playbooks.shape[1]
-    start = [np.zeros(len(names), np.float32), np.zeros(shape, np.float32)]
+    size = sets[0].playbooks.shape[1]
+    start = [np.zeros(len(names), np.float32), np.zeros((size, size), np.float32)]
     return adam(start, gradient, STEPS, 0.05, bound)
 
 
@@ -188,10 +172,10 @@ def fit_calibration(signs, is_right, weight):
 
 
 def calibrated(signs, calibration):
-    """As `Coefficients::calibrate`, with its caution for words alone."""
+    """As `Coefficients::calibrate`, with its caution."""
     z = np.c_[signs, np.ones(len(signs))] @ calibration
-    doubt = np.clip((z - 1.7) / (3.5 - 1.7), 0, 1) - np.clip((z - 3.5) / 0.5, 0, 1)
-    return 1 / (1 + np.exp(-(z - (3.5 - 2.197) * doubt)))
+    doubt = np.clip(z - 1.7, 0, 1) - np.clip((z - 2.8) / 0.8, 0, 1)
+    return 1 / (1 + np.exp(-(z - 0.6 * doubt)))
 
 
 def main():
@@ -211,24 +195,12 @@ def main():
     for stage in VECTORS:
         sets = [Set(a, stage) for a in args[1:]]
         held = [Set(calibrate, stage)] if calibrate else []
-        if stage == "embedding":
-            terms = frequent(sets)
-            for s in sets + held:
-                s.know(terms)
-            with open(f"{args[0]}/terms.txt", "w", encoding="utf-8") as f:
-                f.writelines(f"{term}\n" for term in terms)
         fit_stage(stage, args[0], sets, held, cross and f"{cross}.{stage}")
 
 
-def frequent(sets):
-    counts = collections.Counter(term for s in sets for own in s.terms for term in own)
-    return sorted(sorted(counts, key=lambda term: (-counts[term], term))[:TERMS])
-
-
 def fit_stage(stage, out, sets, held, cross):
-    # An incident that several catalogues see is in the same fold in all, and so are most of its
-    # neighbours, which may say the same in other words.
-    folds = {i: n // NEIGHBOURS % FOLDS for n, i in enumerate(dict.fromkeys(i for s in sets for i in s.ids))}
+    # An incident that several catalogues see is in the same fold in all.
+    folds = {i: n % FOLDS for n, i in enumerate(dict.fromkeys(i for s in sets for i in s.ids))}
     crossed = [np.zeros(s.features.shape[:2], np.float32) for s in sets]
     for fold in range(FOLDS):
         learns = [np.array([folds[i] != fold for i in s.ids]) for s in sets]
@@ -260,7 +232,7 @@ def fit_stage(stage, out, sets, held, cross):
             "confidence": round(float(confidence[judged][band].sum() / count), 3),
             "right": round(float(is_right[judged][band].sum() / count), 3)})
     file = {
-        "version": "4",
+        "version": "3",
         "weights": {n: round(w, 4) for n, w in sorted(named.items())},
         "calibration": {n: round(float(w), 4) for n, w in zip([*SIGNS, "intercept"], calibration)},
         "reliability": reliability,
@@ -268,11 +240,8 @@ def fit_stage(stage, out, sets, held, cross):
     coefficients, bilinear = (f"{out}/{name}" for name in FILES[stage])
     with open(coefficients, "w", encoding="utf-8") as f:
         f.write(json.dumps(file, indent=2) + "\n")
-    size = relation.shape[1]
-    for name, rows in ((bilinear, slice(size)), (f"{out}/terms.bin", slice(size, None))):
-        if len(scales[rows]):
-            with open(name, "wb") as f:
-                f.write(scales[rows].astype("<f4").tobytes() + rounded[rows].tobytes())
+    with open(bilinear, "wb") as f:
+        f.write(scales.astype("<f4").tobytes() + rounded.tobytes())
     if cross:
         with open(cross, "w", encoding="utf-8") as f:
             at = 0

@@ -2,7 +2,7 @@
 //! conditional logit over them, a softmax over all, and a calibrated probability for the best.
 
 use crate::catalogue::Entry;
-use crate::coefficients::{Coefficients, Support};
+use crate::coefficients::Coefficients;
 use crate::confidence;
 use crate::embed::{Embedder, Embedding, Mends};
 use crate::evidence::{self, Evidence};
@@ -30,8 +30,6 @@ const PROBED_LATER_FROM: f64 = 0.05;
 const PROBED_BESIDE: f64 = 0.1;
 /// Where the likeliest is refuted a human would be asked anyway: what is less likely is worth a look.
 const PROBED_INSTEAD_FROM: f64 = 0.005;
-/// So it is where those that were not looked at have this share together.
-const CROWD: f64 = 0.12;
 /// How many candidates each search brings beyond that.
 const SHORTLIST: usize = 64;
 /// Those that restart the incident's service, whatever it is.
@@ -47,7 +45,7 @@ const CONTINUES: &str = "stopped_process_continue";
 
 /// From this confidence on a glance at a text alone is enough: measured to be right as often as the
 /// network is where playbooks run unattended.
-const ENOUGH_AT_A_GLANCE: f64 = 0.995;
+const ENOUGH_AT_A_GLANCE: f64 = 0.97;
 
 /// How a text was looked at.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -257,7 +255,7 @@ impl Ranker {
         let persons = similar.partition_point(|(i, _)| !self.profiles.get(*i).is_person);
         let (playbooks, persons) = shares.split_at(persons);
         let signs = signs(query, None, playbooks, persons);
-        if coefficients.calibrate(&signs, Support::Observations) < ENOUGH_AT_A_GLANCE {
+        if coefficients.calibrate(&signs) < ENOUGH_AT_A_GLANCE {
             return None;
         }
         let candidates = similar
@@ -298,7 +296,7 @@ impl Ranker {
             Some(_) if asked.is_empty() => PROBED_FROM,
             // Where the likeliest was refuted, nothing may be likely that is left.
             Some(first) => {
-                let from = if first.evidence.is_refuted || self.is_crowded(ranking, asked) {
+                let from = if first.evidence.is_refuted {
                     PROBED_INSTEAD_FROM
                 } else {
                     PROBED_LATER_FROM
@@ -312,13 +310,6 @@ impl Ranker {
         let probed = likely.filter(|k| self.entries[k.entry].has_probes);
         let probed = probed.map(|k| k.entry);
         probed.filter(|entry| !asked.contains(entry)).collect()
-    }
-
-    /// Whether those that were not looked at, each unlikely, together keep the first from being sure.
-    fn is_crowded(&self, ranking: &Ranking, asked: &BTreeSet<usize>) -> bool {
-        let open = |k: &&Candidate| self.entries[k.entry].has_probes && !asked.contains(&k.entry);
-        let shares = ranking.playbooks.iter().filter(open).map(|k| k.probability);
-        shares.sum::<f64>() >= CROWD
     }
 
     /// The playbooks that are for another product than the one a query is about.
@@ -457,7 +448,7 @@ impl Ranker {
         let learned: Vec<f64> = match stage {
             Stage::Glance => self.mends.each_to(&chosen, vector),
             Stage::Embedding => {
-                let sought = self.embedder.sought(vector, asked.said());
+                let sought = self.embedder.relation().of(vector);
                 let entry = |i: &usize| self.index.vector(*i).map_or(0.0, |entry| sought.to(entry));
                 chosen.iter().map(entry).collect()
             }
