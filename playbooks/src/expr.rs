@@ -86,12 +86,17 @@ impl Expr {
     ///
     /// # Errors
     /// [`EvalError::Syntax`] if it is not, is longer than [`MAX_EXPR_BYTES`], nests too deeply,
-    /// or reads a secret whose name is not written out.
+    /// calls `matches` more than 32 times, or reads a secret whose name is not written out.
     pub fn parse(text: &str) -> Result<Self, EvalError> {
         let tree = tree(text)?;
         let unnamed_secret = |p: &Vec<String>| p.len() == 1 && p[0] == "secret";
         if names::paths(&tree).iter().any(unnamed_secret) {
             return Err(syntax(text, "a secret is read by its name: secret.NAME"));
+        }
+        if cost::patterns(&tree) > cost::MAX_PATTERNS {
+            let most = cost::MAX_PATTERNS;
+            let why = format!("it calls `matches` more than {most} times; join patterns with `|`");
+            return Err(syntax(text, &why));
         }
         Ok(Self(text.to_owned()))
     }

@@ -1,7 +1,8 @@
 //! The library that comes with the binary, and the language's committed schema.
 
 use hale_model::Route;
-use hale_playbooks::{Action, FailAction, Playbook, library, lint, load_all, schema};
+use hale_playbooks::{Action, Env, FailAction, Playbook, library, lint, load_all, schema};
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -129,4 +130,33 @@ fn the_example_of_the_readme_is_without_findings() {
         .map(ToString::to_string)
         .collect();
     assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+#[test]
+fn no_expression_is_too_much_work_for_a_talkative_incident() {
+    let line = "x".repeat(400);
+    let event = json!({"message": line, "template": line, "origin": "unit", "level": "error"});
+    let env = Env::from([
+        ("incident".into(), json!({"events": vec![event; 20]})),
+        ("result".into(), json!({"stdout": "x".repeat(8192)})),
+    ]);
+    let mut refused = vec![];
+    for p in playbooks() {
+        let probes = p.diagnose.iter().map(|probe| &probe.step);
+        let parts = [&p.pre_execution_checks, &p.steps, &p.verification];
+        let steps = probes.chain(parts.into_iter().flatten());
+        let of_steps = steps.flat_map(|step| {
+            let condition = match &step.action {
+                Action::Condition { condition } => Some(condition),
+                _ => None,
+            };
+            [step.when.as_ref(), step.expect.as_ref(), condition]
+        });
+        let of_parameters = p.parameters.iter().map(|k| k.from.as_ref());
+        let errors = of_steps.chain(of_parameters).flatten();
+        let errors = errors.filter_map(|expr| expr.evaluate(&env).err());
+        let errors = errors.map(|error| format!("{}: {error}", p.name));
+        refused.extend(errors.filter(|error| error.contains("could take too long")));
+    }
+    assert!(refused.is_empty(), "{}", refused.join("\n"));
 }

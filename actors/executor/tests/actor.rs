@@ -417,6 +417,29 @@ async fn probes_that_would_change_nothing_are_not_waited_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_probe_whose_expectation_has_no_value_says_why() {
+    let (_dir, file) = scratch();
+    let mut misspelt = playbook("revive", &file);
+    let mut step = step("there", command(&["true"]));
+    step.expect = Some(Expr::parse("result.exti == 0").unwrap());
+    misspelt.diagnose = vec![Probe {
+        step,
+        weight: Weight::Strong,
+        ripens: false,
+    }];
+    let names = vec![misspelt.name.clone()];
+    let world = World::start(vec![misspelt]).await;
+    let answer = world.actor.call(
+        |r| Message::Diagnose(Box::new(incident(1)), names, Enough::new(|_, _| false), r),
+        Some(Duration::from_secs(20)),
+    );
+    let told = answer.await.unwrap().success_or(()).unwrap();
+    let finding = &told.found[0].1[0];
+    assert_eq!(finding.found, None);
+    assert!(finding.saw.contains("exti"), "{finding:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn probes_that_would_change_nothing_are_not_even_begun() {
     let (_dir, file) = scratch();
     let [mut first, mut others] = ["revive", "other"].map(|name| playbook(name, &file));

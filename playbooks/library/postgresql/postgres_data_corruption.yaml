@@ -1,6 +1,6 @@
 metadata:
   name: postgres_data_corruption
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     PostgreSQL reads damaged data: "invalid page in block", "page verification failed, calculated
     checksum", "could not read block", "missing chunk number for toast value", "could not locate a
@@ -25,9 +25,15 @@ metadata:
   references:
     - https://www.postgresql.org/docs/current/checksums.html
 
+parameters:
+  damage:
+    type: text
+    description: How damage is spoken of, as a regular expression.
+    default: "(?i)invalid page|checksum|could not read block|chunk number|checkpoint record|PANIC|corrupt(ion|ed data)"
+
 diagnose:
   - name: damage_is_spoken_of
     type: condition
     condition: >-
-      ([incident.title] + incident.events.map(e, e.message) + incident.anomalies.map(a, a.metric)).exists(said,
-      said.matches('(?i)invalid page|checksum|could not read block|chunk number|checkpoint record|PANIC|corrupt(ion|ed data)'))
+      incident.title.matches(params.damage) || incident.events.exists(e, e.message.matches(params.damage)) ||
+      incident.anomalies.exists(a, a.metric.matches(params.damage))

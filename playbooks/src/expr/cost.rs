@@ -4,7 +4,7 @@
 //! an upper bound of its work and its size; members of what is known are looked up, not guessed.
 
 use super::Env;
-use super::names::{children, path};
+use super::names::{children, path, paths};
 use cel::IdedExpr;
 use cel::common::ast::{ComprehensionExpr, Expr, LiteralValue};
 use serde_json::Value;
@@ -13,8 +13,11 @@ use std::collections::BTreeMap;
 /// The most work, in values and bytes touched: some tens of milliseconds.
 const MAX_WORK: f64 = 5e6;
 
-/// What a regular expression costs to compile, milliseconds at most. One that is written out is
-/// compiled once for an evaluation, one that is computed each time.
+/// The most calls of `matches` in an expression. Each compiles a pattern at least once, which is not
+/// counted as work: it would leave the longer expression less for the texts that it looks at.
+pub(super) const MAX_PATTERNS: usize = 32;
+/// What a regular expression costs to compile, milliseconds at most, where each turn of a loop may have
+/// another.
 const PATTERN_WORK: f64 = 2e5;
 /// What it costs to look for one, for each byte: the worst of them, far more than usual.
 const MATCH_WORK: f64 = 10.0;
@@ -37,25 +40,22 @@ struct Scope<'a> {
     env: &'a Env,
     /// What macros bound, by name.
     bound: BTreeMap<String, f64>,
-    /// Regular expressions that are written out.
-    patterns: f64,
 }
 
 /// Whether evaluating `tree` keeps within its bound.
 pub(super) fn check(tree: &IdedExpr, env: &Env) -> Result<(), String> {
     let bound = BTreeMap::new();
-    let patterns = 0.0;
-    let mut scope = Scope {
-        env,
-        bound,
-        patterns,
-    };
-    let bounded = weigh(tree, &mut scope);
-    let patterns = scope.patterns * PATTERN_WORK;
-    if bounded.work + bounded.extent.size() + patterns > MAX_WORK {
+    let bounded = weigh(tree, &mut Scope { env, bound });
+    if bounded.work + bounded.extent.size() > MAX_WORK {
         return Err("it could take too long; loop over less, or not within a loop".into());
     }
     Ok(())
+}
+
+/// How many calls of `matches` there are in it.
+pub(super) fn patterns(tree: &IdedExpr) -> usize {
+    let is_one = matches!(&tree.expr, Expr::Call(call) if call.func_name == "matches");
+    usize::from(is_one) + children(tree).into_iter().map(patterns).sum::<usize>()
 }
 
 impl Extent<'_> {
@@ -133,9 +133,12 @@ fn weigh_match<'a>(tree: &IdedExpr, scope: &mut Scope<'a>) -> Bound<'a> {
         let part = weigh(part, scope);
         work += part.work + MATCH_WORK * part.extent.size();
     }
-    match parts.last().map(|pattern| &pattern.expr) {
-        Some(Expr::Literal(_)) => scope.patterns += 1.0,
-        _ => work += PATTERN_WORK,
+    let is_of_a_turn = |read: &Vec<String>| scope.bound.contains_key(&read[0]);
+    if parts
+        .last()
+        .is_some_and(|pattern| paths(pattern).iter().any(is_of_a_turn))
+    {
+        work += PATTERN_WORK;
     }
     let extent = Extent::AtMost(1.0);
     Bound { work, extent }

@@ -217,6 +217,19 @@ fn what_could_take_too_long_is_refused() {
     // One that is written out is compiled once, however often the loop turns.
     let fine = r"result.rows.all(a, !'x'.matches('\\w{12}'))";
     assert_eq!(Expr::parse(fine).unwrap().holds(&env), Ok(true));
+    // So is one that is the same at each turn.
+    let fine = "result.rows.all(a, !'x'.matches('^' + params[0]))";
+    env.insert("params".into(), json!(["y"]));
+    assert_eq!(Expr::parse(fine).unwrap().holds(&env), Ok(true));
+}
+
+#[test]
+fn too_many_patterns_are_refused_as_it_is_read_and_not_as_it_runs() {
+    let of = |patterns: usize| vec!["result.matches('y')"; patterns].join(" || ");
+    let env = Env::from([("result".into(), json!("x".repeat(4096)))]);
+    assert_eq!(Expr::parse(&of(32)).unwrap().holds(&env), Ok(false));
+    let error = Expr::parse(&of(33)).unwrap_err();
+    assert!(error.to_string().contains("more than 32"), "{error}");
 }
 
 #[test]

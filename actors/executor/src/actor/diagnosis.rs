@@ -16,7 +16,7 @@ use hale_model::{
     Diagnosis, Enough, ExecutionId, Finding, Incident, LogLine, PlaybookName, StepStatus,
 };
 use hale_playbooks::language::{FailAction, Probe, Step, Weight};
-use hale_playbooks::{Env, Playbook};
+use hale_playbooks::{Env, EvalError, Playbook};
 use ractor::RpcReplyPort;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -273,18 +273,21 @@ async fn find(
     let line = look(shared, context, perform, stop).await;
     let expected = step.expect.as_ref().map(|expect| {
         let value = expect.evaluate(&env::with_result(&env, &line.result));
-        (expect.as_str(), value.ok())
+        (expect.as_str(), value)
     });
     let saw = match &expected {
-        Some((text, Some(Value::Bool(held)))) if line.status == StepStatus::Success => {
+        Some((text, Ok(Value::Bool(held)))) if line.status == StepStatus::Success => {
             let holds = if *held { "holds" } else { "does not hold" };
             format!("{}; `{text}` {holds}", line.message)
+        }
+        Some((_, Err(EvalError::NoValue { why, .. }))) if line.status == StepStatus::Success => {
+            format!("{}; its `expect` has no value: {why}", line.message)
         }
         _ => line.message.clone(),
     };
     // `null` is an answer too: what is there tells neither.
-    let says_nothing = matches!(expected, Some((_, Some(Value::Null))));
-    let held = expected.map(|(_, value)| value.and_then(|v| v.as_bool()));
+    let says_nothing = matches!(expected, Some((_, Ok(Value::Null))));
+    let held = expected.map(|(_, value)| value.ok().and_then(|v| v.as_bool()));
     let found = meaning(&line, held);
     let is_strong = probe.weight >= Weight::Strong;
     let answer = match found {
