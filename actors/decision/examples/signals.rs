@@ -11,6 +11,7 @@ use hale_decision::embed::Embedder;
 use hale_decision::features::{NAMES, place};
 use hale_decision::query::Query;
 use hale_decision::replay::{self, Replay};
+use hale_decision::words;
 use hale_model::Route;
 use serde_json::json;
 use std::error::Error;
@@ -57,6 +58,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             "query_id": incident.query_id,
             "vector": embedding.values(),
             "glance": ranker.glance_at(&ranker.reading(&query)).values(),
+            "terms": words::terms(&ranker.reading(&query)).iter().collect::<Vec<_>>(),
             "features": features,
             "harmless_fall": query.is_harmless_fall(),
             "danger": ranking.danger.is_some(),

@@ -3,13 +3,14 @@
 
 Fits what the decision knows by heart, for each of its two stages: the coefficients of the search and
 of its calibration (OUT/coefficients.json; OUT/glance.json for what is seen without the network), and
-the learned relation of troubles and playbooks (OUT/relation.bin, OUT/glance.bin).
+the learned relation of troubles and playbooks (OUT/relation.bin, OUT/glance.bin). Beside the network's
+vector a trouble has a component for each frequent term (OUT/terms.txt, OUT/terms.bin).
 
 INCIDENTS has a labelled incident a line, as incidents.jsonl beside this file: `accept` names the
-playbooks that are right, `route` is `human` where none is. SIGNALS is what `examples/signals.rs` wrote
+playbooks that are right, the best first, `route` is `human` where none is. SIGNALS is what `examples/signals.rs` wrote
 of it for a catalogue. The search never sees those of `--calibrate`: the calibration counts them
 twice as much as all others together, and the table of how reliable it is tells of them alone.
---cross writes what was decided of each incident by numbers that never saw it: those of five-fold
+--cross writes what was decided of each incident by numbers that never saw it: those of three-fold
 cross-validation, and for `--calibrate` the final ones of the search; a file for each stage.
 
 The search is a conditional logit (McFadden 1974) over the features of all candidates and over the
@@ -18,6 +19,7 @@ bilinear form t'Wp of the vectors of trouble and playbook, with ridges; the cali
 and so may the files.
 """
 
+import collections
 import json
 import sys
 
@@ -33,9 +35,18 @@ SIGNS_FOR = ("log_odds", "margin_playbook", "margin_person")
 VECTORS = {"glance": "glance", "embedding": "vector"}
 FILES = {"glance": ("glance.json", "glance.bin"), "embedding": ("coefficients.json", "relation.bin")}
 OF_THE_NETWORK = ("dense", "dense_sentence")
-# Ridges, chosen by cross-validation on a coarse grid.
-RIDGE, RIDGE_RELATION, RIDGE_CALIBRATION = 2e-3, 1e-4, 0.5
-STEPS, FOLDS = 500, 5
+# Ridges, chosen on a coarse grid by the incidents to calibrate on.
+RIDGE, RIDGE_CALIBRATION = 2e-3, 0.5
+RIDGE_RELATION = {"glance": 3e-6, "embedding": 5e-7}
+# A step sees each trouble with so many of its terms left out (Srivastava et al. 2014), and its vector with
+# Gaussian noise of this deviation: others put the same trouble in other words.
+DROPOUT, NOISE = 0.5, 0.06
+# What another right playbook is worth beside the one that a label names first. Where two would do, one of them is
+# to lead, or the search would seem to be in doubt.
+SECOND_BEST = 0.3
+# How many terms are learned, the most frequent ones.
+TERMS = 3000
+STEPS, FOLDS, NEIGHBOURS = 500, 3, 10
 # How many incidents of each catalogue a step looks at.
 BATCH = 700
 # What the incidents to calibrate on count, all together, beside all others.
@@ -66,6 +77,8 @@ class Set:
         self.ids = [r["query_id"] for r in rows]
         self.playbooks = np.array([e["vector"] for e in entries], np.float32)
         self.troubles = np.array([r[VECTORS[stage]] for r in rows], np.float32)
+        self.stage = stage
+        self.terms = [set(r["terms"]) for r in rows]
         self.features = np.array([r["features"] for r in rows], np.float32)
         if stage == "glance":
             self.features[:, :, [self.names.index(n) for n in OF_THE_NETWORK]] = 0
@@ -75,6 +88,22 @@ class Set:
         self.right = np.array(
             [hands_over if labels[i]["route"] == "human" else np.isin(self.entries, labels[i]["accept"])
              for i in self.ids])
+        self.worth = self.right.astype(np.float32)
+        places = {name: place for place, name in enumerate(self.entries)}
+        for worth, i in zip(self.worth, self.ids):
+            best = places.get(next(iter(labels[i]["accept"]), None))
+            if best is not None:
+                worth *= SECOND_BEST
+                worth[best] = 1
+
+    def know(self, terms):
+        """Gives each trouble a component for each of these terms, as `Terms::add_to` weighs them."""
+        places = {term: place for place, term in enumerate(terms)}
+        told = np.zeros((len(self.ids), len(terms)), np.float32)
+        for row, own in zip(told, self.terms):
+            known = [places[term] for term in own if term in places]
+            row[known] = max(len(known), 1) ** -0.5
+        self.troubles = np.c_[self.troubles, told]
 
     def scores(self, weights, relation):
         rows, entries, features = self.features.shape
@@ -126,6 +155,14 @@ def bounded(names, positive, negative):
     return lambda values: np.clip(values, low, high)
 
 
+def blur(troubles, size, chance):
+    """Changes troubles, whose first `size` components are a vector and the others terms, at random."""
+    vectors, terms = troubles[:, :size], troubles[:, size:]
+    vectors += NOISE * chance.standard_normal(vectors.shape, np.float32)
+    told = terms.nonzero()
+    terms[told] *= (chance.random(len(told[0])) >= DROPOUT) / (1 - DROPOUT)
+
+
 def fit_search(sets, learns):
     """Weights and relation that make the right entries likeliest; `learns` has a mask for each set."""
     chance = np.random.default_rng(1)
@@ -136,23 +173,24 @@ def fit_search(sets, learns):
 
     def gradient(values):
         weights, relation = values
-        by_weight, by_relation = RIDGE * weights, RIDGE_RELATION * relation
+        by_weight, by_relation = RIDGE * weights, RIDGE_RELATION[sets[0].stage] * relation
         for s, own in zip(sets, rows):
             drawn = chance.choice(own, min(len(own), BATCH), False)
-            features, troubles, right = s.features[drawn], s.troubles[drawn], s.right[drawn]
+            features, troubles, worth = s.features[drawn], s.troubles[drawn], s.worth[drawn]
+            blur(troubles, s.playbooks.shape[1], chance)
             incidents, entries, width = features.shape
             flat = features.reshape(-1, width)
             scores = (flat @ weights).reshape(incidents, entries)
             shares = softmax(scores + (troubles @ relation) @ s.playbooks.T)
-            wanted = shares * right
+            wanted = shares * worth
             wanted /= np.maximum(wanted.sum(1, keepdims=True), 1e-30)
             pull = (shares - wanted) / count
             by_weight = by_weight + pull.ravel() @ flat
             by_relation = by_relation + troubles.T @ (pull @ s.playbooks)
         return by_weight, by_relation
 
-    size = sets[0].playbooks.shape[1]
-    start = [np.zeros(len(names), np.float32), np.zeros((size, size), np.float32)]
+    shape = sets[0].troubles.shape[1], sets[0].playbooks.shape[1]
+    start = [np.zeros(len(names), np.float32), np.zeros(shape, np.float32)]
     return adam(start, gradient, STEPS, 0.05, bound)
 
 
@@ -172,10 +210,10 @@ def fit_calibration(signs, is_right, weight):
 
 
 def calibrated(signs, calibration):
-    """As `Coefficients::calibrate`, with its caution."""
+    """As `Coefficients::calibrate`, with its caution for words alone."""
     z = np.c_[signs, np.ones(len(signs))] @ calibration
-    doubt = np.clip(z - 1.7, 0, 1) - np.clip((z - 2.8) / 0.8, 0, 1)
-    return 1 / (1 + np.exp(-(z - 0.6 * doubt)))
+    doubt = np.clip((z - 2.0) / (3.7 - 2.0), 0, 1) - np.clip((z - 3.7) / 0.5, 0, 1)
+    return 1 / (1 + np.exp(-(z - (3.7 - 2.197) * doubt)))
 
 
 def main():
@@ -195,12 +233,24 @@ def main():
     for stage in VECTORS:
         sets = [Set(a, stage) for a in args[1:]]
         held = [Set(calibrate, stage)] if calibrate else []
+        if stage == "embedding":
+            terms = frequent(sets)
+            for s in sets + held:
+                s.know(terms)
+            with open(f"{args[0]}/terms.txt", "w", encoding="utf-8") as f:
+                f.writelines(f"{term}\n" for term in terms)
         fit_stage(stage, args[0], sets, held, cross and f"{cross}.{stage}")
 
 
+def frequent(sets):
+    counts = collections.Counter(term for s in sets for own in s.terms for term in own)
+    return sorted(sorted(counts, key=lambda term: (-counts[term], term))[:TERMS])
+
+
 def fit_stage(stage, out, sets, held, cross):
-    # An incident that several catalogues see is in the same fold in all.
-    folds = {i: n % FOLDS for n, i in enumerate(dict.fromkeys(i for s in sets for i in s.ids))}
+    # An incident that several catalogues see is in the same fold in all, and so are most of its
+    # neighbours, which may say the same in other words.
+    folds = {i: n // NEIGHBOURS % FOLDS for n, i in enumerate(dict.fromkeys(i for s in sets for i in s.ids))}
     crossed = [np.zeros(s.features.shape[:2], np.float32) for s in sets]
     for fold in range(FOLDS):
         learns = [np.array([folds[i] != fold for i in s.ids]) for s in sets]
@@ -232,7 +282,7 @@ def fit_stage(stage, out, sets, held, cross):
             "confidence": round(float(confidence[judged][band].sum() / count), 3),
             "right": round(float(is_right[judged][band].sum() / count), 3)})
     file = {
-        "version": "3",
+        "version": "5",
         "weights": {n: round(w, 4) for n, w in sorted(named.items())},
         "calibration": {n: round(float(w), 4) for n, w in zip([*SIGNS, "intercept"], calibration)},
         "reliability": reliability,
@@ -240,8 +290,11 @@ def fit_stage(stage, out, sets, held, cross):
     coefficients, bilinear = (f"{out}/{name}" for name in FILES[stage])
     with open(coefficients, "w", encoding="utf-8") as f:
         f.write(json.dumps(file, indent=2) + "\n")
-    with open(bilinear, "wb") as f:
-        f.write(scales.astype("<f4").tobytes() + rounded.tobytes())
+    size = relation.shape[1]
+    for name, rows in ((bilinear, slice(size)), (f"{out}/terms.bin", slice(size, None))):
+        if len(scales[rows]):
+            with open(name, "wb") as f:
+                f.write(scales[rows].astype("<f4").tobytes() + rounded[rows].tobytes())
     if cross:
         with open(cross, "w", encoding="utf-8") as f:
             at = 0

@@ -17,10 +17,40 @@ pub const CALIBRATION: [&str; 5] = [
     "danger",
 ];
 
-/// What is taken off the log-odds of a match that is rather sure: nothing below odds of e^1.7, all of
-/// it at odds around e^2.75 (a probability of 0.94), nothing any more from e^3.6 on. That is where a wrong
-/// playbook would begin to run unattended, and there Platt's curve is bolder than what it was fitted on.
-const CAUTION: f64 = 0.6;
+/// The log-odds of a probability of 0.90, from which a playbook runs unattended.
+const UNATTENDED: f64 = 2.197;
+/// Up to these log-odds (0.88) a match is told as it was fitted.
+const CAUTIOUS_FROM: f64 = 2.0;
+/// For so much beyond what has to be reached, the told log-odds catch up with the fitted ones.
+const CATCHES_UP: f64 = 0.5;
+
+/// What a match rests on. Of those that are fitted at 0.90 to 0.97 one in twenty-five is wrong, as those figures
+/// say: too many to run unattended, unless the host speaks for them too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Support {
+    /// The text, and little or nothing that was observed.
+    Words,
+    /// Several kinds of observation on the host.
+    Observations,
+}
+
+impl Support {
+    /// The fitted log-odds that are told as [`UNATTENDED`]: 0.976 and 0.92.
+    const fn needs(self) -> f64 {
+        match self {
+            Self::Words => 3.7,
+            Self::Observations => 2.4,
+        }
+    }
+
+    /// Fitted log-odds as they are told: never higher, and in the same order.
+    fn cautious(self, z: f64) -> f64 {
+        let needs = self.needs();
+        let before = ((z - CAUTIOUS_FROM) / (needs - CAUTIOUS_FROM)).clamp(0.0, 1.0);
+        let beyond = ((z - needs) / CATCHES_UP).clamp(0.0, 1.0);
+        z - (needs - UNATTENDED) * (before - beyond)
+    }
+}
 
 /// One line of the reliability table: of the decisions in a band of confidence, how many were right.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -120,12 +150,9 @@ impl Coefficients {
 
     /// The probability that the first playbook of a ranking is the right one (Platt, "Probabilistic
     /// Outputs for Support Vector Machines", 1999, over several signs instead of one score).
-    pub fn calibrate(&self, signs: &[f64; CALIBRATION.len()]) -> f64 {
+    pub fn calibrate(&self, signs: &[f64; CALIBRATION.len()], support: Support) -> f64 {
         let z: f64 = self.slopes.iter().zip(signs).map(|(w, s)| w * s).sum();
-        let z = z + self.intercept;
-        let doubt = (z - 1.7).clamp(0.0, 1.0) - ((z - 2.8) / 0.8).clamp(0.0, 1.0);
-        let z = z - CAUTION * doubt;
-        1.0 / (1.0 + (-z).exp())
+        1.0 / (1.0 + (-support.cautious(z + self.intercept)).exp())
     }
 }
 
@@ -152,18 +179,23 @@ mod tests {
         let mut slopes = [0.0; CALIBRATION.len()];
         slopes[0] = 1.0;
         let plain = Coefficients::new(String::new(), [0.0; features::NAMES.len()], 0.0, slopes);
-        let told = |z: f64| {
+        let told = |z: f64, support| {
             let mut signs = [0.0; CALIBRATION.len()];
             signs[0] = z;
-            plain.calibrate(&signs)
+            plain.calibrate(&signs, support)
         };
         let fitted = |z: f64| 1.0 / (1.0 + (-z).exp());
-        for (a, b) in (-60..80).map(|n| (f64::from(n) / 10.0, f64::from(n + 1) / 10.0)) {
-            assert!(told(a) < told(b), "{a}");
-            assert!(told(a) <= fitted(a), "{a}");
+        for support in [Support::Words, Support::Observations] {
+            let told = |z| told(z, support);
+            for (a, b) in (-60..80).map(|n| (f64::from(n) / 10.0, f64::from(n + 1) / 10.0)) {
+                assert!(told(a) < told(b), "{a}");
+                assert!(told(a) <= fitted(a), "{a}");
+            }
+            assert_eq!((told(0.5), told(4.5)), (fitted(0.5), fitted(4.5)));
+            assert!(told(2.3) < 0.90 && fitted(2.3) > 0.90);
         }
-        assert_eq!((told(0.5), told(4.5)), (fitted(0.5), fitted(4.5)));
-        assert!(told(2.2) < 0.90 && fitted(2.2) > 0.90);
+        assert!(told(3.6, Support::Words) < 0.90 && told(3.8, Support::Words) > 0.90);
+        assert!(told(2.5, Support::Observations) > 0.90);
     }
 
     #[test]
@@ -198,6 +230,7 @@ mod tests {
 
     #[test]
     fn coefficients_that_cannot_be_read_are_sure_of_nothing() {
-        assert!(Coefficients::careful().calibrate(&[6.0; CALIBRATION.len()]) < 0.01);
+        let signs = [6.0; CALIBRATION.len()];
+        assert!(Coefficients::careful().calibrate(&signs, Support::Observations) < 0.01);
     }
 }

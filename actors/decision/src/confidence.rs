@@ -5,6 +5,7 @@
 mod gates;
 
 use crate::catalogue::Entry;
+use crate::coefficients::Support;
 use crate::features;
 use crate::rank::{Candidate, Ranking, Stage};
 use hale_model::ledger::History;
@@ -82,7 +83,12 @@ pub fn similarity_of_first(ranking: &Ranking, is_live: bool) -> f64 {
     let Some(first) = ranking.playbooks.first() else {
         return 0.0;
     };
-    let mut p = ranking.stage.coefficients().calibrate(&ranking.signs);
+    let support = match first.evidence.kinds() >= KINDS_NEEDED {
+        true => Support::Observations,
+        false => Support::Words,
+    };
+    let coefficients = ranking.stage.coefficients();
+    let mut p = coefficients.calibrate(&ranking.signs, support);
     if ranking.is_other_product {
         let is_named = ranking.is_nearest_by_sentence || first.evidence.logs > 0;
         p = p.min(if is_named || !is_live {

@@ -22,12 +22,12 @@ const CONSUMER: f64 = 1.6;
 const STRONG: (f64, f64) = (2.0, -4.0);
 const WEAK: (f64, f64) = (0.7, -0.9);
 /// All probes together say this much at most.
-const PROBES: (f64, f64) = (4.0, -6.0);
+const PROBES: (f64, f64) = (4.0, -7.0);
 /// What it says besides where the fault itself was found (400:1): more than words and signature lend to
 /// a playbook that only reads like the incident.
 const DECISIVE: f64 = 6.0;
 /// However many fit, one that all but settles it against the playbook leaves no more than this.
-const REFUTED: f64 = -4.0;
+const REFUTED: f64 = -5.0;
 /// What can't run here is not chosen, whatever speaks for it.
 const RULED_OUT: f64 = -50.0;
 /// A further series or line of the same signature adds this share of the first.

@@ -96,6 +96,11 @@ impl Asked {
         &self.said
     }
 
+    /// Whether an entry is for a product whose language the query's speaks.
+    pub fn is_for_kin(&self, profile: &Profile) -> bool {
+        self.kin.shares(profile.itself)
+    }
+
     /// Words of its text or of the query's logs that tell of harm which acting could make worse.
     pub fn danger(&self, query: &Query, is_shown: bool) -> Option<&'static str> {
         query.danger(&self.words, is_shown)
@@ -120,7 +125,7 @@ pub fn of(asked: &Asked, entry: usize, profile: &Profile, similar: Similar) -> F
     let yes = |b: bool| f64::from(u8::from(b));
     let shared = &asked.shared[entry];
     let named = asked.products.shares(profile.products);
-    let is_for_kin = asked.kin.shares(profile.itself);
+    let is_for_kin = asked.is_for_kin(profile);
     let is_kin = !named && (is_for_kin || asked.products.shares(profile.aliases));
     let any_named = !asked.products.is_empty();
     let is_for_product = !profile.products.is_empty();

@@ -2,7 +2,7 @@
 //! conditional logit over them, a softmax over all, and a calibrated probability for the best.
 
 use crate::catalogue::Entry;
-use crate::coefficients::Coefficients;
+use crate::coefficients::{Coefficients, Support};
 use crate::confidence;
 use crate::embed::{Embedder, Embedding, Mends};
 use crate::evidence::{self, Evidence};
@@ -30,6 +30,8 @@ const PROBED_LATER_FROM: f64 = 0.05;
 const PROBED_BESIDE: f64 = 0.1;
 /// Where the likeliest is refuted a human would be asked anyway: what is less likely is worth a look.
 const PROBED_INSTEAD_FROM: f64 = 0.005;
+/// So it is where those that were not looked at have this share together.
+const CROWD: f64 = 0.12;
 /// How many candidates each search brings beyond that.
 const SHORTLIST: usize = 64;
 /// Those that restart the incident's service, whatever it is.
@@ -40,12 +42,12 @@ const GENERAL: [&str; 3] = [
 ];
 /// Beside a rival with so much of its own share no playbook runs unattended.
 const CLOSE: f64 = 0.3;
-/// The one that lets a stopped process go on, as a restart does too.
-const CONTINUES: &str = "stopped_process_continue";
+/// Those that do a part of what a restart does: a stopped process goes on, a cache is emptied.
+const PARTS_OF_A_RESTART: [&str; 2] = ["stopped_process_continue", "dns_cache_flush"];
 
 /// From this confidence on a glance at a text alone is enough: measured to be right as often as the
 /// network is where playbooks run unattended.
-const ENOUGH_AT_A_GLANCE: f64 = 0.97;
+const ENOUGH_AT_A_GLANCE: f64 = 0.995;
 
 /// How a text was looked at.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -255,7 +257,7 @@ impl Ranker {
         let persons = similar.partition_point(|(i, _)| !self.profiles.get(*i).is_person);
         let (playbooks, persons) = shares.split_at(persons);
         let signs = signs(query, None, playbooks, persons);
-        if coefficients.calibrate(&signs) < ENOUGH_AT_A_GLANCE {
+        if coefficients.calibrate(&signs, Support::Observations) < ENOUGH_AT_A_GLANCE {
             return None;
         }
         let candidates = similar
@@ -296,7 +298,7 @@ impl Ranker {
             Some(_) if asked.is_empty() => PROBED_FROM,
             // Where the likeliest was refuted, nothing may be likely that is left.
             Some(first) => {
-                let from = if first.evidence.is_refuted {
+                let from = if first.evidence.is_refuted || self.is_crowded(ranking, asked) {
                     PROBED_INSTEAD_FROM
                 } else {
                     PROBED_LATER_FROM
@@ -310,6 +312,13 @@ impl Ranker {
         let probed = likely.filter(|k| self.entries[k.entry].has_probes);
         let probed = probed.map(|k| k.entry);
         probed.filter(|entry| !asked.contains(entry)).collect()
+    }
+
+    /// Whether those that were not looked at, each unlikely, together keep the first from being sure.
+    fn is_crowded(&self, ranking: &Ranking, asked: &BTreeSet<usize>) -> bool {
+        let open = |k: &&Candidate| self.entries[k.entry].has_probes && !asked.contains(&k.entry);
+        let shares = ranking.playbooks.iter().filter(open).map(|k| k.probability);
+        shares.sum::<f64>() >= CROWD
     }
 
     /// The playbooks that are for another product than the one a query is about.
@@ -369,10 +378,20 @@ impl Ranker {
             let first = playbooks.first();
             !first.is_some_and(|first| self.is_meant_for(first, word))
         });
-        let [of_playbooks, of_persons] = [&playbooks, &persons].map(|kind| {
+        let [mut of_playbooks, of_persons] = [&playbooks, &persons].map(|kind| {
             let shares = kind.iter().map(|k| k.probability);
             shares.collect::<Vec<_>>()
         });
+        // What is borrowed from a kindred product never runs alone. Whether to ask rests on whether the
+        // trouble is known there: between two of its remedies the human chooses.
+        let is_borrowed = |k: &Candidate| asked.is_for_kin(self.profiles.get(k.entry));
+        if let [first, second, ..] = &playbooks[..]
+            && is_other_product
+            && is_borrowed(first)
+            && is_borrowed(second)
+        {
+            of_playbooks[0] += std::mem::take(&mut of_playbooks[1]);
+        }
         let signs = signs(query, danger, &of_playbooks, &of_persons);
         Ranking {
             stage,
@@ -397,7 +416,7 @@ impl Ranker {
 
     /// A restart for which the host speaks and those for any service are no rivals: either way it is
     /// restarted. What the general ones have of the shares counts for the first. Nor are a service's own
-    /// restart and letting it go on, where the host speaks for both.
+    /// restart and a part of it, where the host speaks for both.
     fn join_restarts(&self, playbooks: &mut [Candidate]) {
         let is_general = |k: &Candidate| GENERAL.contains(&self.entries[k.entry].name.as_str());
         let is_restart = |k: &Candidate| {
@@ -417,23 +436,27 @@ impl Ranker {
         let Some((first, others)) = playbooks.split_first_mut() else {
             return;
         };
-        let continues = |k: &Candidate| self.entries[k.entry].name.as_str() == CONTINUES;
+        let is_part =
+            |k: &Candidate| PARTS_OF_A_RESTART.contains(&self.entries[k.entry].name.as_str());
         let frees = |k: &Candidate| {
-            let is_one = continues(k) || is_own(k) && is_restart(k);
+            let is_one = is_part(k) || is_own(k) && is_restart(k);
             is_one && k.is_shown() && !k.evidence.is_refuted
         };
-        let (first_frees, first_continues) = (frees(first), continues(first));
-        let is_alike = |k: &Candidate| first_frees && frees(k) && continues(k) != first_continues;
+        let (first_frees, first_is_part) = (frees(first), is_part(first));
+        let is_alike = |k: &Candidate| first_frees && frees(k) && is_part(k) != first_is_part;
         let (is_its_own, restarts) = (is_own(first), first.evidence.found > 0 && is_restart(first));
         if !restarts && !first_frees {
             return;
         }
         // Of two that are for any service the host has to speak for both.
-        let is_shown = first.is_shown();
-        let agrees = |k: &Candidate| is_its_own || is_shown && k.is_shown();
+        let (is_shown, first_is_general) = (first.is_shown(), is_general(first));
+        let agrees = |k: &Candidate| match is_its_own {
+            true => is_general(k),
+            false => is_shown && k.is_shown() && (is_general(k) || first_is_general && !is_own(k)),
+        };
         for other in others
             .iter_mut()
-            .filter(|k| restarts && is_restart(k) && is_general(k) && agrees(k) || is_alike(k))
+            .filter(|k| restarts && is_restart(k) && agrees(k) || is_alike(k))
         {
             first.probability += std::mem::take(&mut other.probability);
         }
@@ -448,7 +471,7 @@ impl Ranker {
         let learned: Vec<f64> = match stage {
             Stage::Glance => self.mends.each_to(&chosen, vector),
             Stage::Embedding => {
-                let sought = self.embedder.relation().of(vector);
+                let sought = self.embedder.sought(vector, asked.said());
                 let entry = |i: &usize| self.index.vector(*i).map_or(0.0, |entry| sought.to(entry));
                 chosen.iter().map(entry).collect()
             }

@@ -316,7 +316,7 @@ fn text_alone_runs_nothing_while_another_says_it_more_nearly() {
 #[test]
 fn a_glance_is_enough_only_where_it_is_sure() {
     let query = |text: &str, metric: &str| hale_decision::query::Query {
-        text: text.into(),
+        text: format!("{text} {}", hale_decision::words::humanise(metric)),
         service: Some("host".into()),
         moved: vec![hale_decision::query::Moved {
             metric: metric.into(),
@@ -400,9 +400,17 @@ fn a_product_that_speaks_anothers_language_is_found_and_asks() {
     let kin = asked("CockroachDB connection pool exhausted by idle sessions");
     assert_eq!(first(&own), "postgres_connection_pool_reset");
     assert_eq!(first(&kin), first(&own));
-    // Not what is for a program beside PostgreSQL.
-    assert_eq!(first(&asked("CockroachDB connection pool")), first(&own));
     assert!(kin.is_other_product && !own.is_other_product);
+    // Of all that come with the program, and not what is for a pooler beside PostgreSQL.
+    let bare = hale_decision::query::Query {
+        text: "CockroachDB connection pool".into(),
+        ..Default::default()
+    };
+    let found = shipped().search(&bare);
+    let name = &shipped().entries()[found.playbooks[0].entry].name;
+    assert_eq!(name.as_str(), first(&own));
+    let sure = confidence::similarity_of_first(&found, false);
+    assert!((0.70..0.90).contains(&sure), "{sure}");
 }
 
 #[test]

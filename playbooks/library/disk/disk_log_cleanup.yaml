@@ -1,6 +1,6 @@
 metadata:
   name: disk_log_cleanup
-  version: "1.10.0"
+  version: "1.11.0"
   description: >
     A disk fills up because of log files: a runaway log grows without end, debug logging was left
     on, rotation does not work, /var/log takes gigabytes and "No space left on device" comes near.
@@ -219,10 +219,18 @@ pre_execution_checks:
     older_than: 1d
     operation: stat
     limit: 1000
+  - name: find_small_logs_of_former_days
+    type: file
+    path: "${params.directory}/**/{*20[0-9][0-9][01][0-9]*,*20[0-9][0-9][-_.][01][0-9]*}.{log,err,out}"
+    min_bytes: 128KiB
+    older_than: 1d
+    operation: stat
+    limit: 1000
   - name: there_is_something_to_shrink
     type: condition
     condition: >-
-      checks.find_runaway_logs.count + checks.find_runaway_logs_below.count + checks.find_rotated_logs.count > 0 ||
+      checks.find_runaway_logs.count + checks.find_runaway_logs_below.count + checks.find_rotated_logs.count +
+      checks.find_small_logs_of_former_days.count > 0 ||
       checks.?nobody_writes_to_these.?stdout.orValue('?') == ''
     reason: Where these logs are small the disk is full of something else, and nothing would be mended.
   # Who writes hundreds of megabytes a second ends, or is told, when the disk is full; until then it would only
@@ -257,7 +265,7 @@ pre_execution_checks:
   - name: they_are_still_there
     type: condition
     condition: >-
-      checks.how_large_they_are_now.count + checks.find_rotated_logs.count + checks.find_logs_of_former_days.count > 0 ||
+      checks.how_large_they_are_now.count + checks.find_rotated_logs.count + checks.find_small_logs_of_former_days.count > 0 ||
       checks.?nobody_writes_to_these.?stdout.orValue('?') == ''
     reason: Somebody has removed them meanwhile; if the disk is still full, who wrote them holds them open.
   - name: see_whether_they_grow_on

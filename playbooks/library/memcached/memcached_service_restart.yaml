@@ -1,6 +1,6 @@
 metadata:
   name: memcached_service_restart
-  version: "1.4.0"
+  version: "1.5.0"
   description: >
     memcached is down or hangs: its process was killed, crashed or was stopped, connection refused
     on port 11211, stats and version get no answer, memcached_up is 0 and the application falls back
@@ -22,7 +22,7 @@ metadata:
       - "systemd unit [^ ]+ is down:"
       - "its process is stopped"
       - "memcached.*(connection refused|timed out|does not answer|no answer)"
-      - "health check .* of memcached.* fails: (connection refused|no answer|its process)"
+      - "health check .* of memcached.* fails: (connection refused|no answer|its process|there is no such socket)"
       - "memcached.*(failed: (result )?(signal|exit-code|core-dump)|main process exited)"
       - "systemd unit .* failed: (result )?(signal|core-dump)"
       - "failed to (connect|write|read).*11211"
@@ -163,9 +163,31 @@ pre_execution_checks:
     timeout_seconds: 10
     fail_action: escalate
     reason: It listens, though not at 127.0.0.1. Configure `host` of this service.
+  - name: who_listens_at_a_path
+    type: command
+    when: "incident.events.exists(e, e.message.matches('^health check .* fails: there is no such socket'))"
+    argv: [ss, -H, -l, -x, -p]
+    timeout_seconds: 10
+    fail_action: warn
+  - name: its_socket
+    type: command
+    when: checks.?who_listens_at_a_path.?stdout.orValue('') != ''
+    argv: [awk, '/"memcached",pid=/ && $5 ~ /^\// { n++; path = $5 } END { if (n == 1) print path }']
+    stdin: ${checks.who_listens_at_a_path.stdout}
+    timeout_seconds: 5
+    fail_action: warn
+  - name: its_socket_is_gone
+    type: command
+    when: checks.?its_socket.?stdout.orValue('') != ''
+    argv: [test, "!", -e, "${checks.its_socket.stdout.trim()}"]
+    timeout_seconds: 5
+    fail_action: escalate
+    reason: It is there, so the health check asks at another path than that at which it listens.
   - name: it_is_asked_where_it_listens
     type: systemd_unit
-    when: has(service.unit) && !has(service.port) && checks.it_does_not_answer_now.exit == 7
+    when: >-
+      has(service.unit) && !has(service.port) && checks.it_does_not_answer_now.exit == 7 &&
+      checks.?its_socket.?stdout.orValue('') == ''
     unit: ${service.unit}
     expect: result.active_state != 'active' || result.sub_state == 'exited'
     timeout_seconds: 10
@@ -209,6 +231,7 @@ steps:
     fail_action: escalate
   - name: where_it_listens
     type: command
+    when: checks.?its_socket.?stdout.orValue('') == ''
     argv: [ss, -H, -l, -t, -n]
     expect: result.stdout.contains(':' + string(params.port) + ' ')
     timeout_seconds: 5
@@ -226,6 +249,14 @@ verification:
     timeout_seconds: 5
     retries: 20
     retry_delay: 500ms
+    hold: 2s
+  - name: its_socket_is_back
+    type: command
+    when: checks.?its_socket.?stdout.orValue('') != ''
+    argv: [test, -S, "${checks.its_socket.stdout.trim()}"]
+    timeout_seconds: 5
+    retries: 20
+    retry_delay: 250ms
     hold: 2s
   - name: its_unit_is_active
     type: systemd_unit

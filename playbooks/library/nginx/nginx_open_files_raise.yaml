@@ -1,12 +1,12 @@
 metadata:
   name: nginx_open_files_raise
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     nginx workers run out of open files under real load: "accept4() failed (24: Too many open files)"
     and "socket() failed (24: Too many open files) while connecting to upstream" are logged, new
     clients wait or get 500, since worker_connections is higher than what the workers may open. Sets
     worker_rlimit_nofile in nginx.conf to a higher, bounded number, tests the configuration and
-    reloads nginx, which cuts no connection.
+    reloads nginx, which cuts no connection; where its hard limit binds it, raises that of its unit and restarts it.
   tags: [nginx, files, descriptors, worker_rlimit_nofile, limit]
   idempotent: true
   services: [nginx]
@@ -25,7 +25,7 @@ metadata:
   max_route: execute
   proof: proven
   scope: service
-  max_duration: 3m
+  max_duration: 6m
   references:
     - https://nginx.org/en/docs/ngx_core_module.html#worker_rlimit_nofile
 
@@ -132,6 +132,43 @@ pre_execution_checks:
     expect: result.stdout.trim().matches('^[0-9]+$') && int(result.stdout.trim()) < params.files
     fail_action: escalate
     reason: A worker that may open so many already has another trouble.
+  - name: the_hard_limit_that_binds_it
+    type: command
+    argv:
+      - awk
+      - -v
+      - files=${params.files}
+      - >-
+        $1 == "CapEff:" && substr($2, 10, 1) ~ /[13579bdf]/ { exit } /^Max open files/ && $5 + 0 < files + 0 { print $5 }
+      - /proc/${checks.master_process_runs.pids[0]}/status
+      - /proc/${checks.master_process_runs.pids[0]}/limits
+    timeout_seconds: 5
+    fail_action: escalate
+    reason: Without CAP_SYS_RESOURCE, as in a container, it can't go beyond its hard limit; its unit has to give it more.
+  - name: that_is_not_what_it_says_already
+    type: condition
+    condition: >-
+      checks.the_hard_limit_that_binds_it.stdout == '' || checks.it_says_less_or_nothing.stdout == '' ||
+      int(checks.it_says_less_or_nothing.stdout) < int(checks.the_hard_limit_that_binds_it.stdout)
+    fail_action: escalate
+    reason: What is not enough after it was raised needs a person, or nginx leaks.
+  - name: its_workers_have_all_of_that
+    type: command
+    argv:
+      - awk
+      - -v
+      - hard=${checks.the_hard_limit_that_binds_it.stdout}
+      - -v
+      - inherited=${checks.?what_it_inherits_is_less.?stdout.orValue('').trim()}
+      - BEGIN { if (hard != "" && inherited == hard) print "yes" }
+    timeout_seconds: 5
+    fail_action: escalate
+    reason: Only then is nginx restarted, which cuts its connections.
+  - name: there_is_a_way_to_give_it_more
+    type: condition
+    condition: checks.its_workers_have_all_of_that.stdout == '' || service.?unit.orValue('').matches('^[A-Za-z0-9_.@:-]+[.]service$')
+    fail_action: escalate
+    reason: Configure `unit` of this service.
 
 steps:
   - name: keep_a_copy
@@ -141,7 +178,9 @@ steps:
     fail_action: escalate
   - name: raise_it
     type: command
-    argv: [sed, -i, -e, "/^[[:space:]]*worker_rlimit_nofile[[:space:]]/d", -e, "1i worker_rlimit_nofile ${params.files};", "${params.configuration}"]
+    argv: [sed, -i, -e, "/^[[:space:]]*worker_rlimit_nofile[[:space:]]/d", -e,
+      "1i worker_rlimit_nofile ${checks.the_hard_limit_that_binds_it.stdout != '' && checks.its_workers_have_all_of_that.stdout == '' ? checks.the_hard_limit_that_binds_it.stdout : string(params.files)};",
+      "${params.configuration}"]
     timeout_seconds: 10
   - name: test_the_configuration
     type: command
@@ -149,11 +188,31 @@ steps:
     timeout_seconds: 20
   - name: reload_gracefully
     type: process
+    when: checks.its_workers_have_all_of_that.stdout == ''
     match: { pid_file: "${params.pid_file}", limit: 1 }
     operation: signal
     signal: HUP
     grace: 0s
     reason: New workers take new clients, the old ones keep theirs until they are done.
+  - name: let_its_unit_give_it_more_until_the_next_boot
+    type: command
+    when: checks.its_workers_have_all_of_that.stdout != ''
+    argv: [install, -D, --mode=644, /dev/stdin, "/run/systemd/system/${service.unit}.d/zz-hale-open-files.conf"]
+    stdin: "[Service]\nLimitNOFILE=${params.files}\n"
+    timeout_seconds: 10
+  - name: load_the_unit
+    type: command
+    when: checks.its_workers_have_all_of_that.stdout != ''
+    argv: [systemctl, daemon-reload]
+    timeout_seconds: 30
+  - name: restart_the_unit
+    type: systemd_unit
+    when: checks.its_workers_have_all_of_that.stdout != ''
+    unit: ${service.unit}
+    operation: restart
+    expect_state: active
+    timeout_seconds: 60
+    reason: Only a new master process has the new hard limit.
 
 verification:
   - name: new_clients_are_served
@@ -172,6 +231,11 @@ verification:
     hold: 2s
 
 rollback:
+  - name: take_the_units_limit_away
+    type: command
+    argv: [find, "/run/systemd/system/${service.unit}.d", -name, zz-hale-open-files.conf, -delete, -exec, systemctl, daemon-reload, ";"]
+    undoes: let_its_unit_give_it_more_until_the_next_boot
+    timeout_seconds: 30
   - name: put_the_copy_back
     type: command
     argv: [cp, -p, --, "${params.configuration}.hale", "${params.configuration}"]

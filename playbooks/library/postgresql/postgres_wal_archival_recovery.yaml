@@ -1,6 +1,6 @@
 metadata:
   name: postgres_wal_archival_recovery
-  version: "1.4.0"
+  version: "1.5.0"
   description: >
     PostgreSQL WAL archiving fails: archive_command returns an error, "archive command failed with
     exit code", archiver failures rise, WAL segment files pile up in pg_wal and the database volume
@@ -158,6 +158,14 @@ pre_execution_checks:
     expect_exit: [0, 1]
     timeout_seconds: 5
     fail_action: warn
+  - name: it_has_room
+    type: command
+    when: checks.?it_is_there.?exit.orValue(1) == 0
+    argv: [df, --output=avail, --block-size=1M, "${checks.where_it_archives_to.rows[0].directory}"]
+    expect: "!result.stdout.matches('(?m)^ *0$')"
+    timeout_seconds: 5
+    fail_action: escalate
+    reason: Which backups and segments may go from a full archive is for a person to say.
   - name: it_is_a_place_for_an_archive
     type: command
     when: checks.?it_is_there.?exit.orValue(0) == 1 || checks.?it_is_there.?stdout.orValue('').trim() in ['root', 'UNKNOWN']

@@ -1,6 +1,6 @@
 metadata:
   name: service_restart
-  version: "1.23.0"
+  version: "1.24.0"
   description: >
     A service hangs, has crashed or does not answer: its health check fails or times out, the
     process is gone, stopped or deadlocked, connection refused or 502 and 503 come back, and
@@ -266,6 +266,7 @@ diagnose:
       result.stdout == '' || !incident.events.exists(e, e.message.matches('(' + result.stdout +
       ')([^A-Za-z0-9_-]|$)'))
     reason: Where fstab names a file system that is not mounted, a restart finds the same empty directory.
+  # It speaks for a restart where a unit set up an address once, and ended, and the address is gone.
   - name: no_lesser_help_is_at_hand
     type: command
     when: has(service.unit) || has(service.worker_pattern)
@@ -279,7 +280,8 @@ diagnose:
       "${params.asks_in_vain ? ['-exec', 'timeout', '1', 'mysql', '--connect-timeout=1', '--batch', '--skip-column-names', '--execute', params.locked, ';', ','] : []}",
       -exec, journalctl, --unit, "${service.?unit.orValue(service.name)}", --lines=40, --reverse, --since=-2min, --output=cat, --quiet, --no-pager, ";",
       -exec, tail, --lines=20, "${params.log}", ";", ",",
-      -exec, find, -L, /etc/letsencrypt/live, -mindepth, "2", -maxdepth, "2", -type, l, -name, "*.pem", -printf, "a link to a certificate leads nowhere\\n", -quit, ";"]
+      -exec, find, -L, /etc/letsencrypt/live, -mindepth, "2", -maxdepth, "2", -type, l, -name, "*.pem", -printf, "a link to a certificate leads nowhere\\n", -quit, ";", ",",
+      -exec, systemctl, show, --property=SubState, --, "${service.?unit.orValue(service.name)}", ";"]
     expect: >-
       result.stdout.contains('a link to a certificate leads nowhere') && result.stdout.matches('(?i)no such file') && result.stdout.matches('(?i)(load_cert|load [a-z ]*certificate|/live/[^ \n]*[.]pem)') ? false :
       result.stdout.startsWith('the table of tracked connections has no room') &&
@@ -299,7 +301,8 @@ diagnose:
       incident.events.exists(e, e.message.matches('(?i)(invalid permissions|directory is not writable|permission
       denied[^/\n]{0,10}/var/log/[^/ ]+/|/var/log/[^/ ]+/[^ \n]*[^/\n]{0,40}permission denied)')) ? false :
       !incident.events.exists(e, e.message.matches('^health check .* fails: connection refused')) ?
-      (has(service.worker_pattern) ? false : params.workers_gone || params.asked_port != 0 &&
+      (has(service.worker_pattern) ? false : params.workers_gone || result.stdout.matches('(?m)^SubState=exited$') &&
+      incident.events.exists(e, e.message.matches('(?i)^health check .* fails: network is unreachable')) || params.asked_port != 0 &&
       result.stdout.matches('(?m)^LISTEN +[1-9][0-9]* ') ? true : null) :
       result.stdout.matches('(?s)Scheduled restart job.*start operation timed out') ? false :
       result.stdout.matches('^([^\n]*\n){0,3}[^\n]*[.]service: [^\n]*[.] Refusing[.]') ? false :

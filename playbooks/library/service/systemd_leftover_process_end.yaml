@@ -1,6 +1,6 @@
 metadata:
   name: systemd_leftover_process_end
-  version: "1.0.3"
+  version: "1.1.0"
   description: >
     A service can't start because a process of its previous run is still there and holds its port,
     socket or lock: "Found left-over process 4711 (worker) in control group while starting unit.
@@ -53,6 +53,7 @@ diagnose:
     expect: >-
       result.active_state in ['failed', 'inactive', 'activating'] && result.main_pid == 0 ? true :
       result.?restarts.orValue(0) > 0 ? null : false
+    weight: decisive
 
 pre_execution_checks:
   - name: not_in_maintenance

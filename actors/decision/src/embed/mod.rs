@@ -9,6 +9,7 @@ mod linear;
 mod maths;
 mod relation;
 mod shipped;
+mod terms;
 mod tokenizer;
 mod weights;
 
@@ -16,6 +17,7 @@ use crate::words::Words;
 use bert::Bert;
 pub use relation::{Mends, Related, Relation};
 use std::sync::OnceLock;
+use terms::Terms;
 use tokenizer::Tokenizer;
 use weights::Weights;
 
@@ -64,6 +66,7 @@ pub struct Embedder {
     tokenizer: Tokenizer,
     bert: Bert,
     relation: Relation,
+    terms: Terms,
     relation_of_glances: Relation,
 }
 
@@ -80,6 +83,7 @@ impl Embedder {
                 tokenizer: Tokenizer::new(weights.vocabulary)?,
                 bert: Bert::new(&weights)?,
                 relation: Relation::read(relation::OF_EMBEDDINGS)?,
+                terms: Terms::embedded()?,
                 relation_of_glances: Relation::read(relation::OF_GLANCES)?,
             })
         });
@@ -96,7 +100,14 @@ impl Embedder {
         &self.relation
     }
 
-    /// The same for troubles that were only glanced at.
+    /// What a trouble looks for, by its embedding and by the terms of its text.
+    pub fn sought(&self, trouble: &Embedding, said: &Words) -> Related {
+        let mut sought = self.relation.of(trouble);
+        self.terms.add_to(&mut sought, said);
+        sought
+    }
+
+    /// The relation for troubles that were only glanced at.
     pub fn relation_of_glances(&self) -> &Relation {
         &self.relation_of_glances
     }

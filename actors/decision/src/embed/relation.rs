@@ -34,15 +34,11 @@ impl Relation {
 
     /// What the trouble looks for.
     pub fn of(&self, trouble: &Embedding) -> Related {
-        let mut sought = vec![0.0; DIMENSIONS];
-        let rows = trouble.values().iter().zip(&self.0.scales).enumerate();
-        for (row, (value, scale)) in rows {
-            let factor = value * scale;
-            for (s, w) in sought.iter_mut().zip(self.0.row(row)) {
-                *s += factor * f32::from(w.cast_signed());
-            }
+        let mut sought = Related(vec![0.0; DIMENSIONS]);
+        for (row, value) in trouble.values().iter().enumerate() {
+            sought.add(&self.0, row, *value);
         }
-        Related(sought)
+        sought
     }
 
     /// What a playbook mends: the other side, for many troubles and few playbooks.
@@ -57,6 +53,14 @@ impl Relation {
 }
 
 impl Related {
+    /// Adds a multiple of a row.
+    pub(super) fn add(&mut self, matrix: &Matrix, row: usize, times: f32) {
+        let factor = times * matrix.scales[row];
+        for (sum, w) in self.0.iter_mut().zip(matrix.row(row)) {
+            *sum += factor * f32::from(w.cast_signed());
+        }
+    }
+
     /// How well the other side's text fits.
     pub fn to(&self, other: &Embedding) -> f64 {
         f64::from(maths::dot(&self.0, other.values()))

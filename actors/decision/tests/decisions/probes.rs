@@ -64,20 +64,38 @@ fn a_playbook_whose_probes_ran_out_of_time_asks_unless_another_of_them_speaks_fo
     );
 }
 
-#[test]
-fn to_let_a_stopped_service_go_on_and_its_own_restart_are_no_rivals() {
-    let of = Some("dnsmasq");
-    let down = anomaly("health.up{check=\"dns-tcp\"}", of, 0.0, 1.0, -20.0);
-    let message = "systemd unit dnsmasq.service hangs: its process is stopped by a signal";
-    let told = event(EventSource::Health, of, Level::Error, message);
+/// Whether two playbooks are rivals until the host speaks for both, and no longer then.
+fn are_joined(service: &str, told: &str, both: [&str; 2]) -> bool {
+    let of = Some(service);
+    let down = anomaly("health.up{check=\"tcp\"}", of, 0.0, 1.0, -20.0);
+    let told = event(EventSource::Health, of, Level::Error, told);
     let incident = incident_of(vec![down], vec![told], vec![]);
-    let both = ["dns_resolver_restart", "stopped_process_continue"];
     let with_a_share = |probes: &[(&str, bool)]| {
         let ranking = ranking_after(shipped(), &incident, probes);
         let those = ranking.playbooks.iter().filter(|k| k.probability > 0.0);
         let names = those.map(|k| shipped().entries()[k.entry].name.as_str());
         names.filter(|name| both.contains(name)).count()
     };
-    assert_eq!(with_a_share(&[(both[0], true)]), 2);
-    assert_eq!(with_a_share(&both.map(|name| (name, true))), 1);
+    with_a_share(&[(both[0], true)]) == 2 && with_a_share(&both.map(|name| (name, true))) == 1
+}
+
+#[test]
+fn a_service_s_own_restart_and_a_part_of_it_are_no_rivals() {
+    let restart = "dns_resolver_restart";
+    let stopped = "systemd unit dnsmasq.service hangs: its process is stopped by a signal";
+    assert!(are_joined(
+        "dnsmasq",
+        stopped,
+        [restart, "stopped_process_continue"]
+    ));
+    let stale = "the cache answers NXDOMAIN for a name that exists";
+    assert!(are_joined("unbound", stale, [restart, "dns_cache_flush"]));
+}
+
+#[test]
+fn the_general_restart_is_no_rival_of_a_restart_for_a_reason_and_is_one_of_other_remedies() {
+    let told = "health check tcp of claims fails: no answer within 2s";
+    let is_joined = |other| are_joined("claims", told, ["service_restart", other]);
+    assert!(is_joined("memory_leak_restart"));
+    assert!(!is_joined("conntrack_table_expand"));
 }
