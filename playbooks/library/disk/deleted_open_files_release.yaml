@@ -1,6 +1,6 @@
 metadata:
   name: deleted_open_files_release
-  version: "1.4.0"
+  version: "1.5.0"
   description: >
     Disk usage percent is high and disk free bytes are low, but no file accounts for it: df shows the
     disk full, du does not find the space, because a log was deleted or rotated while a process still
@@ -70,6 +70,7 @@ diagnose:
     expect: result.stdout != ''
     timeout: 3500ms
     reason: Who only writes keeps a log; who reads as well has deleted a file of his own that he works with.
+    weight: decisive
   - name: what_is_there_does_not_fill_it
     type: file
     when: incident.?labels.?mount.orValue('') != ''

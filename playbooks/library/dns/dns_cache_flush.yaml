@@ -1,6 +1,6 @@
 metadata:
   name: dns_cache_flush
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     The local resolver gives stale answers from its cache: a name answers NXDOMAIN, "Name or service
     not known" or an old address although the zone has the right record again, because a wrong or
@@ -71,6 +71,7 @@ diagnose:
     argv: [timeout, "1.5", getent, -s, "hosts:dns", hosts, "${params.probe_name}"]
     expect_exit: 2
     timeout: 3500ms
+    weight: decisive
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -1,6 +1,6 @@
 metadata:
   name: elasticsearch_node_restart
-  version: "1.0.6"
+  version: "1.1.0"
   description: >
     An Elasticsearch node does not answer: its process is gone or its JVM ended with
     OutOfMemoryError, port 9200 refuses, the others log "node-left" and "master node changed", or
@@ -63,7 +63,7 @@ diagnose:
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(elastic|opensearch)') || service.?port.orValue(0) == 9200"
     argv: [curl, --silent, --insecure, --output, /dev/null, --max-time, "1", "${params.url}/"]
     expect_exit: [7, 28, 52, 56]
-    expect: "result.exit == 7 && !has(service.url) && has(service.unit) ? result.can_not_be_told : true"
+    expect: "result.exit == 7 && !has(service.url) && has(service.unit) ? null : true"
     timeout: 3500ms
   - name: its_unit_is_down
     type: systemd_unit

@@ -1,6 +1,6 @@
 metadata:
   name: etcd_member_restart
-  version: "1.0.5"
+  version: "1.1.0"
   description: >
     An etcd member is down or unhealthy: its process was killed or crashed, connection refused
     on port 2379, "endpoint is unhealthy: failed to commit proposal", health is false while the
@@ -46,7 +46,7 @@ diagnose:
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(etcd)') || service.?port.orValue(0) == 2379"
     argv: [curl, -s, -m, "2", "${params.endpoint}/health"]
     expect_exit: [0, 7, 28, 52, 56]
-    expect: "result.exit == 7 && !has(service.endpoint) && has(service.unit) ? result.can_not_be_told : !result.stdout.contains('true')"
+    expect: "result.exit == 7 && !has(service.endpoint) && has(service.unit) ? null : !result.stdout.contains('true')"
     timeout: 3500ms
   - name: its_unit_is_down
     type: systemd_unit

@@ -1,6 +1,6 @@
 metadata:
   name: kafka_broker_restart
-  version: "1.0.6"
+  version: "1.1.0"
   description: >
     A Kafka broker is down: its Java process was killed or ran out of memory, connection refused
     on port 9092, "Connection to node could not be established. Broker may not be available",
@@ -55,7 +55,7 @@ diagnose:
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(kafka|redpanda)') || service.?port.orValue(0) == 9092 || has(service.bootstrap_servers)"
     argv: [curl, -s, -o, /dev/null, -m, "1", "telnet://${params.host}:${params.port}"]
     expect_exit: [0, 7, 28, 52, 56]
-    expect: "result.exit == 7 && !has(service.port) && has(service.unit) ? result.can_not_be_told : result.exit == 7"
+    expect: "result.exit == 7 && !has(service.port) && has(service.unit) ? null : result.exit == 7"
     timeout_seconds: 3
     reason: A broker that lives takes the connection.
   - name: its_unit_is_down

@@ -61,7 +61,7 @@ diagnose:
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(memcache)') || service.?port.orValue(0) == 11211"
     argv: [curl, -s, -m, "${params.patience == '0.5' ? '0.5' : '1'}", "gopher://${params.host}:${params.port}/_version%0d%0aquit%0d%0a"]
     expect_exit: [0, 7, 28, 52, 55, 56]
-    expect: "result.exit == 7 && !has(service.port) && has(service.unit) ? result.can_not_be_told : !result.stdout.contains('VERSION') && result.exit in [7, 28]"
+    expect: "result.exit == 7 && !has(service.port) && has(service.unit) ? null : !result.stdout.contains('VERSION') && result.exit in [7, 28]"
     timeout_seconds: 3
   - name: its_unit_is_down
     type: systemd_unit
@@ -69,6 +69,10 @@ diagnose:
     unit: ${service.unit}
     expect: "result.active_state != 'active' || result.sub_state == 'exited' ? true : null"
     reason: Where its address is only the usual one, a refusal there says little of it.
+  - name: its_clients_find_no_socket
+    type: condition
+    when: "incident.events.exists(e, e.message.matches('^health check .* fails: there is no such socket'))"
+    condition: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(memcache)')"
   - name: no_setting_keeps_it_down
     type: command
     when: has(service.unit)

@@ -1,6 +1,6 @@
 metadata:
   name: mongodb_service_restart
-  version: "1.0.6"
+  version: "1.1.0"
   description: >
     MongoDB is down: mongod was killed, crashed or did not start after a reboot, connection
     refused on port 27017, "MongoNetworkError: connect ECONNREFUSED", "server selection
@@ -56,7 +56,7 @@ diagnose:
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(mongo)') || service.?port.orValue(0) == 27017 || has(service.mongo_connect)"
     argv: [curl, -s, -o, /dev/null, -m, "1", "telnet://${params.host}:${params.port}"]
     expect_exit: [0, 7, 28, 52, 56]
-    expect: "result.exit == 7 && !has(service.port) && has(service.unit) ? result.can_not_be_told : result.exit == 7"
+    expect: "result.exit == 7 && !has(service.port) && has(service.unit) ? null : result.exit == 7"
     timeout_seconds: 3
     reason: A mongod that lives takes the connection.
   - name: its_unit_is_down

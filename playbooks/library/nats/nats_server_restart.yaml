@@ -1,6 +1,6 @@
 metadata:
   name: nats_server_restart
-  version: "1.6.1"
+  version: "1.7.0"
   description: >
     The NATS server is down or hangs: nats-server was killed, crashed or stopped, connection
     refused on port 4222, healthz and varz do not answer, clients log "no servers available for
@@ -65,7 +65,7 @@ diagnose:
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(nats)') || service.?port.orValue(0) == 4222"
     argv: [curl, -s, -m, "1", "telnet://${params.host}:${params.port}"]
     expect_exit: [0, 7, 8, 28, 52, 56]
-    expect: "result.exit == 7 && !has(service.port) && has(service.unit) ? result.can_not_be_told : !result.stdout.contains('INFO {')"
+    expect: "result.exit == 7 && !has(service.port) && has(service.unit) ? null : !result.stdout.contains('INFO {')"
     timeout_seconds: 3
     reason: A server that lives greets whoever connects with its INFO line.
   - name: its_unit_is_down

@@ -1,6 +1,6 @@
 metadata:
   name: web_upstreams_recycle
-  version: "1.0.1"
+  version: "1.1.0"
   description: >
     A load balancer or proxy answers with 503 Service Unavailable, 502 or 504 Gateway Timeout because all the
     instances of the application behind it on this host hang at once: "backend has no server available", every
@@ -103,10 +103,13 @@ diagnose:
     argv: [curl, -s, --http1.1, -H, "Host:", -o, /dev/null, -m, "1", -w, "%{http_code} ", "${service.health_url}",
       --next, -s, -o, /dev/null, -m, "1", -w, "%{http_code}", "${service.health_url}"]
     expect_exit: [0, 28, 52, 55, 56]
-    expect: "result.stdout.matches('^([45][0-9][0-9] (000|50[234])|000 50[234])$')"
+    expect: >-
+      result.stdout.matches('^([45][0-9][0-9] (000|50[234])|000 50[234])$') || result.stdout.matches(' [23][0-9][0-9]$') &&
+      incident.events.exists(e, e.message.matches('^health check .* fails: ')) &&
+      incident.events.exists(e, e.message.matches('Server [^ ]+ is DOWN, reason: Layer[67] timeout'))
     timeout: 3500ms
     reason: A proxy that says what is wrong with its servers is alive, and so is an nginx that refuses a request without
-      a host at once, while a page takes long.
+      a host at once, while a page takes long. So is one that serves this page, while the servers of another hang.
 
 pre_execution_checks:
   - name: not_in_maintenance
@@ -194,5 +197,14 @@ verification:
     retries: 40
     retry_delay: 500ms
     hold: 2s
+  - name: the_health_check_is_content
+    type: metric_check
+    when: "incident.metric == 'health.up' && has(incident.labels.check)"
+    series: health.up{check="${incident.labels.check}"}
+    condition: value == 1.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1s
+    reason: A proxy takes its servers back only after it has found them well several times.
 
 no_rollback_reason: A restart can't be undone; if they do not come back, a person is told.

@@ -1,6 +1,6 @@
 metadata:
   name: postgres_memory_setting_withdraw
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     PostgreSQL does not start any more since ALTER SYSTEM gave it more memory than the host has: "could not map
     anonymous shared memory: Cannot allocate memory", "could not create shared memory segment", its request "exceeded
@@ -56,6 +56,7 @@ diagnose:
     argv: [runuser, -u, "${params.owner}", --, awk, "${params.too_much}", /proc/meminfo, "${service.data_dir}/postgresql.auto.conf"]
     expect: result.stdout != ''
     timeout: 3500ms
+    weight: decisive
   - name: it_does_not_run
     type: systemd_unit
     when: has(service.unit)

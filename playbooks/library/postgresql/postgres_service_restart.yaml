@@ -1,6 +1,6 @@
 metadata:
   name: postgres_service_restart
-  version: "1.7.0"
+  version: "1.8.0"
   description: >
     PostgreSQL is down: its postmaster was killed, crashed or is stopped, nothing listens on its
     port or socket, clients hear "connection refused", "server closed the connection unexpectedly"
@@ -74,7 +74,7 @@ diagnose:
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(postgres|pgsql|patroni|timescale|enterprisedb)') || service.?port.orValue(0) == 5432 || has(service.postgres_connect)"
     argv: [setpriv, "${params.as_its_user}", pg_isready, --username=postgres, -t, "1", "${params.connect}"]
     expect_exit: 2
-    expect: "result.exit == 2 && !(has(service.port) || has(service.postgres_connect)) && has(service.unit) ? result.can_not_be_told : true"
+    expect: "result.exit == 2 && !(has(service.port) || has(service.postgres_connect)) && has(service.unit) ? null : true"
     timeout: 3500ms
   - name: its_unit_is_down_or_stopped
     type: command

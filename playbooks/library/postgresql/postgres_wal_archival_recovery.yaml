@@ -347,6 +347,17 @@ verification:
     timeout_seconds: 5
     retries: 60
     retry_delay: 1500ms
+  - name: nothing_waits_any_more
+    type: sql_query
+    query: >
+      SELECT count(*) AS waiting FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready'
+    expect_rows: 1
+    expect: result.rows[0].waiting == 0
+    timeout_seconds: 10
+    retries: 60
+    retry_delay: 250ms
+    fail_action: warn
+    reason: Until then what waits is in no backup. Of a long backlog it is enough that it shrinks.
   - name: backlog_shrinks
     type: sql_query
     query: >

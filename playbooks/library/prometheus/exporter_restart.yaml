@@ -1,6 +1,6 @@
 metadata:
   name: exporter_restart
-  version: "1.0.5"
+  version: "1.1.0"
   description: >
     A Prometheus exporter is down or stuck: TargetDown or ExporterDown fires, up is 0 for its job,
     scrapes of its /metrics end in "connection refused" or "context deadline exceeded", the exporter's
@@ -54,7 +54,7 @@ diagnose:
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(exporter)') || has(service.metrics_url)"
     argv: [curl, --silent, --insecure, --output, /dev/null, --max-time, "1", --write-out, "%{http_code}", "${params.metrics_url}"]
     expect_exit: [0, 7, 28, 52, 56]
-    expect: "result.exit == 7 && !(has(service.metrics_url) || has(service.health_url)) && has(service.unit) ? result.can_not_be_told : !result.stdout.matches('^(200|401)$')"
+    expect: "result.exit == 7 && !(has(service.metrics_url) || has(service.health_url)) && has(service.unit) ? null : !result.stdout.matches('^(200|401)$')"
     timeout: 3500ms
   - name: its_unit_is_down
     type: systemd_unit

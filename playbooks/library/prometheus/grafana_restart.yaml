@@ -1,6 +1,6 @@
 metadata:
   name: grafana_restart
-  version: "1.0.6"
+  version: "1.1.0"
   description: >
     Grafana does not answer: its /api/health on port 3000 refuses, times out or says that its
     database fails, dashboards load forever or end in 502, "database is locked" repeats in its log,
@@ -50,7 +50,7 @@ diagnose:
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(grafana)')"
     argv: [curl, --silent, --insecure, --output, /dev/null, --max-time, "1", --write-out, "%{http_code}", "${params.url}/api/health"]
     expect_exit: [0, 7, 28, 52, 56]
-    expect: "result.exit == 7 && !has(service.url) && has(service.unit) ? result.can_not_be_told : result.stdout != '200'"
+    expect: "result.exit == 7 && !has(service.url) && has(service.unit) ? null : result.stdout != '200'"
     timeout: 3500ms
   - name: its_unit_is_down
     type: systemd_unit

@@ -1,6 +1,6 @@
 metadata:
   name: influxdb_restart
-  version: "1.0.7"
+  version: "1.1.0"
   description: >
     InfluxDB does not answer: /ping or /health on port 8086 refuses or times out, writes end in
     "engine: cache-max-memory-size exceeded" or "timeout" while its disk has room, influxd is gone or
@@ -57,7 +57,7 @@ diagnose:
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(influx)')"
     argv: [curl, --silent, --insecure, --output, /dev/null, --max-time, "1", --write-out, "%{http_code}", "${params.url}/ping"]
     expect_exit: [0, 7, 28, 52, 56]
-    expect: "result.exit == 7 && !has(service.url) && has(service.unit) ? result.can_not_be_told : result.stdout != '204'"
+    expect: "result.exit == 7 && !has(service.url) && has(service.unit) ? null : result.stdout != '204'"
     timeout: 3500ms
   - name: its_unit_is_down
     type: systemd_unit

@@ -1,6 +1,6 @@
 metadata:
   name: prometheus_restart
-  version: "1.1.1"
+  version: "1.2.0"
   description: >
     Prometheus hangs or is down: its /-/healthy or /-/ready endpoint on port 9090 refuses or times
     out, graphs and alerts are empty, PrometheusDown or a dead man's switch fires, the process is gone
@@ -59,7 +59,7 @@ diagnose:
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(prometheus|victoria|thanos)')"
     argv: [curl, --silent, --insecure, --output, /dev/null, --max-time, "1", --write-out, "%{http_code}", "${params.url}/-/healthy"]
     expect_exit: [0, 7, 28, 52, 56]
-    expect: "result.exit == 7 && !has(service.url) && has(service.unit) ? result.can_not_be_told : !result.stdout.matches('^(200|401)$')"
+    expect: "result.exit == 7 && !has(service.url) && has(service.unit) ? null : !result.stdout.matches('^(200|401)$')"
     timeout: 3500ms
   - name: its_unit_is_down
     type: systemd_unit

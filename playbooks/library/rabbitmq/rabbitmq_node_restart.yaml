@@ -1,6 +1,6 @@
 metadata:
   name: rabbitmq_node_restart
-  version: "1.7.2"
+  version: "1.8.0"
   description: >
     A RabbitMQ node is down: beam.smp was killed or crashed, connection refused on port 5672,
     "RabbitMQ on node is not running or has not fully booted yet", rabbitmq_up is 0, publishers
@@ -58,7 +58,7 @@ diagnose:
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(rabbit)') || service.?port.orValue(0) == 5672"
     argv: [curl, -s, -o, /dev/null, -m, "1", "telnet://${params.host}:${params.port}"]
     expect_exit: [0, 7, 28, 52, 56]
-    expect: "result.exit == 7 && !has(service.port) && has(service.unit) ? result.can_not_be_told : result.exit == 7"
+    expect: "result.exit == 7 && !has(service.port) && has(service.unit) ? null : result.exit == 7"
     timeout_seconds: 3
     reason: A broker that lives takes the connection; it is told nothing, so that it complains of nothing.
   - name: its_unit_is_down

@@ -1,6 +1,6 @@
 metadata:
   name: redis_service_restart
-  version: "1.5.4"
+  version: "1.6.0"
   description: >
     Redis is down: its process was killed, crashed or was stopped by a signal, "Could not connect to
     Redis: Connection refused", PING gets no answer, redis_up is 0 and every client of the cache or
@@ -61,7 +61,7 @@ diagnose:
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey|keydb|dragonfly)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"
     argv: [timeout, "1", redis-cli, "${params.connect}", --raw, PING]
     expect_exit: [0, 1, 124]
-    expect: "result.exit == 1 && !(has(service.port) || has(service.redis_connect)) && has(service.unit) ? result.can_not_be_told : !result.stdout.matches('PONG|LOADING|BUSY|MASTERDOWN|NOAUTH|NOPERM|max number')"
+    expect: "result.exit == 1 && !(has(service.port) || has(service.redis_connect)) && has(service.unit) ? null : !result.stdout.matches('PONG|LOADING|BUSY|MASTERDOWN|NOAUTH|NOPERM|max number')"
     timeout_seconds: 3
   - name: its_unit_is_down
     type: systemd_unit

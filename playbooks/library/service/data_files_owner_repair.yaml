@@ -1,6 +1,6 @@
 metadata:
   name: data_files_owner_repair
-  version: "1.5.0"
+  version: "1.6.0"
   description: >
     A database or another data service is down and does not start any more, since it may not open its
     own files: its systemd unit failed with result exit-code, its health check gets connection refused,
@@ -100,6 +100,7 @@ diagnose:
     expect_exit: [0, 1]
     expect: "result.stdout.matches('(?i)(permission denied([^ ]| [^f]|$)|invalid permissions|(errno|errcode|error number):? 13|not writable|storage directory is not a directory|by owner only|must not be owned|data owner|wrong ownership)') ? true : null"
     reason: Many write to a file of their own, and not to the journal, why they don't start.
+    weight: decisive
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -960,7 +960,7 @@ verification:
     when: has(service.unit)
     unit: ${service.unit}
     expect_state: active
-    expect: result.restarts <= steps.?how_it_runs_now.?restarts.orValue(result.restarts)
+    expect: "!has(result.restarts) || result.restarts <= steps.?how_it_runs_now.?restarts.orValue(result.restarts)"
     retries: 10
     retry_delay: 500ms
     hold: 2s

@@ -1,6 +1,6 @@
 metadata:
   name: zookeeper_node_restart
-  version: "1.0.6"
+  version: "1.1.0"
   description: >
     A ZooKeeper server is down: its Java process was killed or crashed, connection refused on
     port 2181, ruok gets no imok, "It is probably not running", zk_up is 0 and the ensemble has
@@ -50,7 +50,7 @@ diagnose:
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(zookeeper|zk)') || service.?port.orValue(0) == 2181"
     argv: [curl, -s, -o, /dev/null, -m, "1", "telnet://${params.host}:${params.port}"]
     expect_exit: [0, 7, 28, 52, 56]
-    expect: "result.exit == 7 && !has(service.port) && has(service.unit) ? result.can_not_be_told : result.exit == 7"
+    expect: "result.exit == 7 && !has(service.port) && has(service.unit) ? null : result.exit == 7"
     timeout_seconds: 3
     reason: A server that lives takes the connection.
   - name: its_unit_is_down

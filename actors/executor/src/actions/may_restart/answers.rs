@@ -22,9 +22,17 @@ pub(super) fn owed_to(its: &BTreeSet<i32>, all: &[Connection]) -> BTreeSet<Strin
     let mut asking = its.clone();
     asking.extend(taken.flat_map(Connection::passed_on_by));
     let served = served(all);
+    let own = all.iter().filter(|c| c.is_listening && c.is_of(its));
+    let own: Vec<_> = own.filter_map(Connection::port).collect();
+    let is_its_own = |address: &str| {
+        own.iter()
+            .any(|port| address.ends_with(&format!(":{port}")))
+    };
     let is_owed = |c: &&Connection| {
         let is_asked = c.is_connecting || is_question(c, &served) && waits(c);
-        !c.is_local() && c.is_of(&asking) && is_asked
+        // On this host a connection is made or refused at once, unless somebody drops it or takes no more.
+        let is_stuck = c.is_connecting && !is_its_own(&c.peer);
+        c.is_of(&asking) && if c.is_local() { is_stuck } else { is_asked }
     };
     all.iter().filter(is_owed).map(|c| c.peer.clone()).collect()
 }

@@ -1,0 +1,2 @@
+import web
+web.serve(9152, lambda path: (200, "portal"))
