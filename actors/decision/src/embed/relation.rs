@@ -150,8 +150,11 @@ mod tests {
         let trouble = embedder.glance(&crate::words::split("the disk is full"));
         let rounded = exact().collect::<super::Mends>();
         for (exact, found) in exact().zip(rounded.each_to(&[0, 1, 2], &trouble)) {
+            // Rounding is to a part of a vector's length: three such steps are allowed.
+            let step = super::maths::dot(&exact.0, &exact.0).sqrt() / super::LONGEST;
             let exact = exact.to(&trouble);
-            assert!((exact - found).abs() < 1e-3, "{exact} {found}");
+            let is_near = (exact - found).abs() < f64::from(3.0 * step);
+            assert!(is_near, "{exact} {found} {step}");
         }
     }
 
