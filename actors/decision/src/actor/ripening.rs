@@ -68,7 +68,9 @@ impl Ripeness {
             }
             if own.iter().any(|f| f.found != Some(true)) {
                 this.unripe.insert(name.clone());
-                this.is_likely |= place < LIKELY;
+                // Where nothing fits, some are first all the same: nobody waits for those.
+                let is_observed = candidate.evidence.series + candidate.evidence.logs > 0;
+                this.is_likely |= place < LIKELY && is_observed;
             }
             if place == 0
                 && !candidate.evidence.is_refuted
