@@ -68,16 +68,17 @@ impl Evidence {
 
     /// The sum of the log-likelihood ratios.
     pub fn score(&self) -> f64 {
-        let several = |n: u32, weight: f64| match n {
-            0 => 0.0,
-            n => weight * (1.0 + FURTHER * f64::from(n.min(4) - 1)),
-        };
         let one = |b: bool, weight: f64| if b { weight } else { 0.0 };
-        several(self.logs, LOG)
+        self.of_lines()
             + several(self.series, SERIES)
             + one(self.service, SERVICE)
             + one(self.consumer, CONSUMER)
             + self.probes
+    }
+
+    /// What its log lines are of that sum.
+    pub(crate) fn of_lines(&self) -> f64 {
+        several(self.logs, LOG)
     }
 
     /// Takes in what the probes of its entry found.
@@ -107,6 +108,14 @@ impl Evidence {
         if findings.iter().any(|f| f.rules_out) {
             self.probes = RULED_OUT;
         }
+    }
+}
+
+/// What so many observations of one kind weigh together.
+fn several(n: u32, weight: f64) -> f64 {
+    match n {
+        0 => 0.0,
+        n => weight * (1.0 + FURTHER * f64::from(n.min(4) - 1)),
     }
 }
 

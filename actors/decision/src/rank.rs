@@ -362,7 +362,7 @@ impl Ranker {
         asked: &Asked,
         mut candidates: Vec<Candidate>,
     ) -> Ranking {
-        let scores = candidates.iter().map(|k| k.score(stage)).collect();
+        let scores = scores(stage, &candidates);
         for (candidate, share) in candidates.iter_mut().zip(shares(scores)) {
             candidate.probability = share;
         }
@@ -549,6 +549,23 @@ impl Ranking {
     }
 }
 
+/// What speaks for each. Where the likeliest has a log line of its own and was found on the host, the lines are
+/// explained away (Pearl, Probabilistic Reasoning in Intelligent Systems, 1988, section 2.2.4): they speak no longer
+/// for those that the host speaks against. Who is the likeliest does not change by that.
+fn scores(stage: Stage, candidates: &[Candidate]) -> Vec<f64> {
+    let mut scores: Vec<f64> = candidates.iter().map(|k| k.score(stage)).collect();
+    let scored = candidates.iter().zip(&scores);
+    let explains = |k: &Candidate| k.evidence.logs > 0 && k.is_shown() && !k.evidence.is_refuted;
+    let likeliest = scored.max_by(|a, b| a.1.total_cmp(b.1));
+    if likeliest.is_some_and(|(k, _)| explains(k)) {
+        let scored = candidates.iter().zip(&mut scores);
+        for (refuted, score) in scored.filter(|(k, _)| k.evidence.is_refuted) {
+            *score -= refuted.evidence.of_lines();
+        }
+    }
+    scores
+}
+
 /// The candidates in their order. They are large, and are moved once.
 fn likeliest_first(candidates: &mut [Candidate]) -> Vec<Candidate> {
     // No probability is negative: their bits are in their order. Equals stay in the order of the entries.
@@ -618,4 +635,41 @@ fn signs(
         yes(query.is_harmless_fall()),
         yes(danger.is_some()),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One with a log line, whose strong probe has found or missed what it is for.
+    fn probed(found: bool) -> Candidate {
+        let mut candidate = Candidate::default();
+        candidate.findings.push(Finding {
+            probe: "it_is_so".to_owned(),
+            found: Some(found),
+            is_strong: true,
+            rules_out: false,
+            timed_out: false,
+            saw: String::new(),
+            took_ms: 0,
+        });
+        candidate.evidence.logs = 1;
+        candidate.evidence.is_refuted = !found;
+        candidate.evidence.probes = if found { 2.0 } else { -5.0 };
+        candidate
+    }
+
+    #[test]
+    fn only_what_was_found_and_has_a_line_explains_the_lines_of_the_refuted_away() {
+        let stage = Stage::Embedding;
+        let beside = |first: Candidate| scores(stage, &[first, probed(false)])[1];
+        let alone = probed(false).score(stage);
+        assert!(beside(probed(true)) < alone - 2.0);
+        let (mut silent, mut unprobed) = (probed(true), probed(true));
+        silent.evidence.logs = 0;
+        unprobed.findings.clear();
+        for first in [silent, unprobed, probed(false)] {
+            assert!((beside(first) - alone).abs() < 1e-9);
+        }
+    }
 }

@@ -1,6 +1,6 @@
 metadata:
   name: cron_job_hung
-  version: "1.4.0"
+  version: "1.5.0"
   description: >
     A job of cron hangs: it waits for an answer that never comes, holds the lock that its later runs need, and what
     it writes gets old while cron itself is well: "the rates are 900 s old", "not updated since", "previous run is
@@ -59,7 +59,7 @@ parameters:
       END { for (i = 1; i <= n; i++) { m = split(line[i], word, " "); crons = word[6] ~ /^crond?[.]service$/; file = "/run/systemd/transient/" word[6];
       installed = word[6] ~ /[.]service$/ && !crons && (getline none < file) < 0; close(file);
       if (word[4] != "?" || installed || word[7] !~ runs && !((word[5] " " word[7]) in due)) continue;
-      for (j = 7; j <= m; j++) if ((word[5] " " word[j]) in due && word[3] >= due[word[5] " " word[j]] && !(crons && split(ran, part, word[j]) > 2)) { job[word[1]] = word[2]; break } }
+      for (j = 7; j <= m; j++) if ((word[5] " " word[j]) in due && word[3] >= due[word[5] " " word[j]] && !(crons && word[2] != 1 && split(ran, part, word[j]) > 2)) { job[word[1]] = word[2]; break } }
       for (pid in job) if (!(job[pid] in job)) print pid }
   leaves:
     type: text
@@ -103,15 +103,17 @@ parameters:
 
 diagnose:
   # The daemon's parent is the first process; it has a child for each job that runs. A run that somebody else began
-  # holds the lock of cron's.
+  # holds the lock of cron's. One that has outlived the daemon which began it is still in its unit.
   - name: one_runs_for_long
     type: command
     ripens: true
     argv: [find, /etc/crontab, /etc/cron.d, /var/spool/cron, -maxdepth, "2", "(", -path, /etc/crontab, -exec, ps, -C, "cron,crond", -o, "etimes=,ppid=", ";",
-      -exec, ps, -C, flock, -o, "etimes=,tty=,args=", ";", ",", -type, f, ")", -exec, grep, -h, "^[*]", "{}", +]
+      -exec, ps, -C, flock, -o, "etimes=,tty=,args=", ";",
+      -o, -path, /etc/crontab, -exec, ps, --ppid, "1", -o, "unit:24=,etimes=,comm=", ";", ",", -type, f, ")", -exec, grep, -h, "^[*]", "{}", +]
     expect_exit: [0, 1]
     expect: >-
       result.stdout.matches('(?m)^ *([5-9]|[1-9][0-9]+) +([2-9]|[1-9][0-9]+) *$') ||
+      result.stdout.matches('(?m)^crond?[.]service +([5-9]|[1-9][0-9]+) +([^c ]|c[^r]|cr[^o])') ||
       result.stdout.matches('(?m)^ *([5-9]|[1-9][0-9]+) +[?] +[^ ]*flock ') && result.stdout.matches('(?m)^[*].*flock ')
   - name: it_is_not_at_work
     type: command

@@ -1,6 +1,6 @@
 metadata:
   name: log_directory_create
-  version: "1.2.1"
+  version: "1.3.0"
   description: >
     A service is down and does not start any more, since the directory for its log is gone: "Can't open the log file: No such file or directory", 'open() "/var/log/shop/error.log"
     failed (2: No such file or directory)', its unit failed with result exit-code. A clean-up deleted
@@ -68,6 +68,7 @@ diagnose:
     argv: [journalctl, --unit, "${params.unit}", --lines=100, --reverse, --since=-15min, --output=cat, --quiet, --no-pager]
     expect: "result.stdout.matches('(?i)(log ?file|' + params.directory + '/|/[^/ ]+[.]log[^A-Za-z0-9/]).{0,200}no such file or directory|no such file or directory[^/\\n]{0,20}(' + params.directory + '/|/[^ \\n]*[.]log([^A-Za-z0-9/]|$))|standard (output|error): no such file or directory')"
     timeout: 3500ms
+    weight: decisive
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -1,6 +1,6 @@
 metadata:
   name: mysql_time_zones_load
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     MySQL or MariaDB knows no time zone by its name: "Unknown or incorrect time zone: 'Europe/Berlin'" (1298), CONVERT_TZ
     gives NULL, "Are time zone definitions for your database installed?", while other queries work. The tables of time
@@ -44,6 +44,10 @@ parameters:
     default: SELECT IF(@@global.read_only, 'read-only', 'writable'), COUNT(*) FROM mysql.time_zone_name
 
 diagnose:
+  - name: somebody_misses_a_time_zone
+    type: condition
+    condition: incident.events.exists(e, e.message.matches('(?i)(time ?zone|CONVERT_TZ|ERROR 1298\\b)'))
+    reason: Most servers know none, and are well.
   - name: it_knows_no_time_zone
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", --batch, --skip-column-names, -e, "${params.known}"]

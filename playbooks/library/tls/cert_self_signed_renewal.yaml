@@ -1,6 +1,6 @@
 metadata:
   name: cert_self_signed_renewal
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     The self-signed TLS certificate of an internal site has expired: "certificate has expired", "SSL certificate problem",
     and neither an authority nor a renewal job stands behind it that could send a new one. Signs it again with its own
@@ -147,8 +147,7 @@ pre_execution_checks:
       result.stdout.contains(' ' + checks.the_certificate.stdout.trim() + ';') || result.stdout.contains(' ' + checks.the_certificate.stdout.trim() + '\n') ||
       result.stdout.endsWith(' ' + checks.the_certificate.stdout.trim())
     timeout_seconds: 10
-    fail_action: escalate
-    reason: A root that others are judged by is not what a server shows.
+    reason: A root that others are judged by is not what a server shows, nor is one that was left when it was replaced.
   - name: all_that_it_shows
     type: command
     argv: [awk, '{ gsub(/["\047;]/, "", $2) } !seen[$2]++ { print $2 }']
