@@ -1,6 +1,6 @@
 metadata:
   name: rsyslog_forwarding_resume
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     rsyslog forwards nothing to the log server any more, though that is back: "cannot connect to
     10.0.0.9:514: Connection refused", "action omfwd suspended", a line that was logged did not arrive.
@@ -105,10 +105,10 @@ pre_execution_checks:
     type: command
     argv: [grep, -rihE, '^[^#]*(resumeRetryCount|queue[.]?saveOnShutdown)', /etc/rsyslog.conf, /etc/rsyslog.d]
     expect_exit: [0, 1]
-    expect: "!result.stdout.matches('(?i)resumeRetryCount') || result.stdout.matches('(?i)saveOnShutdown[\"= ]*on')"
+    expect: "!result.stdout.matches('(?i)resumeRetryCount[\"= ]*(-|0*[1-9])') || result.stdout.matches('(?i)saveOnShutdown[\"= ]*on')"
     timeout_seconds: 5
     fail_action: escalate
-    reason: What waits in memory would be lost, unless it is told to save that as it ends.
+    reason: What waits in memory would be lost, unless it is told to save that as it ends. Without retries nothing waits.
 
 steps:
   - name: restart_it

@@ -1,6 +1,6 @@
 metadata:
   name: worker_deadlocked_restart
-  version: "1.3.0"
+  version: "1.4.0"
   description: >
     A worker or daemon works nothing off any more, and its process is alive: jobs, files, orders or
     messages wait in its spool, queue or backlog, "SPOOL CRITICAL - 34 jobs wait", the check of the
@@ -47,6 +47,7 @@ diagnose:
       !result.stdout.matches('(?m)^([^S][^ ]* +[^ ]+|S[^ ]* +([^f ]|f[^u ]|fu[^t ])[^ ]*) +' + service.unit + ' *$') ? true :
       result.stdout.matches('(?m)^S[^ ]* +(inotify_read|wait_woken|ep_poll|do_select|poll_schedule_timeout)[^ ]* +' + service.unit + ' *$') &&
       incident.events.exists(e, e.message.matches('^check .* fails: .*[ :=]/[A-Za-z0-9_.@-]+/')) ? null : false
+    weight: decisive
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -1,6 +1,6 @@
 metadata:
   name: service_restart
-  version: "1.24.0"
+  version: "1.25.0"
   description: >
     A service hangs, has crashed or does not answer: its health check fails or times out, the
     process is gone, stopped or deadlocked, connection refused or 502 and 503 come back, and
@@ -206,6 +206,11 @@ parameters:
       e.message.matches('(?i)\\b(worker|child)( process)?[ :#(\\[]*(pid)?[ :=]*[0-9]+[)\\]]? (has |was |is )?(ended|exited|died|dead|killed|crashed|terminated)\\b')) &&
       !incident.events.exists(e, !e.message.startsWith('health check ') && e.message.matches('(?i)(refused|unreachable|no route|timed? ?out|denied|no space|read-only|no such file|failed to (boot|load|start)|(import|syntax|config[a-z]*)error)'))
     default: false
+  socket_is_gone:
+    type: boolean
+    description: Whether the file of the socket at which it is asked is not there; one that runs makes it only as it starts.
+    from: "incident.events.exists(e, e.message.matches('^health check .* fails: there is no such socket'))"
+    default: false
 
 diagnose:
   - name: it_is_ill_itself
@@ -301,7 +306,8 @@ diagnose:
       incident.events.exists(e, e.message.matches('(?i)(invalid permissions|directory is not writable|permission
       denied[^/\n]{0,10}/var/log/[^/ ]+/|/var/log/[^/ ]+/[^ \n]*[^/\n]{0,40}permission denied)')) ? false :
       !incident.events.exists(e, e.message.matches('^health check .* fails: connection refused')) ?
-      (has(service.worker_pattern) ? false : params.workers_gone || result.stdout.matches('(?m)^SubState=exited$') &&
+      (has(service.worker_pattern) ? false : params.workers_gone || params.socket_is_gone && result.stdout.matches('(?m)^SubState=running$') ||
+      result.stdout.matches('(?m)^SubState=exited$') &&
       incident.events.exists(e, e.message.matches('(?i)^health check .* fails: network is unreachable')) || params.asked_port != 0 &&
       result.stdout.matches('(?m)^LISTEN +[1-9][0-9]* ') ? true : null) :
       result.stdout.matches('(?s)Scheduled restart job.*start operation timed out') ? false :
