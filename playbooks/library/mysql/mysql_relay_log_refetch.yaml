@@ -1,6 +1,6 @@
 metadata:
   name: mysql_relay_log_refetch
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     A MariaDB replica stands still since its own relay log is torn or corrupted, as after a power cut or a
     crash: "Relay log read failure: Could not parse relay log event entry" (1594), "Replication event
@@ -46,7 +46,7 @@ diagnose:
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", "SHOW REPLICA STATUS\\G"]
     expect_exit: [0, 1]
     expect: >-
-      result.exit != 0 ? result.can_not_be_told : result.stdout.matches('Last_SQL_Errno:\\s*1594\\s')
+      result.stderr.matches('ERROR 200[23] ') ? false : result.exit != 0 ? result.can_not_be_told : result.stdout.matches('Last_SQL_Errno:\\s*1594\\s')
     timeout: 3500ms
   - name: its_source_still_sends
     type: command

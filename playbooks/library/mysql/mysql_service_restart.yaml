@@ -1,6 +1,6 @@
 metadata:
   name: mysql_service_restart
-  version: "1.5.0"
+  version: "1.6.0"
   description: >
     MySQL or MariaDB is down or hangs: mysqld was killed, crashed or is stopped, "Can't connect to
     local server through socket", "Can't connect to MySQL server", "Lost connection to server",
@@ -70,7 +70,7 @@ diagnose:
     type: systemd_unit
     when: has(service.unit)
     unit: ${service.unit}
-    expect: result.active_state in ['failed', 'inactive']
+    expect: result.active_state in ['failed', 'inactive'] || result.sub_state.startsWith('auto-restart')
     weight: weak
   - name: its_configuration_is_sound
     type: command

@@ -1,6 +1,6 @@
 metadata:
   name: cert_reload
-  version: "1.6.2"
+  version: "1.7.0"
   description: >
     A server still shows its old TLS certificate, which has expired or soon will, although a renewed
     one is on disk already: "certificate has expired" or "expires in 2 days" is told by clients and
@@ -202,6 +202,11 @@ diagnose:
     expect: result.stdout.contains('/') && has(service.unit)
     timeout: 3500ms
     reason: Without a renewed certificate a reload changes nothing.
+  - name: clients_find_it_expired
+    type: condition
+    when: >-
+      incident.events.exists(e, e.message.matches('(?i)^(health )?check .* fails: .*certificate (has )?expired'))
+    condition: has(service.unit) || has(service.reload_command)
 
 pre_execution_checks:
   - name: not_in_maintenance
