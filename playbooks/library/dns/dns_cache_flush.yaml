@@ -1,6 +1,6 @@
 metadata:
   name: dns_cache_flush
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     The local resolver gives stale answers from its cache: a name answers NXDOMAIN, "Name or service
     not known" or an old address although the zone has the right record again, because a wrong or
@@ -72,6 +72,11 @@ diagnose:
     expect_exit: 2
     timeout: 3500ms
     weight: decisive
+  - name: a_check_got_another_answer
+    type: condition
+    when: >-
+      incident.events.exists(e, e.message.matches('(?i)^check [a-z0-9_.-]+ fails: .*(expected .*(got|received)|(old|stale|wrong) (answer|address|record))'))
+    condition: (service.?software.orValue('') + ' ' + service.?unit.orValue('')).contains('unbound')
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -1,6 +1,6 @@
 metadata:
   name: dnsmasq_reload
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     dnsmasq answers, and with an old address: what it tells for a name is stale, is not what /etc/hosts
     or the zone says by now, "expected 10.0.0.6 but got 10.0.0.5", because it read its hosts files as it
@@ -34,6 +34,12 @@ parameters:
     pattern: "[A-Za-z0-9_.:/-]+"
 
 diagnose:
+  - name: no_other_resolver_was_asked
+    type: condition
+    when: >-
+      (service.?software.orValue('') + ' ' + service.?unit.orValue('')).matches('(?i)(unbound|named|bind9|kresd|pdns)')
+    condition: (service.?software.orValue('') + ' ' + service.?unit.orValue('')).contains('dnsmasq')
+    reason: That has a cache of its own, whoever is above it.
   - name: it_is_at_work
     type: process
     match: { name: dnsmasq }

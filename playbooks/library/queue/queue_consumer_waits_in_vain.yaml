@@ -1,6 +1,6 @@
 metadata:
   name: queue_consumer_waits_in_vain
-  version: "1.3.0"
+  version: "1.4.0"
   description: >
     Messages, orders or jobs pile up in a RabbitMQ queue: "CRITICAL: 340 messages wait in orders, 1 consumers". The
     consumer is alive and connected, logs nothing and takes no more: in the middle of a message it has asked another
@@ -20,6 +20,7 @@ metadata:
       - { metric: check.value, direction: above }
     logs:
       - "\\b(jobs?|orders?|messages?|mails?|tasks?|items?|events?) (are |is )?(ready|wait|pend|queue|left|unprocessed|pile|not (worked|processed))"
+      - "\\b(messages|jobs) in (the )?queue"
       - "(queue|backlog)\\b.*(critical|warning|deep|full|long|grow|wait|pending|ready|too (many|old))"
   max_route: execute
   scope: service
@@ -46,7 +47,7 @@ parameters:
       function port(address) { sub(/.*:/, "", address); return address }
       function since(what) { return match($0, what ":[0-9]+") ? substr($0, RSTART + length(what) + 1, RLENGTH - length(what) - 1) + 0 : -1 }
       BEGIN { unit = ARGV[1]; least = ARGV[2]; ARGC = 1 }
-      index($0 " ", "/" unit " ") && port($4) !~ /^567[12]$/ { n++; at = $3 " " $4; silent = since("lastrcv"); sent = since("lastsnd");
+      index($0 " ", "/" unit " ") && port($4) !~ /^(567[12]|6161[34])$/ { n++; at = $3 " " $4; silent = since("lastrcv"); sent = since("lastsnd");
       if (sent < 0 || silent < sent || silent == sent && since("bytes_received") > 0 || sent < least || since("data_segs_out") > 20 + 10 * since("data_segs_in") ||
       port($4) ~ /^(514|601|2003|5044|12201|24224|1433|1521|330[67]|5000|543[2-9]|6379|6432|8123|9042|9200|2701[7-9])$/) other = 1 }
       END { if (n == 1 && !other) printf "%s", at }
@@ -55,7 +56,7 @@ parameters:
     description: An awk program that prints how many bytes a unit has got from its broker.
     default: >-
       BEGIN { unit = ARGV[1]; ARGC = 1 }
-      index($0 " ", "/" unit " ") && $4 ~ /:567[12]$/ && match($0, /bytes_received:[0-9]+/) { n += substr($0, RSTART + 15, RLENGTH - 15) }
+      index($0 " ", "/" unit " ") && $4 ~ /:(567[12]|6161[34])$/ && match($0, /bytes_received:[0-9]+/) { n += substr($0, RSTART + 15, RLENGTH - 15) }
       END { printf "%.0f", n }
   computed:
     type: text
@@ -73,13 +74,14 @@ diagnose:
     ripens: true
     type: command
     when: has(service.unit)
-    argv: [ss, --tcp, --numeric, --cgroup, --info, --oneline, --no-header, state, established, dport, "!=", ":5672", and, dport, "!=", ":5671"]
+    argv: [ss, --tcp, --numeric, --cgroup, --info, --oneline, --no-header, state, established, dport, "!=", ":5672", and, dport, "!=", ":5671",
+      and, dport, "!=", ":61613", and, dport, "!=", ":61614"]
     expect: result.stdout.matches('(?m)/' + service.unit + ' .* lastsnd:[0-9]{4,} lastrcv:[0-9]{4,} ')
     reason: One that works on its messages hears from others all the time.
   - name: it_reads_from_a_broker
     type: command
     when: has(service.unit)
-    argv: [ss, --tcp, --numeric, --cgroup, --no-header, state, established, "( dport = :5672 or dport = :5671 )"]
+    argv: [ss, --tcp, --numeric, --cgroup, --no-header, state, established, "( dport = :5672 or dport = :5671 or dport = :61613 or dport = :61614 )"]
     expect: result.stdout.matches('(?m)/' + service.unit + '( |$)')
   - name: it_is_not_at_work
     type: command

@@ -20,6 +20,7 @@ metadata:
     logs:
       - "\\b(jobs?|files?|orders?|messages?|mails?|tasks?|items?|entries|events?|documents?) (are |is )?(wait|pend|queue|left|unprocessed|not (worked|processed))"
       - "(spool|queue|backlog|inbox)\\b.*(critical|warning|full|long|grow|wait|pending|too (many|old))"
+      - "\\b(messages|jobs) in (the )?queue"
       - "(deadlock|no (progress|heartbeat)|stuck|hangs|hung|stalled)"
   max_route: execute
   scope: service

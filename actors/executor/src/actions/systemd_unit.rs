@@ -11,6 +11,8 @@ use std::time::Duration;
 
 /// How often a unit that is on its way to a state is looked at.
 const LOOK: Duration = Duration::from_millis(200);
+/// How long a process that systemd has started again is given to fall, before a check tells that it runs.
+const SETTLING: Duration = Duration::from_millis(750);
 const PROPERTIES: &str = "ActiveState,SubState,Result,NRestarts,MainPID,LoadState";
 
 /// `trouble` is how long ago what the run is for was seen first.
@@ -76,12 +78,21 @@ pub(super) async fn run(
         None => format!("--property={PROPERTIES},{}", last_run::PROPERTIES),
         Some(_) => format!("--property={PROPERTIES}"),
     };
+    let mut is_settled = verb.is_some();
     loop {
         let shown = systemctl(&["show", &wanted, "--", unit], stop.clone()).await;
         if shown.status != StepStatus::Success {
             return Ok(shown);
         }
         let mut state = properties(&shown.result);
+        if !std::mem::replace(&mut is_settled, true)
+            && let Some(rest) = unsettled(&state, process::age)
+        {
+            tokio::select! {
+                () = tokio::time::sleep(rest) => continue,
+                () = stop.asked() => return Ok(ActionResult::interrupted()),
+            }
+        }
         if verb.is_none() {
             let said = shown.result.get("stdout").and_then(Value::as_str);
             last_run::tell(unit, said.unwrap_or_default(), &mut state, stop.clone()).await;
@@ -211,10 +222,41 @@ pub(super) fn properties(result: &Value) -> Map<String, Value> {
         .collect()
 }
 
+/// For how much longer it can't be told whether a unit runs: one that falls at each start is active for a
+/// moment each time. `age` is that of a process, if it is still there.
+fn unsettled(
+    state: &Map<String, Value>,
+    age: impl Fn(i32) -> Option<Duration>,
+) -> Option<Duration> {
+    let number = |name: &str| state.get(name)?.as_i64().filter(|n| *n > 0);
+    let is_active = state.get("active_state").is_some_and(|s| s == "active");
+    let pid = number("restarts")
+        .and(number("main_pid"))
+        .filter(|_| is_active)?;
+    age(i32::try_from(pid).ok()?).map_or(Some(LOOK), |age| SETTLING.checked_sub(age))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn only_what_systemd_has_just_started_again_is_given_time_to_fall() {
+        let rest = |active: &str, restarts: u8, age_ms: Option<u64>| {
+            let shown = format!("ActiveState={active}\nNRestarts={restarts}\nMainPID=7\n");
+            let state = properties(&json!({ "stdout": shown }));
+            unsettled(&state, |_| age_ms.map(Duration::from_millis))
+        };
+        assert_eq!(
+            rest("active", 4, Some(50)),
+            Some(Duration::from_millis(700))
+        );
+        assert_eq!(rest("active", 4, None), Some(LOOK), "it has fallen already");
+        assert_eq!(rest("active", 4, Some(2000)), None);
+        assert_eq!(rest("active", 0, Some(50)), None, "it has never fallen");
+        assert_eq!(rest("activating", 4, Some(50)), None);
+    }
 
     #[test]
     fn properties_are_read_as_systemctl_shows_them() {

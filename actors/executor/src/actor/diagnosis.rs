@@ -36,6 +36,8 @@ const BUSY_FOR: Duration = Duration::from_millis(100);
 /// the other.
 const MOST_AGAIN: usize = 4;
 const AGAIN_WITHIN: Duration = Duration::from_secs(1);
+/// What no result has: an `expect` names it to have no value on purpose, and to be asked once more.
+const UNTOLD: &str = "`can_not_be_told`";
 /// How long those that are not waited for are given to end in order.
 const ENDED_WITHIN: Duration = Duration::from_secs(1);
 /// So many reasons why it can't run are told.
@@ -281,7 +283,11 @@ async fn find(
             format!("{}; `{text}` {holds}", line.message)
         }
         Some((_, Err(EvalError::NoValue { why, .. }))) if line.status == StepStatus::Success => {
-            format!("{}; its `expect` has no value: {why}", line.message)
+            if why.contains(UNTOLD) {
+                format!("{}; it can't be told just now", line.message)
+            } else {
+                format!("{}; its `expect` has no value: {why}", line.message)
+            }
         }
         _ => line.message.clone(),
     };
