@@ -1,6 +1,6 @@
 metadata:
   name: cron_job_old_lock
-  version: "1.2.1"
+  version: "1.3.0"
   description: >
     A job of cron gives up at once each time it is due, because a run that was killed, or ended by a reboot or a
     crash, left its lock, a file or a directory, or its pid file behind: "another run is at work", "lock file exists", and what the job writes
@@ -17,6 +17,7 @@ metadata:
       - { metric: check.state, direction: above }
       - { metric: check.value, direction: above }
     logs:
+      - "(lock|pid) ?(file|dir(ectory)?)? .*(exists|is (held|present|there))"
       - "\\b(is|are|was) ([0-9.]+ ?)?(s|sec|seconds|m|min|minutes|h|hours|d|days) old"
       - "\\b(stale|outdated|out of date|too old|not (updated|refreshed|renewed)|overdue)\\b"
       - "\\bage\\b.*(critical|warning)"

@@ -1,6 +1,6 @@
 metadata:
   name: log_shipper_reads_old_file
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     A log shipper, forwarder or tailer reads on in a log that was turned: since logrotate renamed or deleted
     the file nothing more is shipped, "no log line was shipped for 300 seconds", the collector gets nothing
@@ -81,14 +81,30 @@ pre_execution_checks:
     expect: result.active_state == 'active' && result.main_pid > 0
     timeout_seconds: 10
     fail_action: escalate
+  - name: who_reads
+    type: command
+    argv: [find, /proc, -mindepth, "3", -maxdepth, "3", -path, "/proc/[0-9]*/fd/*", "!", -perm, "-200", "(",
+      -lname, "/*log*.[0-9]", -o, -lname, "/*log*.[0-9][0-9]", -o, -lname, "/*log*[.-]20[0-9][0-9]*[0-9]", -o,
+      -lname, "/*log*.old", -o, -lname, "/*log* (deleted)", ")", -execdir, grep, -qsF, -e, "/${service.unit}", ../cgroup, ";", -printf, "%h\\n"]
+    expect_exit: [0, 1]
+    timeout_seconds: 10
+    fail_action: escalate
+  - name: the_reader
+    type: command
+    argv: [awk, -F, /, '!($3 in seen) { seen[$3]; pid = $3; n++ } END { if (n == 1) printf "%s", pid }']
+    stdin: ${checks.who_reads.stdout}
+    expect: result.stdout.matches('^[0-9]+$')
+    timeout_seconds: 5
+    fail_action: escalate
+    reason: It is the main process, or a part of a pipeline. Of several it is not known how far each has come.
   - name: files_that_it_reads
     type: command
-    argv: [find, "/proc/${checks.its_process.main_pid}/fd", "!", -perm, "-200", -lname, "/*", -printf, "%f %l\\n"]
+    argv: [find, "/proc/${checks.the_reader.stdout}/fd", "!", -perm, "-200", -lname, "/*", -printf, "%f %l\\n"]
     timeout_seconds: 5
     fail_action: escalate
   - name: how_large_they_are
     type: command
-    argv: [find, -L, "/proc/${checks.its_process.main_pid}/fd", -mindepth, "1", -maxdepth, "1", -type, f, -printf, "%f %s\\n"]
+    argv: [find, -L, "/proc/${checks.the_reader.stdout}/fd", -mindepth, "1", -maxdepth, "1", -type, f, -printf, "%f %s\\n"]
     timeout_seconds: 5
     fail_action: escalate
   - name: it_read_the_old_one_and_not_the_new_one
@@ -104,15 +120,15 @@ pre_execution_checks:
         print (at + 0 >= size[fd[i]] + 0 ? "has read " : "still reads ") path[i] } }
       - ${checks.files_that_it_reads.stdout}
       - ${checks.how_large_they_are.stdout}
-      - ${string(checks.its_process.main_pid)}
+      - ${checks.the_reader.stdout}
     expect: result.stdout.startsWith('has read ') && !result.stdout.contains('still reads ')
     timeout_seconds: 5
     fail_action: escalate
     reason: It follows its logs, or has to read the old one to its end first.
   - name: its_connections
     type: command
-    argv: [ss, --tcp, --numeric, --processes, --no-header, state, connected]
-    expect: "!result.stdout.matches('(?m)^[A-Z0-9-]+ +[0-9]+ +[1-9][0-9]* .*pid=' + string(checks.its_process.main_pid) + ',')"
+    argv: [ss, --tcp, --numeric, --cgroup, --no-header, state, connected]
+    expect: "!result.stdout.matches('(?m)^[A-Z0-9-]+ +[0-9]+ +[1-9][0-9]* .*/' + service.unit + '( |/|$)')"
     timeout_seconds: 5
     fail_action: escalate
     reason: What it has read and could not send yet might be lost.

@@ -1,6 +1,6 @@
 metadata:
   name: network_interface_up
-  version: "1.4.0"
+  version: "1.5.0"
   description: >
     A network interface was taken down: "Interface eth1 is DOWN", operstate down, `ip link` shows it
     without UP, "Network is unreachable" or "No route to host" towards everything behind it, its
@@ -18,6 +18,7 @@ metadata:
       - { metric: system.network_receive_bytes_per_second, direction: below }
       - { metric: check.state, direction: above }
       - { metric: health.up, direction: below }
+      - { metric: health.latency_seconds, direction: above }
     logs:
       - "(interface|link|nic|iface) .*(is )?(administratively )?down"
       - "network is (unreachable|down)"

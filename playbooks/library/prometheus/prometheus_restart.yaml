@@ -1,6 +1,6 @@
 metadata:
   name: prometheus_restart
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     Prometheus hangs or is down: its /-/healthy or /-/ready endpoint on port 9090 refuses or times
     out, graphs and alerts are empty, PrometheusDown or a dead man's switch fires, the process is gone
@@ -126,6 +126,13 @@ pre_execution_checks:
     condition: "!incident.events.exists(e, e.message.matches('opening storage failed|unsequential head chunk files|corruption in segment'))"
     fail_action: escalate
     reason: With a damaged storage it would not start either.
+  - name: it_did_not_just_stop_at_its_storage
+    type: command
+    when: has(service.unit)
+    argv: [journalctl, --unit, "${service.unit}", --lines=60, --reverse, --since=-2min, --output=cat, --quiet, --no-pager]
+    expect: "!result.stdout.matches('opening storage failed|unsequential head chunk files|corruption in segment')"
+    timeout_seconds: 10
+    reason: Its first start after the damage may have ended only since the decision.
   - name: nobody_keeps_it_down
     type: systemd_unit
     when: has(service.unit) || !has(service.restart_command)

@@ -565,6 +565,13 @@ pre_execution_checks:
     timeout_seconds: 10
     fail_action: escalate
     reason: It would end again in the same way until somebody gives it the new one.
+  - name: it_lacks_nothing_that_only_a_person_can_bring
+    type: condition
+    condition: >-
+      !checks.?it_did_not_end_for_a_password.?stdout.orValue('').matches('(?i)(failed to load environment files: no such
+      file|licen[cs]e (key )?(has |is )?(expired|ended|ran out|run out))')
+    fail_action: escalate
+    reason: The file of its environment is gone, or its licence has run out.
   - name: no_old_lock_keeps_it_from_starting
     type: condition
     condition: >-

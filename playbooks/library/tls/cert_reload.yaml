@@ -202,11 +202,13 @@ diagnose:
     expect: result.stdout.contains('/') && has(service.unit)
     timeout: 3500ms
     reason: Without a renewed certificate a reload changes nothing.
-  - name: clients_find_it_expired
+  - name: a_check_finds_it_expiring
     type: condition
     when: >-
-      incident.events.exists(e, e.message.matches('(?i)^(health )?check .* fails: .*certificate (has )?expired'))
+      incident.events.exists(e, e.message.matches('(?i)^(health )?check .* fails: .*certificate.{0,80}expire'))
     condition: has(service.unit) || has(service.reload_command)
+    weight: decisive
+    reason: With a good one on disk, which the other probes look for, that is the fault itself.
 
 pre_execution_checks:
   - name: not_in_maintenance
