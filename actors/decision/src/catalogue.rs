@@ -3,7 +3,8 @@
 
 use crate::log_pattern::LogPattern;
 use hale_model::{Direction, PlaybookName, Route};
-use hale_playbooks::{Playbook, Probe, SeriesPattern, Weight};
+use hale_playbooks::language::UnitOperation;
+use hale_playbooks::{Action, Playbook, Probe, SeriesPattern, Step, Weight};
 use serde::Deserialize;
 
 /// One thing that can be chosen.
@@ -37,6 +38,8 @@ pub struct Entry {
     pub ripening: Vec<String>,
     /// The names of its probes that find the fault itself.
     pub decisive: Vec<String>,
+    /// Whether its first step restarts the unit of the incident's service.
+    pub begins_with_a_restart: bool,
     /// Whether it stands for "hand it to a person".
     pub is_person: bool,
 }
@@ -62,6 +65,14 @@ fn probes(playbook: &Playbook, is_one: impl Fn(&Probe) -> bool) -> Vec<String> {
     those.map(|probe| probe.step.name.clone()).collect()
 }
 
+fn restarts_its_service(step: &Step) -> bool {
+    matches!(
+        &step.action,
+        Action::SystemdUnit { unit, operation: UnitOperation::Restart, .. }
+            if unit.as_str() == "${service.unit}"
+    )
+}
+
 impl From<&Playbook> for Entry {
     fn from(p: &Playbook) -> Self {
         Self {
@@ -84,6 +95,7 @@ impl From<&Playbook> for Entry {
             has_probes: true,
             ripening: probes(p, |probe| probe.ripens),
             decisive: probes(p, |probe| probe.weight == Weight::Decisive),
+            begins_with_a_restart: p.steps.first().is_some_and(restarts_its_service),
             is_person: false,
         }
     }
@@ -120,6 +132,7 @@ impl Entry {
             has_probes: false,
             ripening: vec![],
             decisive: vec![],
+            begins_with_a_restart: false,
             is_person: false,
         }
     }

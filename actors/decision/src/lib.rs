@@ -25,4 +25,5 @@ pub mod profiles;
 pub mod query;
 pub mod rank;
 pub mod replay;
+mod restarts;
 pub mod words;

@@ -13,6 +13,7 @@ use crate::lexical::Lexical;
 use crate::products::{self, Product, Products};
 use crate::profiles::Profiles;
 use crate::query::Query;
+use crate::restarts;
 use crate::words;
 use hale_model::Finding;
 use serde::Serialize;
@@ -34,16 +35,6 @@ const PROBED_INSTEAD_FROM: f64 = 0.005;
 const CROWD: f64 = 0.12;
 /// How many candidates each search brings beyond that.
 const SHORTLIST: usize = 64;
-/// Those that restart the incident's service, whatever it is.
-const GENERAL: [&str; 3] = [
-    "service_restart",
-    "systemd_unit_restart",
-    "systemd_failed_reset",
-];
-/// Beside a rival with so much of its own share no playbook runs unattended.
-const CLOSE: f64 = 0.3;
-/// Those that do a part of what a restart does: a stopped process goes on, a cache is emptied.
-const PARTS_OF_A_RESTART: [&str; 2] = ["stopped_process_continue", "dns_cache_flush"];
 
 /// From this confidence on a glance at a text alone is enough: measured to be right as often as the
 /// network is where playbooks run unattended.
@@ -369,7 +360,7 @@ impl Ranker {
         let playbooks = candidates.partition_point(|k| !self.profiles.get(k.entry).is_person);
         let persons = likeliest_first(&mut candidates[playbooks..]);
         let mut playbooks = likeliest_first(&mut candidates[..playbooks]);
-        self.join_restarts(&mut playbooks);
+        restarts::join(&self.entries, &mut playbooks);
         let is_other_product = playbooks
             .first()
             .is_some_and(|k| features::is_for_another_product(asked, self.profiles.get(k.entry)));
@@ -412,55 +403,6 @@ impl Ranker {
         evidence.found > 0
             && evidence.logs > 0
             && lines.any(|line| line.as_str().to_ascii_lowercase().contains(word))
-    }
-
-    /// A restart for which the host speaks and those for any service are no rivals: either way it is
-    /// restarted. What the general ones have of the shares counts for the first. Nor are a service's own
-    /// restart and a part of it, where the host speaks for both.
-    fn join_restarts(&self, playbooks: &mut [Candidate]) {
-        let is_general = |k: &Candidate| GENERAL.contains(&self.entries[k.entry].name.as_str());
-        let is_restart = |k: &Candidate| {
-            let mut tags = self.entries[k.entry].tags.iter();
-            !k.evidence.is_refuted && (is_general(k) || tags.any(|tag| tag == "restart"))
-        };
-        let is_own = |k: &Candidate| !self.entries[k.entry].services.is_empty();
-        // Where the two are close its own goes first: it knows the software.
-        if let Some(general) = playbooks.first().filter(|k| is_general(k) && k.is_shown()) {
-            let is_close = |k: &Candidate| k.probability >= CLOSE * general.probability;
-            let fits = |k: &Candidate| k.evidence.service && k.is_shown() && is_close(k);
-            let own = |k: &Candidate| is_own(k) && is_restart(k) && fits(k);
-            if let Some(at) = playbooks.iter().position(own) {
-                playbooks[..=at].rotate_right(1);
-            }
-        }
-        let Some((first, others)) = playbooks.split_first_mut() else {
-            return;
-        };
-        let is_part =
-            |k: &Candidate| PARTS_OF_A_RESTART.contains(&self.entries[k.entry].name.as_str());
-        let frees = |k: &Candidate| {
-            let is_one = is_part(k) || is_own(k) && is_restart(k);
-            is_one && k.is_shown() && !k.evidence.is_refuted
-        };
-        let (first_frees, first_is_part) = (frees(first), is_part(first));
-        let is_alike = |k: &Candidate| first_frees && frees(k) && is_part(k) != first_is_part;
-        let (is_its_own, restarts) = (is_own(first), first.evidence.found > 0 && is_restart(first));
-        if !restarts && !first_frees {
-            return;
-        }
-        // Of two that are for any service the host has to speak for both.
-        let (is_shown, first_is_general) = (first.is_shown(), is_general(first));
-        let agrees = |k: &Candidate| match is_its_own {
-            true => is_general(k),
-            false => is_shown && k.is_shown() && (is_general(k) || first_is_general && !is_own(k)),
-        };
-        for other in others
-            .iter_mut()
-            .filter(|k| restarts && is_restart(k) && agrees(k) || is_alike(k))
-        {
-            first.probability += std::mem::take(&mut other.probability);
-        }
-        others.sort_by(|a, b| b.probability.total_cmp(&a.probability));
     }
 
     /// The entries that may be candidates, in their order, with how similar they are to the text.

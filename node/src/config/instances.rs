@@ -33,6 +33,11 @@ impl Config {
             }
         });
         tell_apart("postgresql", databases.collect(), &self.services);
+        // No port is known of these: all but the first are called after their services.
+        for database in self.telemetry.mysql.iter_mut().skip(1) {
+            let service = database.service.as_ref().map(ToString::to_string);
+            database.name = database.name.take().or(service);
+        }
     }
 }
 
@@ -117,6 +122,15 @@ mod tests {
         assert_eq!(orders.name, None);
         assert_eq!(stock.name.as_deref(), Some("5433"));
         assert_eq!(stock.service.as_ref().unwrap().as_str(), "stock");
+    }
+
+    #[test]
+    fn a_mysql_replica_is_called_after_its_service() {
+        let text = "[[telemetry.mysql]]\n[[telemetry.mysql]]\nservice = \"replica\"\n";
+        let config = Config::parse(Path::new("test"), text);
+        let config = config.and_then(|c| c.settled("machine")).unwrap();
+        let names = config.telemetry.mysql.iter().map(|m| m.name.as_deref());
+        assert_eq!(names.collect::<Vec<_>>(), [None, Some("replica")]);
     }
 
     #[test]

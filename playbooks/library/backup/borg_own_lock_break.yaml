@@ -1,6 +1,6 @@
 metadata:
   name: borg_own_lock_break
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     Every borg backup fails since one of this host was killed or lost its power half way: "Failed to create/acquire the
     lock /backup/home/lock.exclusive (timeout)", and the systemd unit of the backup failed with result exit-code. The
@@ -52,7 +52,7 @@ diagnose:
     timeout: 3500ms
   - name: no_borg_is_at_work
     type: process
-    match: { cmdline: "(^|/)borg[^ /]*( |$)" }
+    match: { cmdline: "^(([^ ]*/)?(python[0-9.]*|(ba|da)?sh|perl)( -[^ ]+)* )?([^ ]*/)?borg[^ /]*( |$)" }
     operation: count
     expect: result.count == 0
   - name: it_failed
@@ -140,16 +140,17 @@ pre_execution_checks:
     fail_action: escalate
   - name: whose_lock_it_is
     type: command
-    argv: [find, "${checks.the_locked_repository.stdout}/lock.exclusive", -mindepth, "1", -maxdepth, "1", -printf, "%f\n"]
+    argv: [find, "${checks.the_locked_repository.stdout}/lock.exclusive", -mindepth, "1", -maxdepth, "1", -printf, "%f", -mmin, "+1440", -printf, " old"]
     expect: >-
-      result.stdout.trim().matches('^[A-Za-z0-9.-]+@[0-9]+[.][0-9]+-[0-9a-f]+$') &&
-      (result.stdout.startsWith(checks.name_of_this_host.stdout.trim() + '@') || result.stdout.startsWith(checks.its_short_name.stdout.trim() + '@'))
+      result.stdout.trim().matches('^[A-Za-z0-9.-]+@[0-9]+[.][0-9]+-[0-9a-f]+( old)?$') &&
+      (result.stdout.endsWith(' old') || result.stdout.startsWith(checks.name_of_this_host.stdout.trim() + '@') || result.stdout.startsWith(checks.its_short_name.stdout.trim() + '@'))
     timeout_seconds: 10
     fail_action: escalate
-    reason: The lock of another host may be in use, and whoever breaks it lets two write at a time.
+    reason: The lock of another host may be in use, and whoever breaks it lets two write at a time. On a disk that is
+      not shared, one of more than a day is this host's under a former name.
   - name: nobody_works_on_it
     type: process
-    match: { cmdline: "(^|/)borg[^ /]*( |$)" }
+    match: { cmdline: "^(([^ ]*/)?(python[0-9.]*|(ba|da)?sh|perl)( -[^ ]+)* )?([^ ]*/)?borg[^ /]*( |$)" }
     operation: count
     expect: result.count == 0
     fail_action: escalate

@@ -1,6 +1,6 @@
 metadata:
   name: restic_stale_lock_unlock
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     restic backups, prune or check fail because of a lock that a killed run left behind: "unable to
     create lock in backend: repository is already locked by PID", "the unlock command can be used to
@@ -58,6 +58,7 @@ parameters:
 diagnose:
   - name: its_log_tells_of_a_lock
     type: command
+    weight: decisive
     when: size(params.repository) == 0 && params.unit != ''
     argv: [find, /, "${has(service.log_path) ? [service.log_path] : []}", -maxdepth, "0", "(", -path, /, -exec, journalctl, --unit, "${params.unit}",
       --lines=15, --reverse, --since=-15min, --output=cat, --quiet, --no-pager, ";", -o, -type, f, -mmin, "-15", -exec, tail, --lines=15, "{}", ";", ")"]

@@ -1,6 +1,6 @@
 metadata:
   name: cron_job_old_lock
-  version: "1.3.0"
+  version: "1.4.0"
   description: >
     A job of cron gives up at once each time it is due, because a run that was killed, or ended by a reboot or a
     crash, left its lock, a file or a directory, or its pid file behind: "another run is at work", "lock file exists", and what the job writes
@@ -78,6 +78,7 @@ parameters:
 diagnose:
   - name: a_dead_one_left_its_lock
     type: command
+    weight: decisive
     ripens: true
     argv: [find, "${params.tables_and_empty_locks}", -exec, awk, "${params.left}", "{}", +]
     expect_exit: [0, 1]

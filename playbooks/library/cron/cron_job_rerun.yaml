@@ -1,6 +1,6 @@
 metadata:
   name: cron_job_rerun
-  version: "1.3.0"
+  version: "1.4.0"
   description: >
     A scheduled job of cron or a timer is skipped every time because of its own stale lock, and its systemd unit
     failed with result exit-code: "job skipped", "previous run is still running", "already running", "lock file exists",
@@ -57,6 +57,7 @@ parameters:
 diagnose:
   - name: it_complains_of_a_lock
     type: command
+    weight: decisive
     when: params.lock_file == '' && params.unit != ''
     argv: [journalctl, --unit, "${params.unit}", --lines=8, --reverse, --since=-2d, --output=cat, --quiet, --no-pager]
     expect: >-

@@ -1,6 +1,6 @@
 metadata:
   name: build_cache_clean
-  version: "1.1.1"
+  version: "1.2.0"
   description: >
     Caches of build tools fill a disk: pip, npm, yarn, uv or Go keep gigabytes of downloads below .cache or
     .npm in the home directory of a build user, /home or the runner's disk runs low, and builds fail with "No space left on device". Deletes
@@ -44,7 +44,7 @@ diagnose:
     type: file
     path: ${params.directory}/**
     expect: >-
-      incident.top_consumers[0].name.startsWith('/') &&
+      result.count > 0 && incident.top_consumers[0].name.startsWith('/') &&
       incident.top_consumers.all(c, !c.name.startsWith('/') || double(result.size_bytes) * 2.0 >= c.amount)
     timeout: 3500ms
     reason: It is at least half as much as the largest on the disk.
@@ -122,6 +122,20 @@ steps:
     timeout: 3m
     fail_action: escalate
     reason: The disk is still full, and nobody builds.
+  # RabbitMQ turns its publishers away while the disk is short, and looks at it only every few seconds.
+  - name: whether_an_erlang_node_runs
+    type: process
+    operation: count
+    match: { name: beam.smp }
+    fail_action: warn
+  - name: alarms_of_rabbitmq
+    type: command
+    when: steps.?whether_an_erlang_node_runs.?count.orValue(0) > 0
+    argv: [rabbitmq-diagnostics, -q, check_local_alarms]
+    expect_exit: [0, 69]
+    timeout_seconds: 20
+    fail_action: warn
+    reason: It may be another Erlang program, or in a container; then nothing more is asked of it.
 
 verification:
   - name: disk_has_room
@@ -131,5 +145,16 @@ verification:
     expect: result.used_percent < 95.0
     fail_action: escalate
     reason: If it is still full, something else fills it.
+  - name: rabbitmq_takes_messages_again
+    type: command
+    when: (steps.?alarms_of_rabbitmq.?stdout.orValue('') + steps.?alarms_of_rabbitmq.?stderr.orValue('')).contains('disk space alarm')
+    argv: [rabbitmq-diagnostics, -q, check_local_alarms]
+    expect_exit: [0, 69]
+    expect: "!(result.stdout + result.stderr).contains('disk space alarm')"
+    timeout_seconds: 20
+    retries: 15
+    retry_delay: 1s
+    fail_action: escalate
+    reason: Its own limit may want more room than there is now.
 
 no_rollback_reason: The tools download again what they need.

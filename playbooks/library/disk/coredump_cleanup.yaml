@@ -1,6 +1,6 @@
 metadata:
   name: coredump_cleanup
-  version: "1.4.1"
+  version: "1.5.0"
   description: >
     Core dumps fill the disk: a program crashes again and again with a segmentation fault or an
     abort, each crash leaves a core file of hundreds of megabytes under /var/lib/systemd/coredump
@@ -45,7 +45,7 @@ diagnose:
     path: ${params.directory}/{core,core.*,core-*,*.core,*.crash,*.dmp}
     min_bytes: 64KiB
     expect: >-
-      incident.top_consumers[0].name.startsWith('/') &&
+      result.count > 0 && incident.top_consumers[0].name.startsWith('/') &&
       incident.top_consumers.all(c, !c.name.startsWith('/') || double(result.size_bytes) * 2.0 >= c.amount)
     timeout: 3500ms
     reason: Core dumps are at least half as much as the largest that lies on the disk.

@@ -1,6 +1,6 @@
 metadata:
   name: coredump_workdir_cleanup
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     Core dumps fill the disk in the working directory of a service, where the kernel leaves them by default: files called
     core or core.1234 take the space, disk usage is high and writes fail with "No space left on device". Deletes the
@@ -98,6 +98,20 @@ steps:
     timeout: 2m
     fail_action: escalate
     reason: A dump begins as a program does, and may not be run.
+  # RabbitMQ turns its publishers away while the disk is short, and looks at it only every few seconds.
+  - name: whether_an_erlang_node_runs
+    type: process
+    operation: count
+    match: { name: beam.smp }
+    fail_action: warn
+  - name: alarms_of_rabbitmq
+    type: command
+    when: steps.?whether_an_erlang_node_runs.?count.orValue(0) > 0
+    argv: [rabbitmq-diagnostics, -q, check_local_alarms]
+    expect_exit: [0, 69]
+    timeout_seconds: 20
+    fail_action: warn
+    reason: It may be another Erlang program, or in a container; then nothing more is asked of it.
 
 verification:
   - name: disk_has_room
@@ -107,5 +121,16 @@ verification:
     expect: result.used_percent < 95.0
     hold: 1s
     reason: If it is still full, fresh dumps or something else fill it.
+  - name: rabbitmq_takes_messages_again
+    type: command
+    when: (steps.?alarms_of_rabbitmq.?stdout.orValue('') + steps.?alarms_of_rabbitmq.?stderr.orValue('')).contains('disk space alarm')
+    argv: [rabbitmq-diagnostics, -q, check_local_alarms]
+    expect_exit: [0, 69]
+    expect: "!(result.stdout + result.stderr).contains('disk space alarm')"
+    timeout_seconds: 20
+    retries: 15
+    retry_delay: 1s
+    fail_action: escalate
+    reason: Its own limit may want more room than there is now.
 
 no_rollback_reason: Old dumps are gone; the newest is kept, and a crash that recurs leaves another.

@@ -1,6 +1,6 @@
 metadata:
   name: deleted_open_files_release
-  version: "1.5.0"
+  version: "1.6.0"
   description: >
     Disk usage percent is high and disk free bytes are low, but no file accounts for it: df shows the
     disk full, du does not find the space, because a log was deleted or rotated while a process still
@@ -20,6 +20,7 @@ metadata:
       - { metric: "node_filesystem_avail_bytes*", direction: below }
       - { metric: check.state, direction: above }
     logs:
+      - "no space left on device"
       - "\\(deleted\\)"
       - "deleted (but |and )?(still )?(open|held)"
       - "(du|files) .*(less|differ|do(es)? not add up).*(df|used)"

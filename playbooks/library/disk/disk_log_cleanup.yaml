@@ -1,6 +1,6 @@
 metadata:
   name: disk_log_cleanup
-  version: "1.11.0"
+  version: "1.12.0"
   description: >
     A disk fills up because of log files: a runaway log grows without end, debug logging was left
     on, rotation does not work, /var/log takes gigabytes and "No space left on device" comes near.
@@ -65,7 +65,7 @@ diagnose:
     path: "${params.directory}/**/{*.log*,syslog.*,messages[.-]*,maillog[.-]*,${params.names}}"
     min_bytes: 128KiB
     expect: >-
-      incident.top_consumers[0].name.startsWith('/') &&
+      result.count > 0 && incident.top_consumers[0].name.startsWith('/') &&
       incident.top_consumers.all(c, !c.name.startsWith('/') || double(result.size_bytes) * 2.0 >= c.amount)
     timeout: 3500ms
     reason: Logs are at least half as much as the largest that lies on the disk.

@@ -1,6 +1,6 @@
 metadata:
   name: failed_logins_trim
-  version: "1.0.2"
+  version: "1.1.0"
   description: >
     The record of failed logins fills the disk: /var/log/btmp has grown to gigabytes since robots try
     passwords over ssh day and night, and it is rotated once a month only. Keeps its latest hundred
@@ -31,7 +31,7 @@ diagnose:
     path: /var/log/btmp
     min_bytes: 48MiB
     expect: >-
-      incident.top_consumers[0].name.startsWith('/') &&
+      result.count > 0 && incident.top_consumers[0].name.startsWith('/') &&
       incident.top_consumers.all(c, !c.name.startsWith('/') || double(result.size_bytes) * 2.0 >= c.amount)
     reason: It is at least half as much as the largest that lies on the disk.
   - name: it_lies_on_that_disk
@@ -73,6 +73,20 @@ steps:
     argv: [truncate, --size=38400000, /var/log/btmp]
     timeout_seconds: 10
     fail_action: escalate
+  # RabbitMQ turns its publishers away while the disk is short, and looks at it only every few seconds.
+  - name: whether_an_erlang_node_runs
+    type: process
+    operation: count
+    match: { name: beam.smp }
+    fail_action: warn
+  - name: alarms_of_rabbitmq
+    type: command
+    when: steps.?whether_an_erlang_node_runs.?count.orValue(0) > 0
+    argv: [rabbitmq-diagnostics, -q, check_local_alarms]
+    expect_exit: [0, 69]
+    timeout_seconds: 20
+    fail_action: warn
+    reason: It may be another Erlang program, or in a container; then nothing more is asked of it.
 
 verification:
   - name: it_is_small
@@ -87,5 +101,16 @@ verification:
     expect: result.used_percent < 95.0
     fail_action: escalate
     reason: If it is still full, something else fills it.
+  - name: rabbitmq_takes_messages_again
+    type: command
+    when: (steps.?alarms_of_rabbitmq.?stdout.orValue('') + steps.?alarms_of_rabbitmq.?stderr.orValue('')).contains('disk space alarm')
+    argv: [rabbitmq-diagnostics, -q, check_local_alarms]
+    expect_exit: [0, 69]
+    expect: "!(result.stdout + result.stderr).contains('disk space alarm')"
+    timeout_seconds: 20
+    retries: 15
+    retry_delay: 1s
+    fail_action: escalate
+    reason: Its own limit may want more room than there is now.
 
 no_rollback_reason: Failed logins of weeks ago can't be brought back; the latest are kept.

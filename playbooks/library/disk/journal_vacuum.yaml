@@ -1,6 +1,6 @@
 metadata:
   name: journal_vacuum
-  version: "1.2.1"
+  version: "1.3.0"
   description: >
     The systemd journal takes too much of the disk: /var/log/journal has grown to gigabytes,
     journald warns that it reached its limit or suppresses messages, and the root or /var file
@@ -43,7 +43,7 @@ diagnose:
     type: file
     path: /var/log/journal/**/*.journal*
     expect: >-
-      incident.top_consumers[0].name.startsWith('/') &&
+      result.count > 0 && incident.top_consumers[0].name.startsWith('/') &&
       incident.top_consumers.all(c, !c.name.startsWith('/') || double(result.size_bytes) * 2.0 >= c.amount)
     timeout: 3500ms
     reason: The journal is at least half as much as the largest that lies on the disk.

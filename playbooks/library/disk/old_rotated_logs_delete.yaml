@@ -1,6 +1,6 @@
 metadata:
   name: old_rotated_logs_delete
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     A disk is full of rotated, compressed log files of past months that nothing prunes: app.log.57.gz, access.log-20240131.gz;
     disk usage is near 100 percent and writes fail with "No space left on device". Deletes those that are older than a month,
@@ -151,6 +151,20 @@ steps:
     argv: [find, "${params.directory}", -xdev, -maxdepth, "3", -type, f, -regextype, posix-extended, -regex, "${params.packed}", -mtime, "+14", -print, -delete]
     timeout: 4m
     fail_action: escalate
+  # RabbitMQ turns its publishers away while the disk is short, and looks at it only every few seconds.
+  - name: whether_an_erlang_node_runs
+    type: process
+    operation: count
+    match: { name: beam.smp }
+    fail_action: warn
+  - name: alarms_of_rabbitmq
+    type: command
+    when: steps.?whether_an_erlang_node_runs.?count.orValue(0) > 0
+    argv: [rabbitmq-diagnostics, -q, check_local_alarms]
+    expect_exit: [0, 69]
+    timeout_seconds: 20
+    fail_action: warn
+    reason: It may be another Erlang program, or in a container; then nothing more is asked of it.
 
 verification:
   - name: disk_has_room
@@ -160,5 +174,16 @@ verification:
     expect: result.used_percent < 90.0
     hold: 1s
     reason: If it is still full, something else fills it.
+  - name: rabbitmq_takes_messages_again
+    type: command
+    when: (steps.?alarms_of_rabbitmq.?stdout.orValue('') + steps.?alarms_of_rabbitmq.?stderr.orValue('')).contains('disk space alarm')
+    argv: [rabbitmq-diagnostics, -q, check_local_alarms]
+    expect_exit: [0, 69]
+    expect: "!(result.stdout + result.stderr).contains('disk space alarm')"
+    timeout_seconds: 20
+    retries: 15
+    retry_delay: 1s
+    fail_action: escalate
+    reason: Its own limit may want more room than there is now.
 
 no_rollback_reason: Old logs are gone; the record names them.

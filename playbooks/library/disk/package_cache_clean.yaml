@@ -1,6 +1,6 @@
 metadata:
   name: package_cache_clean
-  version: "1.2.1"
+  version: "1.3.0"
   description: >
     Downloaded packages fill the disk: /var/cache/apt/archives holds gigabytes of .deb files after
     upgrades, the root or /var file system runs low, and apt or unattended-upgrades fails with "You
@@ -32,7 +32,7 @@ diagnose:
     type: file
     path: /var/cache/apt/archives/**/*.deb
     expect: >-
-      incident.top_consumers[0].name.startsWith('/') &&
+      result.count > 0 && incident.top_consumers[0].name.startsWith('/') &&
       incident.top_consumers.all(c, !c.name.startsWith('/') || double(result.size_bytes) * 2.0 >= c.amount)
     timeout: 3500ms
     reason: Downloaded packages are at least half as much as the largest that lies on the disk.

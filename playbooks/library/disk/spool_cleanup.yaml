@@ -1,6 +1,6 @@
 metadata:
   name: spool_cleanup
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     A spool or queue directory keeps growing because what should empty it is gone: print jobs, fax,
     undelivered messages, uploads to be processed or crash reports wait under /var/spool for weeks,
@@ -76,6 +76,20 @@ steps:
     argv: [find, "${params.directory}", -xdev, -mindepth, "1", -maxdepth, "3", -type, f, -mtime, "+${params.older_than_days}", -delete]
     timeout: 10m
     fail_action: escalate
+  # RabbitMQ turns its publishers away while the disk is short, and looks at it only every few seconds.
+  - name: whether_an_erlang_node_runs
+    type: process
+    operation: count
+    match: { name: beam.smp }
+    fail_action: warn
+  - name: alarms_of_rabbitmq
+    type: command
+    when: steps.?whether_an_erlang_node_runs.?count.orValue(0) > 0
+    argv: [rabbitmq-diagnostics, -q, check_local_alarms]
+    expect_exit: [0, 69]
+    timeout_seconds: 20
+    fail_action: warn
+    reason: It may be another Erlang program, or in a container; then nothing more is asked of it.
 
 verification:
   - name: none_is_left
@@ -83,5 +97,16 @@ verification:
     argv: [find, "${params.directory}", -xdev, -mindepth, "1", -maxdepth, "3", -type, f, -mtime, "+${params.older_than_days}", -print, -quit]
     expect: result.stdout == ''
     timeout: 2m
+  - name: rabbitmq_takes_messages_again
+    type: command
+    when: (steps.?alarms_of_rabbitmq.?stdout.orValue('') + steps.?alarms_of_rabbitmq.?stderr.orValue('')).contains('disk space alarm')
+    argv: [rabbitmq-diagnostics, -q, check_local_alarms]
+    expect_exit: [0, 69]
+    expect: "!(result.stdout + result.stderr).contains('disk space alarm')"
+    timeout_seconds: 20
+    retries: 15
+    retry_delay: 1s
+    fail_action: escalate
+    reason: Its own limit may want more room than there is now.
 
 no_rollback_reason: Deleted entries can't be brought back, which is why a person is asked.

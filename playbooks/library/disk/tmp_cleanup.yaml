@@ -1,6 +1,6 @@
 metadata:
   name: tmp_cleanup
-  version: "1.3.3"
+  version: "1.4.0"
   description: >
     Temporary files fill the disk: /tmp or /var/tmp or a scratch directory holds leftovers of
     uploads, sorts, builds and crashed jobs, disk usage of that mount rises and programs fail with
@@ -50,7 +50,7 @@ diagnose:
     older_than: 1h
     min_bytes: 1MiB
     expect: >-
-      incident.top_consumers[0].name.startsWith('/') &&
+      result.count > 0 && incident.top_consumers[0].name.startsWith('/') &&
       incident.top_consumers.all(c, !c.name.startsWith('/') || double(result.size_bytes) * 2.0 >= c.amount)
     timeout: 3500ms
     reason: What nobody has written for an hour is at least half as much as the largest on the disk.

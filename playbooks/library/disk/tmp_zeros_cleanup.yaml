@@ -1,6 +1,6 @@
 metadata:
   name: tmp_zeros_cleanup
-  version: "1.3.3"
+  version: "1.4.0"
   description: >
     One large file of zeros fills /tmp, /var/tmp or a scratch directory: somebody measured a disk with
     `dd if=/dev/zero` or reserved room with fallocate and left speedtest.img, a test file, dummy, fill or
@@ -149,6 +149,20 @@ steps:
     timeout: 5m
     fail_action: escalate
     reason: Each is read to its end before it goes.
+  # RabbitMQ turns its publishers away while the disk is short, and looks at it only every few seconds.
+  - name: whether_an_erlang_node_runs
+    type: process
+    operation: count
+    match: { name: beam.smp }
+    fail_action: warn
+  - name: alarms_of_rabbitmq
+    type: command
+    when: steps.?whether_an_erlang_node_runs.?count.orValue(0) > 0
+    argv: [rabbitmq-diagnostics, -q, check_local_alarms]
+    expect_exit: [0, 69]
+    timeout_seconds: 20
+    fail_action: warn
+    reason: It may be another Erlang program, or in a container; then nothing more is asked of it.
 
 verification:
   - name: disk_has_room
@@ -158,5 +172,16 @@ verification:
     expect: result.used_percent == null || result.used_percent < 95.0
     fail_action: escalate
     reason: If it is still full, something else fills it.
+  - name: rabbitmq_takes_messages_again
+    type: command
+    when: (steps.?alarms_of_rabbitmq.?stdout.orValue('') + steps.?alarms_of_rabbitmq.?stderr.orValue('')).contains('disk space alarm')
+    argv: [rabbitmq-diagnostics, -q, check_local_alarms]
+    expect_exit: [0, 69]
+    expect: "!(result.stdout + result.stderr).contains('disk space alarm')"
+    timeout_seconds: 20
+    retries: 15
+    retry_delay: 1s
+    fail_action: escalate
+    reason: Its own limit may want more room than there is now.
 
 no_rollback_reason: Whoever wants as many zeros again has them in a moment.

@@ -1,6 +1,6 @@
 metadata:
   name: dns_resolver_restart
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     The local DNS resolver (unbound, dnsmasq) is gone or hangs: names do not resolve any more,
     "Temporary failure in name resolution" and "Could not resolve host" are logged everywhere on the
@@ -50,6 +50,13 @@ parameters:
     description: Whether it is unbound, which tells who above it does not answer.
     from: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).contains('unbound')"
     default: false
+  is_about_names:
+    type: boolean
+    description: Whether the service is a resolver, or somebody misses a name. A host without a name server finds none either.
+    from: >-
+      (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)unbound|dns|named|bind|resol') ||
+      incident.events.exists(e, e.message.matches('(?i)dns|resol|look ?up|nxdomain|servfail|name or service|no such host|getaddrinfo|ENOTFOUND|EAI_AGAIN'))
+    default: false
 
 diagnose:
   - name: the_host_asks_it_and_everybody_may_read_so
@@ -94,6 +101,7 @@ diagnose:
     argv: [timeout, "1.5", "${params.is_unbound ? ['unbound-control', 'dump_infra'] : ['getent', '-s', 'hosts:dns', 'hosts', 'localhost']}"]
     expect_exit: [0, 1, 2, 3, 124]
     expect: >-
+      result.exit == 2 && !params.is_about_names ? null :
       result.exit != 0 ? (result.stderr.contains('control-enable') ? null : true) :
       params.is_unbound && result.stdout.matches(' t(A|AAAA|other) ([2-9]|[1-9][0-9]+) ') || !params.is_unbound &&
       incident.events.exists(e, e.message.matches('(?i)(did not end within|time(d )?-?out|no answer|not answer|unreachable)'))

@@ -1,6 +1,6 @@
 metadata:
   name: time_sources_online
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     chronyd runs, and all of its time sources are offline: "0 sources online", "no source is online",
     "4 sources offline", "Can't synchronise: no selectable sources", the clock is not synchronised and
@@ -30,6 +30,7 @@ metadata:
 diagnose:
   - name: all_sources_are_offline
     type: command
+    weight: decisive
     argv: [chronyc, -n, activity]
     expect_exit: [0, 1]
     expect: result.stdout.matches('(?m)^0 sources online') && result.stdout.matches('(?m)^[1-9][0-9]* sources offline')

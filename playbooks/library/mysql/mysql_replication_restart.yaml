@@ -1,6 +1,6 @@
 metadata:
   name: mysql_replication_restart
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     A MySQL or MariaDB replica has stopped replicating: Slave_IO_Running or Slave_SQL_Running
     (Replica_IO_Running, Replica_SQL_Running) is No, Seconds_Behind_Master is NULL or grows, its
@@ -147,9 +147,15 @@ steps:
     fail_action: escalate
     reason: A thread that is still connecting waits out its retry time otherwise.
   - name: let_it_apply_what_waits
-    type: wait
+    type: command
     when: steps.a_thread_is_still_down.stdout.matches('(Slave|Replica)_SQL_Running:[ ]*No')
-    duration: 4s
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", 'SHOW REPLICA STATUS\G']
+    expect: result.stdout.matches('(Slave|Replica)_SQL_Running:[ ]*No|has read all relay log')
+    timeout_seconds: 10
+    retries: 20
+    retry_delay: 200ms
+    fail_action: warn
+    reason: Until it has stopped again or has nothing left to do; a long backlog is not waited for here.
   - name: look_again
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", 'SHOW REPLICA STATUS\G']

@@ -1,6 +1,6 @@
 metadata:
   name: network_interface_up
-  version: "1.5.0"
+  version: "1.6.0"
   description: >
     A network interface was taken down: "Interface eth1 is DOWN", operstate down, `ip link` shows it
     without UP, "Network is unreachable" or "No route to host" towards everything behind it, its
@@ -58,6 +58,7 @@ parameters:
 diagnose:
   - name: a_link_that_should_be_up_is_down
     type: command
+    weight: decisive
     when: params.interface == ''
     argv: [find, -L, /sys/class/net, /etc/systemd/network, /run/systemd/network, /etc/network, -maxdepth, "2",
       "(", -name, flags, -o, -name, "*.network", -o, -name, interfaces, ")", -exec, awk, "${params.closed}", "{}", +]

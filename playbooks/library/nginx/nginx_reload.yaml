@@ -1,6 +1,6 @@
 metadata:
   name: nginx_reload
-  version: "1.3.5"
+  version: "1.4.0"
   description: >
     nginx answers with 502 or 504, or serves a stale state, although its master process runs and
     the upstream is well: "connect() failed (111: Connection refused) while connecting to
@@ -82,12 +82,13 @@ diagnose:
       incident.events.exists(e, e.message.matches('it answers with HTTP status (40[34]|410|503)')) &&
       !incident.events.exists(e, e.message.matches('(?i)(HTTP status 50[24]|while connecting to upstream|upstream timed out|exited on signal)')) ||
       incident.events.exists(e, e.message.matches('^health check .* fails: its certificate')) &&
-      !incident.events.exists(e, e.message.matches('(?i)(HTTP status 50[24]|while connecting to upstream|upstream timed out|exited on signal)'))
+      !incident.events.exists(e, e.message.matches('(?i)(HTTP status 50[24]|while connecting to upstream|upstream timed out|exited on signal)')) ||
+      size(incident.events) > 0 && incident.events.all(e, e.message.matches('^health check .* fails: it answers with HTTP status 50[0157]'))
     condition: "false"
     reason: Many visitors that are served need no reload, nor does one make slow answers faster. Who may not use the
       upstream's socket may not after a reload either, and no reload makes a way to it, nor a page that is missing.
       503 is what somebody had nginx say, for maintenance or to bound requests, or what its upstream says; where
-      nginx can't reach that, it says 502 or 504. Whether there is a better certificate to be read is looked at by another.
+      nginx can't reach that, it says 502 or 504. Of a 500 of its own it would log why. Whether there is a better certificate to be read is looked at by another.
   - name: it_answers_whatever_it_says
     type: command
     weight: weak

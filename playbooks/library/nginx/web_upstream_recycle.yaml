@@ -1,6 +1,6 @@
 metadata:
   name: web_upstream_recycle
-  version: "1.5.1"
+  version: "1.6.0"
   description: >
     A web server or proxy answers with 502 Bad Gateway, 503 or 504 Gateway Timeout because the
     application behind it on the same host is down or hangs: "connect() failed (111: Connection
@@ -54,6 +54,11 @@ parameters:
     default: >-
       BEGIN { port = ARGV[1]; sub(/^.*:/, "", port); port = ":" port "([^0-9]|$)"; ARGV[1] = "" }
       { sub(/#.*/, "") } $0 ~ port { print "yes"; exit }
+  lasting:
+    type: text
+    description: A regular expression over what an application says that will not start the next time either.
+    default: >-
+      (?i)(syntax ?error|(invalid|bad|missing|unknown) (config|option|setting)|config[a-z]* (file )?(error|failed|invalid)|(ModuleNotFound|Import)Error|password authentication failed|access denied for user|failed to (load environment files|locate executable))
 
 diagnose:
   - name: probe_its_upstream_runs_here
@@ -166,6 +171,15 @@ pre_execution_checks:
     condition: >-
       !checks.?what_it_says.?stdout.orValue('').matches('(?i)[.](pid|lock|lck)[^a-z].{0,60}(exists|already running)')
     reason: It would trip over the same file again, which another playbook removes.
+  - name: it_would_not_fall_again
+    type: systemd_unit
+    unit: ${params.unit}
+    expect: >-
+      result.changed_settings == '' && !(result.fell_at_start && result.obstacle_gone == '' &&
+      checks.?what_it_says.?stdout.orValue('').matches(params.lasting))
+    timeout_seconds: 15
+    fail_action: escalate
+    reason: It ends right after each start, and somebody has changed its settings, or it blames what a restart leaves as it is.
   - name: it_loses_nothing_and_waits_for_nobody
     type: systemd_unit
     unit: ${params.unit}

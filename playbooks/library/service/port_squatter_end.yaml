@@ -1,6 +1,6 @@
 metadata:
   name: port_squatter_end
-  version: "1.0.3"
+  version: "1.1.0"
   description: >
     A service can't start because a program that somebody tried something out with holds its port:
     "bind() to 0.0.0.0:80 failed (98: Address already in use)", "still could not bind()", "systemd unit
@@ -185,8 +185,10 @@ steps:
   - name: end_it
     type: command
     argv: [kill, -TERM, "${checks.one_process_has_its_port.stdout.trim()}"]
+    expect_exit: [0, 1]
     timeout_seconds: 5
     fail_action: escalate
+    reason: It may have ended by itself meanwhile; whether it is gone tells the next step.
   - name: the_port_is_free
     type: command
     argv: [ss, --tcp, --listening, --numeric, --processes, --no-header]

@@ -1,6 +1,6 @@
 metadata:
   name: service_restart
-  version: "1.25.0"
+  version: "1.26.0"
   description: >
     A service hangs, has crashed or does not answer: its health check fails or times out, the
     process is gone, stopped or deadlocked, connection refused or 502 and 503 come back, and
@@ -91,7 +91,7 @@ parameters:
     default: (?m)^(postgres|postmaster|mariadbd|mysqld|mongod|redis-|valkey-|memcached|beam|nats-server|java|etcd|influxd|clickhouse|cockroach|docker-proxy|pgbouncer|pgpool|haproxy|proxysql)
   passes_on:
     type: boolean
-    description: Whether it passes on what it is asked, so that 502, 503, 504 and silence may be those of who is behind it.
+    description: Whether it passes on what it is asked, so that its errors and its silence may be those of who is behind it.
     from: >-
       (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' +
       service.?name.orValue('')).matches('(?i)(haproxy|nginx|envoy|traefik|varnish)')
@@ -225,7 +225,7 @@ diagnose:
       !incident.events.exists(e, e.message.matches('(?i)(syntax error in|unknown (keyword|directive)|invalid (option|config)|bad
       config|config[a-z]* (file )?(test )?(error|failed|invalid)|errors? (found )?in (the )?config|password authentication failed|access denied for
       user|login was refused|^health check .* fails: cannot assign requested address)')) && (result.exit != 0 && !(params.passes_on && result.exit == 28) || (result.stderr.matches('(40[89]|4[1-9][0-9]|5[0-9][0-9])$') &&
-      !(params.passes_on && result.stderr.matches('50[234]$')) &&
+      !(params.passes_on && result.stderr.matches('5[0-9][0-9]$')) &&
       !result.stdout.matches(params.unreachable) && !result.stdout.matches(params.unhelped) &&
       !result.stdout.matches(params.answered_badly) &&
       !incident.events.exists(e, e.message.matches('(?i)(password authentication failed|authentication failed|access

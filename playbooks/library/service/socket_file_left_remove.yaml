@@ -1,6 +1,6 @@
 metadata:
   name: socket_file_left_remove
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     A service that listens on a Unix socket does not start again after it was killed, since its old socket file is still there: "OSError: [Errno 98]
     Address already in use", "listen EADDRINUSE: address already in use /run/shop/shop.sock", "listen unix /run/shop/shop.sock: bind: address already in
@@ -62,6 +62,12 @@ diagnose:
     argv: [journalctl, --unit, "${params.unit}", --lines=40, --since=-15min, --output=cat, --quiet, --no-pager]
     expect: "result.stdout.matches('(?i)(:[0-9]{2,5}: (bind: )?address already in use|address already in use[^\\n]*:[0-9]{2,5}([^0-9]|$)|port [0-9]+|listen on [^\\n]*interface|left-?over process|remains running after)') ? false : null"
     timeout: 3500ms
+  - name: nobody_else_has_its_port
+    type: command
+    when: has(service.port)
+    argv: [ss, --tcp, --listening, --numeric, --processes, --no-header, "sport = :${service.port}"]
+    expect: "result.stdout == '' || result.stdout.matches('\"(systemd|nginx|haproxy|apache2|httpd|caddy)\"') ? null : false"
+    reason: Its port may also be that of a proxy before its socket.
 
 pre_execution_checks:
   - name: not_in_maintenance
@@ -118,7 +124,6 @@ pre_execution_checks:
     expect_exit: [0, 1]
     expect: result.stdout != ''
     timeout_seconds: 15
-    fail_action: escalate
     reason: Where it has none, a port is meant.
   - name: the_one_that_is_left
     type: command

@@ -1,6 +1,6 @@
 metadata:
   name: started_by_hand_end
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     A service can't start because a copy of itself that somebody started by hand still runs and holds its port:
     "OSError: [Errno 98] Address already in use", "EADDRINUSE", "systemd unit shop.service failed: result exit-code",
@@ -169,8 +169,10 @@ steps:
   - name: end_it
     type: command
     argv: [kill, -TERM, "${checks.one_process_has_its_port.stdout.trim()}"]
+    expect_exit: [0, 1]
     timeout_seconds: 5
     fail_action: escalate
+    reason: It may have ended by itself meanwhile; whether it is gone tells the next step.
   - name: the_port_is_free
     type: command
     argv: [ss, --tcp, --listening, --numeric, --processes, --no-header]

@@ -1,6 +1,6 @@
 metadata:
   name: systemd_failed_reset
-  version: "1.6.0"
+  version: "1.7.0"
   description: >
     A systemd unit is in failed state and systemd has given up on it: "Start request repeated too
     quickly", "Failed with result exit-code", "start-limit-hit", "systemd unit shop.service failed:
@@ -74,7 +74,7 @@ diagnose:
   - name: systemd_has_given_up
     type: systemd_unit
     unit: ${params.unit}
-    expect: result.active_state == 'failed' && (result.restarts >= 3 || result.result == 'start-limit-hit')
+    expect: result.active_state == 'failed' && (result.?restarts.orValue(0) >= 3 || result.result == 'start-limit-hit')
     timeout: 3500ms
   - name: it_was_started_too_often
     type: command
@@ -85,7 +85,7 @@ diagnose:
   - name: its_journal_blames_nothing_else
     type: command
     argv: [journalctl, --unit, "${params.unit}", --lines=100, --reverse, --since=-1h, --output=cat, --quiet, --no-pager]
-    expect: "!result.stdout.matches('(?i)(status=21[67]/(group|user)|level=error err=.?unexpected EOF|left-?over process|password authentication failed|access denied for user|login was refused|syntax error|(unknown|unrecognized) (keyword|directive|option|variable|field|parameter|argument|configuration)|illegal argument|invalid (option|config|value)|bad config|config[a-z]* (file )?(test )?(error|failed|invalid)|errors? (found )?in (the )?config|address already in use|(pid|lock) ?file .*exists|[.](pid|lock|lck)[^a-z].{0,60}exists|already locked|(seems|is) already running|(another|other) (instance|process|copy) .*running|invalid permissions|not writable|permission denied([^ ]| [^f]|$))') && !incident.events.exists(e, e.message.matches('(?i)(password authentication failed|access denied for user|login was refused|syntax error|(unknown|unrecognized) (keyword|directive|option|variable|field|parameter|argument|configuration)|illegal argument|invalid (option|config|value)|bad config|config[a-z]* (file )?(test )?(error|failed|invalid)|errors? (found )?in (the )?config|address already in use|(pid|lock) ?file .*exists|[.](pid|lock|lck)[^a-z].{0,60}exists|already locked|(seems|is) already running|(another|other) (instance|process|copy) .*running|invalid permissions|not writable|permission denied([^ ]| [^f]|$))'))"
+    expect: "!result.stdout.matches('(?i)(status=21[67]/(group|user)|failed to (load environment files|locate executable)|level=error err=.?unexpected EOF|left-?over process|password authentication failed|access denied for user|login was refused|syntax error|(unknown|unrecognized) (keyword|directive|option|variable|field|parameter|argument|configuration)|illegal argument|invalid (option|config|value)|bad config|config[a-z]* (file )?(test )?(error|failed|invalid)|errors? (found )?in (the )?config|address already in use|(pid|lock) ?file .*exists|[.](pid|lock|lck)[^a-z].{0,60}exists|already locked|(seems|is) already running|(another|other) (instance|process|copy) .*running|invalid permissions|not writable|permission denied([^ ]| [^f]|$))') && !incident.events.exists(e, e.message.matches('(?i)(password authentication failed|access denied for user|login was refused|syntax error|(unknown|unrecognized) (keyword|directive|option|variable|field|parameter|argument|configuration)|illegal argument|invalid (option|config|value)|bad config|config[a-z]* (file )?(test )?(error|failed|invalid)|errors? (found )?in (the )?config|address already in use|(pid|lock) ?file .*exists|[.](pid|lock|lck)[^a-z].{0,60}exists|already locked|(seems|is) already running|(another|other) (instance|process|copy) .*running|invalid permissions|not writable|permission denied([^ ]| [^f]|$))'))"
     timeout: 3500ms
   - name: its_log_blames_nothing_else
     type: command

@@ -1,6 +1,6 @@
 metadata:
   name: systemd_socket_restart
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     A socket unit of systemd has failed and nobody listens any more: connection refused although the
     service is only started on demand, "systemd unit shop.socket failed: result
@@ -32,7 +32,7 @@ parameters:
   socket:
     type: text
     description: The socket unit, configured as `socket` of the service or told by systemd.
-    from: "has(service.socket) ? service.socket : service.name.endsWith('.socket') ? service.name : service.name + '.socket'"
+    from: "has(service.socket) ? service.socket : service.?unit.orValue('').endsWith('.socket') ? service.unit : service.name.endsWith('.socket') ? service.name : service.name + '.socket'"
     pattern: "[A-Za-z0-9_.@:-]+\\.socket"
 
 diagnose:

@@ -1,6 +1,6 @@
 metadata:
   name: unit_directory_create
-  version: "1.0.1"
+  version: "1.1.0"
   description: >
     A service does not start any more, since a directory that its unit names is gone: "Failed to set up mount namespacing:
     /var/cache/shop: No such file or directory", "Failed at step NAMESPACE spawning", "status=226/NAMESPACE", "Changing to
@@ -47,6 +47,11 @@ diagnose:
     type: command
     argv: [journalctl, --unit, "${params.unit}", --lines=20, --reverse, --since=-15min, --output=cat, --quiet, --no-pager]
     expect: "result.stdout.matches('(?i)(step (NAMESPACE|CHDIR)|mount namespacing|working directory failed)[^\\n]*no such file or directory')"
+    timeout: 3500ms
+  - name: it_has_not_come_back
+    type: systemd_unit
+    unit: ${params.unit}
+    expect: "result.obstacle_gone == '' ? null : false"
     timeout: 3500ms
 
 pre_execution_checks:

@@ -126,8 +126,10 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
     ActionShape {
         kind: "systemd_unit",
         about: "A systemd unit. Result: `{active_state, sub_state, load_state, result, restarts, main_pid}`; a \
-                check also has `fell_at_start` (it ended with an error within 10 s of its last start) and \
-                `changed_settings`, the path of a file that was changed since it last ran well, or an empty text.",
+                check also has `fell_at_start` (it ended with an error within 10 s of its last start), \
+                `changed_settings`, the path of a file that was changed since it last ran well, or an empty text, \
+                and `obstacle_gone`, the path that it missed or might not open when it failed, if that has been \
+                put back or given other rights since, or an empty text.",
         fields: &[
             must("unit", Want::Template, "Its name."),
             may(

@@ -1,6 +1,6 @@
 //! What may pass by itself, or has not shown yet what it is: nobody is disturbed for it at once.
 
-use hale_model::{Anomaly, Direction, Incident, Reading};
+use hale_model::{Anomaly, Direction, EventSource, Incident, Reading};
 
 /// What came and went so often is told at once.
 const OFTEN: u32 = 3;
@@ -20,8 +20,16 @@ const STATES: &[&str] = &[
     "process.instances",
 ];
 
-/// Whether nothing but values out of the ordinary speaks of it: nothing was logged, no check fails, and
-/// nothing is near its end.
+/// What a server logs of a client that has left early, as a proxy's health check does once it has read the status.
+const LEFT: &[&str] = &["connection reset by peer", "broken pipe"];
+/// What Python logs before it says what the error is.
+const PREAMBLES: &[&str] = &[
+    "exception occurred during processing of request",
+    "traceback (most recent call last)",
+];
+
+/// Whether nothing but values out of the ordinary speaks of it: nothing was logged but that a client has left, no
+/// check fails, and nothing is near its end.
 pub(super) fn may_pass(incident: &Incident) -> bool {
     let is_deviation = |a: &Anomaly| {
         let r = &a.reading;
@@ -29,7 +37,25 @@ pub(super) fn may_pass(incident: &Incident) -> bool {
         has_room(r) && r.seconds_to_limit.is_none() && !is_state
     };
     let is_new = incident.recurrence_30d < OFTEN;
-    is_new && incident.events.is_empty() && incident.anomalies.iter().all(is_deviation)
+    let logged = incident.events.iter();
+    let logged = logged.map(|e| (e.source == EventSource::Log).then_some(&*e.message));
+    let is_quiet = logged
+        .collect::<Option<Vec<_>>>()
+        .is_some_and(|l| clients_left(&l));
+    is_new && is_quiet && incident.anomalies.iter().all(is_deviation)
+}
+
+/// Whether these lines, if there are any, tell of nothing else.
+fn clients_left(lines: &[&str]) -> bool {
+    let says = |line: &str, words: &[&str]| {
+        let line = line.to_ascii_lowercase();
+        words.iter().any(|w| line.contains(w))
+    };
+    let mut errors = lines
+        .iter()
+        .filter(|line| !says(line, PREAMBLES))
+        .peekable();
+    lines.is_empty() || errors.peek().is_some() && errors.all(|line| says(line, LEFT))
 }
 
 /// Whether all that speaks of it is on its way to its end, and not there yet.
@@ -49,4 +75,18 @@ fn has_room(r: &Reading) -> bool {
             Direction::Below => share > 1.0 - ENOUGH_ROOM,
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_that_left_is_no_news_and_any_other_error_is() {
+        let traceback = "Traceback (most recent call last):";
+        let reset = "ConnectionResetError: [Errno 104] Connection reset by peer";
+        assert!(clients_left(&[]) && clients_left(&[traceback, reset]));
+        assert!(!clients_left(&[traceback]));
+        assert!(!clients_left(&[traceback, reset, "KeyError: 'price'"]));
+    }
 }

@@ -99,3 +99,11 @@ fn the_general_restart_is_no_rival_of_a_restart_for_a_reason_and_is_one_of_other
     assert!(is_joined("memory_leak_restart"));
     assert!(!is_joined("conntrack_table_expand"));
 }
+
+#[test]
+fn two_reasons_to_restart_a_service_are_no_rivals_and_one_to_restart_another_is() {
+    let told = "check mail_queue fails: the queue has 40 messages and 0 consumers";
+    let is_joined = |other| are_joined("mailer", told, ["subscriber_restart", other]);
+    assert!(is_joined("worker_stands_still_restart"));
+    assert!(!is_joined("web_upstream_recycle"));
+}

@@ -61,7 +61,7 @@ pub(super) async fn tell(unit: &str, shown: &str, state: &mut Map<String, Value>
     );
 }
 
-fn property<'a>(shown: &'a str, name: &str) -> Option<&'a str> {
+pub(super) fn property<'a>(shown: &'a str, name: &str) -> Option<&'a str> {
     let mut values = shown.lines().filter_map(|l| l.split_once('='));
     values.find(|(found, _)| *found == name).map(|(_, v)| v)
 }
@@ -123,7 +123,7 @@ async fn last_runs(
 }
 
 /// A time as the journal writes it, in seconds since the epoch.
-fn at_second(at: f64) -> Option<SystemTime> {
+pub(super) fn at_second(at: f64) -> Option<SystemTime> {
     SystemTime::UNIX_EPOCH.checked_add(Duration::try_from_secs_f64(at).ok()?)
 }
 

@@ -14,6 +14,7 @@ mod last_run;
 mod log_check;
 mod may_restart;
 mod metric_check;
+mod obstacle;
 mod packages;
 mod process;
 mod settling;

@@ -1,7 +1,7 @@
 //! `systemd_unit`: a unit of the host's service manager, through `systemctl`.
 
 use super::command::{self, Wanted};
-use super::{Stop, Tried, kept_down, last_run, may_restart, process};
+use super::{Stop, Tried, kept_down, last_run, may_restart, obstacle, process};
 use crate::run::ActionResult;
 use hale_model::StepStatus;
 use hale_playbooks::language::UnitOperation;
@@ -75,7 +75,11 @@ pub(super) async fn run(
         }
     }
     let wanted = match verb {
-        None => format!("--property={PROPERTIES},{}", last_run::PROPERTIES),
+        None => format!(
+            "--property={PROPERTIES},{},{}",
+            last_run::PROPERTIES,
+            obstacle::PROPERTIES
+        ),
         Some(_) => format!("--property={PROPERTIES}"),
     };
     let mut is_settled = verb.is_some();
@@ -95,7 +99,7 @@ pub(super) async fn run(
         }
         if verb.is_none() {
             let said = shown.result.get("stdout").and_then(Value::as_str);
-            last_run::tell(unit, said.unwrap_or_default(), &mut state, stop.clone()).await;
+            tell_of_its_fall(unit, said.unwrap_or_default(), &mut state, &stop).await;
         }
         let active = state
             .get("active_state")
@@ -118,6 +122,19 @@ pub(super) async fn run(
             () = stop.asked() => return Ok(ActionResult::interrupted()),
         }
     }
+}
+
+/// Adds what only a check tells: how its last run went, and `obstacle_gone`, a path or nothing.
+async fn tell_of_its_fall(unit: &str, shown: &str, state: &mut Map<String, Value>, stop: &Stop) {
+    last_run::tell(unit, shown, state, stop.clone()).await;
+    let is = |name: &str, value: Value| state.get(name) == Some(&value);
+    let could_not_start = is("fell_at_start", true.into()) || is("result", "resources".into());
+    let mut gone = None;
+    if could_not_start && is("active_state", "failed".into()) {
+        gone = obstacle::gone(unit, shown, stop.clone()).await;
+    }
+    let gone = gone.map(|path| path.to_string_lossy().into_owned());
+    state.insert("obstacle_gone".into(), gone.unwrap_or_default().into());
 }
 
 fn says(told: &ActionResult, words: &str) -> bool {

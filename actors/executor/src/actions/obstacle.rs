@@ -1,0 +1,182 @@
+//! Whether what kept a unit from starting has gone since: a file that was away during a deployment is back, and
+//! systemd, whose tries were over in a second or two, does not know.
+
+use super::last_run::{at_second, property};
+use super::{Stop, command};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+/// What `systemctl show` has to tell for it, beside [`super::last_run::PROPERTIES`].
+pub(super) const PROPERTIES: &str = "WorkingDirectory";
+/// What a program says of a path that is not there, or not for it.
+const COMPLAINTS: [&str; 4] = [
+    "no such file or directory",
+    "enoent",
+    "permission denied",
+    "eacces",
+];
+/// Where systemd puts a unit's file systems together, and so names what it misses.
+const STAGES: [&str; 2] = ["/run/systemd/unit-root", "/run/systemd/mount-rootfs"];
+
+/// The path that a failed unit complained of last, if that has come back or was given other rights since.
+pub(super) async fn gone(unit: &str, shown: &str, stop: Stop) -> Option<PathBuf> {
+    let argv = [
+        "journalctl",
+        "--unit",
+        unit,
+        "--lines=80",
+        "--since=-1d",
+        "--reverse",
+        "--output=short-unix",
+        "--quiet",
+        "--no-pager",
+    ];
+    let argv = argv.map(str::to_owned).to_vec();
+    let said = command::run(command::Wanted::of(argv), &[0], stop).await;
+    let (at, paths) = last_complaint(said.result.get("stdout")?.as_str()?, shown)?;
+    let look = tokio::task::spawn_blocking(move || mended_since(at, paths));
+    look.await.ok().flatten()
+}
+
+/// When it last complained of paths in its last attempt to start, and of which. The newest line comes first.
+fn last_complaint(journal: &str, shown: &str) -> Option<(SystemTime, Vec<PathBuf>)> {
+    // Each attempt ends with its result; so does systemd's refusal of another, which is none.
+    let mut attempts = journal.split(": Failed with result").skip(1);
+    let attempt = attempts.find(|a| !a.contains("Start request repeated too quickly"))?;
+    attempt.lines().find_map(|line| {
+        let (at, said) = line.split_once(' ')?;
+        let lower = said.to_ascii_lowercase();
+        COMPLAINTS.iter().find(|words| lower.contains(*words))?;
+        // systemd says what failed at each step twice, and only in the earlier line for what.
+        if said.contains("Failed at step ") {
+            return None;
+        }
+        let paths = if said.contains("working directory failed") {
+            paths_in(property(shown, "WorkingDirectory")?)
+        } else if said.contains("Failed to load environment files") {
+            let needed = |l: &&str| l.starts_with("EnvironmentFiles=") && l.ends_with("=no)");
+            shown.lines().filter(needed).flat_map(paths_in).collect()
+        } else {
+            paths_in(said)
+        };
+        let at = at_second(at.parse().ok()?)?;
+        (!paths.is_empty()).then_some((at, paths))
+    })
+}
+
+fn paths_in(text: &str) -> Vec<PathBuf> {
+    let words = text.split(|c: char| !c.is_alphanumeric() && !"/._-@+".contains(c));
+    let paths = words.filter(|word| word.starts_with('/') && word.len() > 1);
+    let unstaged = |path: &str| {
+        let path = path.trim_end_matches('.');
+        let inside = STAGES.iter().find_map(|stage| path.strip_prefix(stage));
+        PathBuf::from(inside.unwrap_or(path))
+    };
+    paths.map(unstaged).collect()
+}
+
+/// The first of them that was mended after a time, if none is still missing.
+fn mended_since(then: SystemTime, paths: Vec<PathBuf>) -> Option<PathBuf> {
+    let is_mended = |path: &Path| path.ancestors().any(|part| is_another(part, then));
+    // What it wanted to make itself lacked only its directory.
+    let is_in_reach =
+        |path: &PathBuf| path.exists() || path.parent().is_some_and(|d| is_another(d, then));
+    let are_all_there = paths.iter().all(is_in_reach);
+    paths.into_iter().find(|p| are_all_there && is_mended(p))
+}
+
+/// Whether it was made, moved here or given other rights after a time. That something was written into it, which
+/// changes its status too (inode(7)), says nothing.
+fn is_another(path: &Path, then: SystemTime) -> bool {
+    let Ok(found) = path.symlink_metadata() else {
+        return false;
+    };
+    let seconds = u64::try_from(found.ctime()).unwrap_or(0);
+    let nanoseconds = u32::try_from(found.ctime_nsec()).unwrap_or(0);
+    let changed = SystemTime::UNIX_EPOCH + Duration::new(seconds, nanoseconds);
+    let is_new = found.created().is_ok_and(|at| at > then);
+    is_new || changed > then && found.modified().is_ok_and(|at| at < changed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+    use std::os::unix::fs::PermissionsExt;
+
+    const GIVEN_UP: &str = "9.0 h systemd[1]: Failed to start shop.service.\n\
+        9.0 h systemd[1]: shop.service: Failed with result 'exit-code'.\n\
+        9.0 h systemd[1]: shop.service: Start request repeated too quickly.\n\
+        8.0 h systemd[1]: shop.service: Failed with result 'exit-code'.\n";
+    const BEFORE: &str = "6.0 h systemd[1]: shop.service: Failed with result 'exit-code'.\n\
+        5.0 h shop[7]: open /etc/former.ini: no such file or directory\n";
+
+    fn complaint(said: &str) -> Option<Vec<PathBuf>> {
+        let shown = "WorkingDirectory=!/srv/shop\nEnvironmentFiles=/etc/may (ignore_errors=yes)\n\
+            EnvironmentFiles=/etc/must (ignore_errors=no)\n";
+        let (at, paths) = last_complaint(&format!("{GIVEN_UP}{said}\n{BEFORE}"), shown)?;
+        assert_eq!(Some(at), at_second(7.0));
+        Some(paths)
+    }
+
+    #[test]
+    fn the_last_attempt_names_what_it_missed() {
+        let names = |said: &str, paths: &[&str]| {
+            let paths = paths.iter().map(PathBuf::from).collect();
+            assert_eq!(complaint(said), Some(paths), "{said}");
+        };
+        names(
+            "7.0 h python3[8]: /usr/bin/python3: can't open file '/opt/a.py': [Errno 2] No such file or directory",
+            &["/usr/bin/python3", "/opt/a.py"],
+        );
+        names(
+            "7.5 h (shop)[8]: shop.service: Failed at step CHDIR spawning /opt/shop: No such file or directory\n\
+             7.0 h (shop)[8]: shop.service: Changing to the requested working directory failed: No such file or directory",
+            &["/srv/shop"],
+        );
+        names(
+            "7.0 h systemd[1]: shop.service: Failed to load environment files: No such file or directory",
+            &["/etc/must"],
+        );
+        names(
+            "7.0 h (shop)[8]: Failed to set up mount namespacing: /run/systemd/unit-root/srv/x: No such file or directory",
+            &["/srv/x"],
+        );
+        assert_eq!(complaint("7.0 h shop[8]: /etc/a.ini: syntax error"), None);
+        assert_eq!(last_complaint("", ""), None);
+    }
+
+    /// A time that is after all that was done, and before what is done next, by the coarse clock of file systems.
+    fn meanwhile() -> SystemTime {
+        std::thread::sleep(Duration::from_millis(30));
+        let now = SystemTime::now();
+        std::thread::sleep(Duration::from_millis(30));
+        now
+    }
+
+    #[test]
+    fn what_is_put_back_or_opened_is_mended_and_what_is_written_beside_it_is_not() {
+        let home = tempfile::tempdir().unwrap();
+        let [away, data] = ["away", "data"].map(|name| home.path().join(name));
+        let [file, unborn] = ["settings", "log"].map(|name| data.join(name));
+        let is_mended = |then, path: &PathBuf| mended_since(then, vec![path.clone()]).is_some();
+        fs::create_dir(&away).unwrap();
+        fs::write(away.join("settings"), "").unwrap();
+
+        let then = meanwhile();
+        assert!(!is_mended(then, &file));
+        fs::rename(&away, &data).unwrap();
+        assert!(is_mended(then, &file) && is_mended(then, &unborn));
+        assert_eq!(mended_since(then, vec![file.clone(), away]), None);
+
+        let then = meanwhile();
+        fs::write(data.join("other"), "").unwrap();
+        fs::write(&file, "more").unwrap();
+        assert!(!is_mended(then, &file) && !is_mended(then, &unborn));
+
+        let then = meanwhile();
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
+        assert!(is_mended(then, &file));
+    }
+}
