@@ -139,7 +139,7 @@ pre_execution_checks:
     type: command
     argv: [find, "${params.directory}", -maxdepth, "2", -type, f, -size, "+127k", -regextype, posix-extended,
       -iregex, ".*(payment|invoice|billing|ledger|journal|transaction|accounting|booking|receipt|compliance|evidence|medical|patient|consent|contract).*[.]log([.-][0-9]+)?",
-      -exec, env, LC_ALL=C, grep, -L, -i, -E, "debug|info|notice|warn|error|fail|fatal|trace|exception|timeout|timed out|refused|http/", "{}", ";"]
+      -exec, env, LC_ALL=C, grep, -L, -i, -E, "debug|info|notice|warn|error|fail|fatal|trace|exception|timeout|timed out|refused|http/|(^|[ \"])(GET|HEAD) /", "{}", ";"]
     expect_exit: [0, 1]
     expect: result.stdout == ''
     timeout_seconds: 20

@@ -17,6 +17,7 @@ metadata:
       - { metric: system.disk_free_bytes, direction: below }
       - { metric: disk.directory_bytes, direction: above }
     logs:
+      - "no space left on device"
       - "^(log files|\\S+[.]gz) [0-9.]+ [kMGT]?B under "
   max_route: execute
   scope: host

@@ -101,7 +101,7 @@ diagnose:
     argv: [timeout, "1.5", "${params.is_unbound ? ['unbound-control', 'dump_infra'] : ['getent', '-s', 'hosts:dns', 'hosts', 'localhost']}"]
     expect_exit: [0, 1, 2, 3, 124]
     expect: >-
-      result.exit == 2 && !params.is_about_names ? null :
+      !params.is_about_names ? false :
       result.exit != 0 ? (result.stderr.contains('control-enable') ? null : true) :
       params.is_unbound && result.stdout.matches(' t(A|AAAA|other) ([2-9]|[1-9][0-9]+) ') || !params.is_unbound &&
       incident.events.exists(e, e.message.matches('(?i)(did not end within|time(d )?-?out|no answer|not answer|unreachable)'))

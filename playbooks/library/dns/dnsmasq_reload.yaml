@@ -1,6 +1,6 @@
 metadata:
   name: dnsmasq_reload
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     dnsmasq answers, and with an old address: what it tells for a name is stale, is not what /etc/hosts
     or the zone says by now, "expected 10.0.0.6 but got 10.0.0.5", because it read its hosts files as it
@@ -87,6 +87,12 @@ steps:
     fail_action: escalate
 
 verification:
+  - name: it_still_runs
+    type: process
+    match: { name: dnsmasq }
+    operation: count
+    expect: result.count > 0
+    hold: 2s
   - name: its_answers_are_right
     type: metric_check
     series: check.state{check="${params.check}"}
@@ -94,11 +100,5 @@ verification:
     max_age: 1m
     retries: 40
     retry_delay: 1s
-  - name: it_still_runs
-    type: process
-    match: { name: dnsmasq }
-    operation: count
-    expect: result.count > 0
-    hold: 2s
 
 no_rollback_reason: Its files and the zones say what is right; what it had in its cache is asked for anew.

@@ -1,6 +1,6 @@
 metadata:
   name: log_shipper_reads_old_file
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     A log shipper, forwarder or tailer reads on in a log that was turned: since logrotate renamed or deleted
     the file nothing more is shipped, "no log line was shipped for 300 seconds", the collector gets nothing
@@ -143,6 +143,11 @@ steps:
     fail_action: escalate
 
 verification:
+  - name: its_unit_stays_active
+    type: systemd_unit
+    unit: ${service.unit}
+    expect_state: active
+    hold: 2s
   - name: the_check_is_content
     type: metric_check
     series: >-
@@ -151,10 +156,5 @@ verification:
     max_age: 10m
     retries: 60
     retry_delay: 2s
-  - name: its_unit_stays_active
-    type: systemd_unit
-    unit: ${service.unit}
-    expect_state: active
-    hold: 2s
 
 no_rollback_reason: A shipper that read a file which nobody writes has nothing to go back to.

@@ -1,6 +1,6 @@
 metadata:
   name: log_shipper_restart
-  version: "1.3.0"
+  version: "1.4.0"
   description: >
     Log messages no longer arrive: the log daemon or shipper (rsyslog, syslog-ng, Fluent Bit,
     Fluentd, Filebeat, Promtail, Vector, Logstash) was killed, is stopped or hangs, /var/log/syslog
@@ -167,16 +167,6 @@ verification:
     min_count: 1
     retries: 20
     retry_delay: 500ms
-  - name: its_check_is_content
-    type: metric_check
-    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
-    series: >-
-      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
-    condition: value == 0.0
-    max_age: 10m
-    retries: 60
-    retry_delay: 1s
-    reason: It may look at another file, or at what arrives elsewhere.
   - name: its_unit_stays_active
     type: systemd_unit
     when: params.unit != ''
@@ -192,5 +182,15 @@ verification:
     retries: 10
     retry_delay: 500ms
     hold: 2s
+  - name: its_check_is_content
+    type: metric_check
+    when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1s
+    reason: It may look at another file, or at what arrives elsewhere.
 
 no_rollback_reason: A restart can't be undone; if it does not come back, a person is told.

@@ -1,6 +1,6 @@
 metadata:
   name: rsyslog_past_emptied_log
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     rsyslog ships nothing more of a log that was emptied: since logrotate turned it with `copytruncate` no log line
     has reached the log server, while rsyslog runs without an error. It waits at the place that it had reached in the
@@ -190,6 +190,11 @@ steps:
     timeout_seconds: 60
 
 verification:
+  - name: its_unit_stays_active
+    type: systemd_unit
+    unit: ${service.unit}
+    expect_state: active
+    hold: 1s
   - name: the_check_is_content
     type: metric_check
     series: >-
@@ -198,11 +203,6 @@ verification:
     max_age: 10m
     retries: 60
     retry_delay: 1s
-  - name: its_unit_stays_active
-    type: systemd_unit
-    unit: ${service.unit}
-    expect_state: active
-    hold: 1s
 
 rollback:
   - name: start_it_as_it_was

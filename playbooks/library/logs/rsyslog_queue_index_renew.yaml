@@ -1,6 +1,6 @@
 metadata:
   name: rsyslog_queue_index_renew
-  version: "1.0.1"
+  version: "1.1.0"
   description: >
     rsyslog forwards nothing more since the host crashed, lost its power or had a full disk, though it runs and the
     log server answers: no log line arrives, "error starting up action queue", "error starting up disk queue, using
@@ -174,6 +174,11 @@ steps:
     timeout_seconds: 60
 
 verification:
+  - name: its_unit_stays_active
+    type: systemd_unit
+    unit: ${service.unit}
+    expect_state: active
+    hold: 1s
   - name: the_check_is_content
     type: metric_check
     series: >-
@@ -182,11 +187,6 @@ verification:
     max_age: 10m
     retries: 60
     retry_delay: 1s
-  - name: its_unit_stays_active
-    type: systemd_unit
-    unit: ${service.unit}
-    expect_state: active
-    hold: 1s
 
 rollback:
   # Without any index rsyslog begins a new queue, and writes over the files of this one.

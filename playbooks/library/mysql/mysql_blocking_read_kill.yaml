@@ -1,6 +1,6 @@
 metadata:
   name: mysql_blocking_read_kill
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     Writes to MySQL or MariaDB hang or fail with "Lock wait timeout exceeded; try restarting transaction" behind a slow
     report that is still running: a SELECT with LOCK IN SHARE MODE or FOR UPDATE holds the rows, one over a MyISAM table
@@ -65,8 +65,8 @@ parameters:
       EXISTS (SELECT 1 FROM information_schema.tables x, information_schema.processlist w
       LEFT JOIN information_schema.innodb_trx v ON v.trx_mysql_thread_id = w.id
       WHERE w.time <= p.time AND (v.trx_state = 'LOCK WAIT' AND t.trx_rows_locked > 0
-      OR w.state = 'Waiting for table level lock'
-      OR w.state = 'Waiting for table metadata lock' AND w.info RLIKE '^[[:space:]]*(ALTER TABLE|CREATE INDEX)')
+      OR w.state IN ('Waiting for table level lock', 'Waiting for table flush')
+      OR w.state = 'Waiting for table metadata lock' AND w.info RLIKE '^[[:space:]]*(ALTER TABLE|CREATE INDEX|FLUSH TABLE)')
       AND (x.table_schema = p.db OR LOCATE(x.table_schema, p.info)) AND (x.table_schema = w.db OR LOCATE(x.table_schema, w.info))
       AND FIND_IN_SET(x.table_name, REGEXP_REPLACE(p.info, '[^[:alnum:]_]+', ','))
       AND FIND_IN_SET(x.table_name, REGEXP_REPLACE(w.info, '[^[:alnum:]_]+', ',')))
@@ -141,7 +141,7 @@ verification:
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", --batch, --skip-column-names]
     stdin: |
       SELECT COUNT(*) FROM information_schema.processlist w LEFT JOIN information_schema.innodb_trx v ON v.trx_mysql_thread_id = w.id
-      WHERE w.time >= 1 AND (v.trx_state = 'LOCK WAIT' OR w.state LIKE 'Waiting for table%lock');
+      WHERE w.time >= 1 AND (v.trx_state = 'LOCK WAIT' OR w.state LIKE 'Waiting for table%');
     expect: result.stdout.trim() == '0'
     timeout_seconds: 10
     retries: 15

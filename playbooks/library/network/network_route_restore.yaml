@@ -1,6 +1,6 @@
 metadata:
   name: network_route_restore
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     A network link flapped: the interface went down and came up again, and its static routes did not come back.
     "Network is unreachable" or "No route to host" is told of hosts behind a gateway, although the link is up and has
@@ -86,6 +86,13 @@ steps:
     reason: One that somebody has added meanwhile is refused, and stays as he made it.
 
 verification:
+  - name: it_answers
+    type: http_check
+    when: has(service.health_url)
+    url: ${service.health_url}
+    retries: 10
+    retry_delay: 1s
+    hold: 2s
   - name: the_check_is_content
     type: metric_check
     when: "incident.events.exists(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))"
@@ -95,12 +102,5 @@ verification:
     max_age: 10m
     retries: 40
     retry_delay: 1s
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    retries: 10
-    retry_delay: 1s
-    hold: 2s
 
 no_rollback_reason: They are the routes that the host had; if the gateway is gone as well, they lead nowhere as before.

@@ -1,6 +1,6 @@
 metadata:
   name: busy_service_restart
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     A check of a service's CPU usage is critical: "CPU CRITICAL - the service takes 99% CPU", it has used a whole
     core for minutes while there is little for it to do, as when a worker is caught in an endless loop, and yet it
@@ -167,14 +167,6 @@ steps:
     fail_action: escalate
 
 verification:
-  - name: the_check_is_content
-    type: metric_check
-    series: >-
-      check.state{check="${incident.events.filter(e, e.message.matches('(?i)^check [a-z0-9_.-]+ fails:.*[^a-z]cpu([^a-z]|$)'))[0].origin}"}
-    condition: value == 0.0
-    max_age: 10m
-    retries: 60
-    retry_delay: 1s
   - name: its_unit_stays_active
     type: systemd_unit
     unit: ${service.unit}
@@ -188,5 +180,13 @@ verification:
     retries: 20
     retry_delay: 500ms
     hold: 2s
+  - name: the_check_is_content
+    type: metric_check
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('(?i)^check [a-z0-9_.-]+ fails:.*[^a-z]cpu([^a-z]|$)'))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 1s
 
 no_rollback_reason: A restarted service can't be un-restarted; it runs as it did before it was so busy.

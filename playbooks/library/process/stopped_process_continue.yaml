@@ -1,6 +1,6 @@
 metadata:
   name: stopped_process_continue
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     A service hangs because its process was stopped by a signal and never continued: "health check of
     shop fails: no answer within 2s" or "its process is stopped", latency is high, state T in ps,
@@ -167,7 +167,7 @@ verification:
     condition: value == 0.0
     max_age: 10m
     retries: 30
-    hold: 5s
+    hold: 2s
     fail_action: warn
     reason: The stop is seen sooner than the backlog that it causes. A check that fails now may also be of another service.
 

@@ -1,6 +1,6 @@
 metadata:
   name: queue_consumer_unsubscribed
-  version: "1.0.0"
+  version: "1.1.0"
   description: >
     The check of a worker fails since messages, orders or jobs pile up in its RabbitMQ queue: "CRITICAL: 400 messages wait in
     queue orders", the queue depth is high. The broker says that this queue has no consumer, and the worker runs idle: it lost its
@@ -167,6 +167,11 @@ steps:
     fail_action: escalate
 
 verification:
+  - name: its_unit_stays_active
+    type: systemd_unit
+    unit: ${service.unit}
+    expect_state: active
+    hold: 2s
   - name: the_check_is_content
     type: metric_check
     series: >-
@@ -176,10 +181,5 @@ verification:
     timeout: 2s
     retries: 60
     retry_delay: 5s
-  - name: its_unit_stays_active
-    type: systemd_unit
-    unit: ${service.unit}
-    expect_state: active
-    hold: 2s
 
 no_rollback_reason: It held no message and did nothing.

@@ -1,6 +1,6 @@
 metadata:
   name: queue_consumer_waits_in_vain
-  version: "1.4.0"
+  version: "1.5.0"
   description: >
     Messages, orders or jobs pile up in a RabbitMQ queue: "CRITICAL: 340 messages wait in orders, 1 consumers". The
     consumer is alive and connected, logs nothing and takes no more: in the middle of a message it has asked another
@@ -272,6 +272,11 @@ steps:
     fail_action: escalate
 
 verification:
+  - name: its_unit_stays_active
+    type: systemd_unit
+    unit: ${service.unit}
+    expect_state: active
+    hold: 2s
   - name: the_check_is_content
     type: metric_check
     series: >-
@@ -280,10 +285,5 @@ verification:
     max_age: 10m
     retries: 60
     retry_delay: 5s
-  - name: its_unit_stays_active
-    type: systemd_unit
-    unit: ${service.unit}
-    expect_state: active
-    hold: 2s
 
 no_rollback_reason: The broker hands the message that it had to the consumer again; it did nothing else.

@@ -1,6 +1,6 @@
 metadata:
   name: subscriber_restart
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     A worker is alive, its unit is active and its health check is fine, and yet nobody takes what is sent to it over
     a message broker (NATS, Redis, RabbitMQ, MQTT): "no responders available for request", "no subscribers", "nobody
@@ -166,14 +166,6 @@ steps:
     fail_action: escalate
 
 verification:
-  - name: the_check_is_content
-    type: metric_check
-    series: >-
-      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
-    condition: value == 0.0
-    max_age: 10m
-    retries: 60
-    retry_delay: 5s
   - name: its_unit_stays_active
     type: systemd_unit
     unit: ${service.unit}
@@ -187,5 +179,13 @@ verification:
     retries: 20
     retry_delay: 500ms
     hold: 2s
+  - name: the_check_is_content
+    type: metric_check
+    series: >-
+      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: '))[0].origin}"}
+    condition: value == 0.0
+    max_age: 10m
+    retries: 60
+    retry_delay: 5s
 
 no_rollback_reason: A worker that nobody reached has nothing to go back to.

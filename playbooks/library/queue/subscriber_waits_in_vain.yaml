@@ -1,6 +1,6 @@
 metadata:
   name: subscriber_waits_in_vain
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     A worker that gets its jobs or requests from NATS answers no more: "nats: timeout", "no reply from the service", "request
     timed out", jobs stay undone. It is alive and subscribed, logs nothing, and does not even read what the broker
@@ -260,6 +260,11 @@ steps:
     fail_action: escalate
 
 verification:
+  - name: its_unit_stays_active
+    type: systemd_unit
+    unit: ${service.unit}
+    expect_state: active
+    hold: 2s
   - name: the_check_is_content
     type: metric_check
     series: >-
@@ -268,10 +273,5 @@ verification:
     max_age: 10m
     retries: 60
     retry_delay: 5s
-  - name: its_unit_stays_active
-    type: systemd_unit
-    unit: ${service.unit}
-    expect_state: active
-    hold: 2s
 
 no_rollback_reason: Whoever asked it has given up long ago, and JetStream hands what was not acknowledged out again.

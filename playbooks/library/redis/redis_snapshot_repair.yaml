@@ -1,6 +1,6 @@
 metadata:
   name: redis_snapshot_repair
-  version: "1.1.0"
+  version: "1.2.0"
   description: >
     Redis refuses writes since its snapshots fail: "MISCONF Redis is configured to save RDB
     snapshots, but it's currently unable to persist to disk", "Background saving error", "Failed
@@ -58,6 +58,12 @@ parameters:
     default: 10
     min: 0
     max: 10080
+  mount:
+    type: text
+    description: The file system that the incident is about, if it is about one.
+    from: incident.labels.mount
+    default: ""
+    pattern: "(/[A-Za-z0-9_.@/-]*)?"
 
 diagnose:
   - name: its_last_save_failed
@@ -65,6 +71,14 @@ diagnose:
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey|keydb|dragonfly)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"
     argv: [timeout, "1", redis-cli, "${params.connect}", --raw, INFO, persistence]
     expect: result.stdout.contains('rdb_last_bgsave_status:err')
+  - name: nothing_else_fills_its_disk
+    type: command
+    when: >-
+      params.mount != '' && size(incident.top_consumers) > 0 &&
+      incident.top_consumers[0].name.matches('/(logs?|tmp|crash|coredumps?)(/|$)')
+    argv: [df, --output=pcent, "${params.mount}"]
+    expect: "result.stdout.matches('(9[89]|100)%') ? false : null"
+    reason: Room has to be made first, by a playbook that knows what may go.
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -74,7 +74,10 @@ diagnose:
   - name: systemd_has_given_up
     type: systemd_unit
     unit: ${params.unit}
-    expect: result.active_state == 'failed' && (result.?restarts.orValue(0) >= 3 || result.result == 'start-limit-hit')
+    expect: >-
+      result.active_state == 'failed' && (result.result == 'start-limit-hit' || !has(result.restarts) || result.restarts >= 3) ?
+      (has(result.restarts) || result.result == 'start-limit-hit' ? true : null) : false
+    reason: Only services are started again by systemd; of a mount that failed once this tells nothing.
     timeout: 3500ms
   - name: it_was_started_too_often
     type: command

@@ -1,6 +1,6 @@
 metadata:
   name: cert_reload
-  version: "1.7.0"
+  version: "1.8.0"
   description: >
     A server still shows its old TLS certificate, which has expired or soon will, although a renewed
     one is on disk already: "certificate has expired" or "expires in 2 days" is told by clients and
@@ -496,18 +496,6 @@ steps:
     expect_state: active
     timeout_seconds: 90
     fail_action: escalate
-  - name: the_check_looks_again
-    type: metric_check
-    when: params.certificate == 'none' && params.health_check == 'none'
-    series: >-
-      check.state{check="${incident.events.filter(e, e.message.matches('^check [A-Za-z0-9_.-]+ fails: ') &&
-      e.message.matches('(?i)certificate'))[0].origin}"}
-    condition: value == 0.0
-    max_age: 10m
-    retries: 20
-    retry_delay: 500ms
-    fail_action: warn
-    reason: One that looks seldom is waited for afterwards.
 
 verification:
   - name: new_connections_get_the_new_one

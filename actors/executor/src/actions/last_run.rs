@@ -66,7 +66,7 @@ pub(super) fn property<'a>(shown: &'a str, name: &str) -> Option<&'a str> {
     values.find(|(found, _)| *found == name).map(|(_, v)| v)
 }
 
-fn fell_at_start(shown: &str) -> bool {
+pub(super) fn fell_at_start(shown: &str) -> bool {
     let number = |name: &str| property(shown, name)?.parse::<u64>().ok();
     let began = number("ExecMainStartTimestampMonotonic");
     let ended = number("ExecMainExitTimestampMonotonic");

@@ -1,7 +1,7 @@
 //! Whether what kept a unit from starting has gone since: a file that was away during a deployment is back, and
 //! systemd, whose tries were over in a second or two, does not know.
 
-use super::last_run::{at_second, property};
+use super::last_run::{at_second, fell_at_start, property};
 use super::{Stop, command};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -21,6 +21,10 @@ const STAGES: [&str; 2] = ["/run/systemd/unit-root", "/run/systemd/mount-rootfs"
 
 /// The path that a failed unit complained of last, if that has come back or was given other rights since.
 pub(super) async fn gone(unit: &str, shown: &str, stop: Stop) -> Option<PathBuf> {
+    let could_not_start = fell_at_start(shown) || property(shown, "Result") == Some("resources");
+    if !could_not_start || property(shown, "ActiveState") != Some("failed") {
+        return None;
+    }
     let argv = [
         "journalctl",
         "--unit",

@@ -126,13 +126,10 @@ pub(super) async fn run(
 
 /// Adds what only a check tells: how its last run went, and `obstacle_gone`, a path or nothing.
 async fn tell_of_its_fall(unit: &str, shown: &str, state: &mut Map<String, Value>, stop: &Stop) {
-    last_run::tell(unit, shown, state, stop.clone()).await;
-    let is = |name: &str, value: Value| state.get(name) == Some(&value);
-    let could_not_start = is("fell_at_start", true.into()) || is("result", "resources".into());
-    let mut gone = None;
-    if could_not_start && is("active_state", "failed".into()) {
-        gone = obstacle::gone(unit, shown, stop.clone()).await;
-    }
+    let (_, gone) = tokio::join!(
+        last_run::tell(unit, shown, state, stop.clone()),
+        obstacle::gone(unit, shown, stop.clone())
+    );
     let gone = gone.map(|path| path.to_string_lossy().into_owned());
     state.insert("obstacle_gone".into(), gone.unwrap_or_default().into());
 }

@@ -99,7 +99,9 @@ impl Check {
             Err(why) => (State::Unknown, why, vec![]),
         };
         let name = self.config.name.as_str();
+        // From its beginning, as the rounds are counted: else what takes a tenth of a second would miss the next.
         let soon = (took * 4).max(LEAST_USUAL).min(self.interval);
+        let soon = soon.mul_f64(0.9).saturating_sub(took);
         let series = |metric: &str| SeriesKey::new(metric).with("check", name);
         let of = |sample: Sample| match &self.config.service {
             Some(service) => sample.of(service),
@@ -117,7 +119,7 @@ impl Check {
         }
         // So that its end is seen soon, and a longer work of its own is no burden.
         if matches!(state, State::Warning | State::Critical) {
-            self.due = Instant::now() + soon.mul_f64(0.9);
+            self.due = Instant::now() + soon;
         }
         let (number, level) = match state {
             State::Fine => (0.0, None),
