@@ -15,7 +15,7 @@ const CLOSE: f64 = 0.3;
 /// Those that do a part of what a restart does: a stopped process goes on, a cache is emptied.
 const PARTS_OF_A_RESTART: [&str; 2] = ["stopped_process_continue", "dns_cache_flush"];
 
-/// Gives the first of the playbooks, which are in their order and stay in it, the shares of its like.
+/// Gives the first of the playbooks, which come the likeliest first, the shares of its like.
 pub(crate) fn join(entries: &[Entry], playbooks: &mut [Candidate]) {
     join_general_and_parts(entries, playbooks);
     join_reasons(entries, playbooks);

@@ -166,6 +166,13 @@ steps:
     timeout_seconds: 20
     fail_action: warn
     reason: It may be another Erlang program, or in a container; then nothing more is asked of it.
+  # Redis refuses writes until a snapshot has succeeded, and may not try another for an hour.
+  - name: have_redis_save_again
+    type: command
+    when: "incident.events.exists(e, e.message.matches('rdb_last_bgsave_status:err|Background saving error'))"
+    argv: [timeout, "3", redis-cli, "${has(service.redis_connect) ? service.redis_connect : ['-p', string(service.?port.orValue(6379))]}", --raw, BGSAVE]
+    timeout_seconds: 5
+    fail_action: warn
 
 verification:
   - name: disk_has_room
@@ -186,5 +193,13 @@ verification:
     retry_delay: 1s
     fail_action: escalate
     reason: Its own limit may want more room than there is now.
+  - name: redis_takes_writes_again
+    type: command
+    when: steps.?have_redis_save_again.?stdout.orValue('').matches('(?i)background sav')
+    argv: [timeout, "3", redis-cli, "${has(service.redis_connect) ? service.redis_connect : ['-p', string(service.?port.orValue(6379))]}", --raw, INFO, persistence]
+    expect: result.stdout.contains('rdb_last_bgsave_status:ok')
+    timeout_seconds: 5
+    retries: 60
+    fail_action: escalate
 
 no_rollback_reason: Old logs are gone; the record names them.

@@ -62,7 +62,7 @@ parameters:
     default: >-
       (?i)(connection (to \S+ )?(was )?refused|ECONNREFUSED|no route to host|EHOSTUNREACH|(network|host) is
       unreachable|ENETUNREACH|(:[0-9]+|[0-9]([.][0-9]+){3}|[a-z0-9-]([.][a-z0-9-]+)+|upstream|gateway)
-      (is |was )?unreachable|not reachable|(connect(ion)?( attempt| to \S+)?|urlopen error) timed out|connect
+      (is |was )?unreachable|not reachable|(connect(ion)?( attempt| to \S+)?|urlopen error) timed out|time-?out connecting to|connect
       ?time-?out|connection timeout to host|ETIMEDOUT|OpenTimeout|dial tcp .*time-?out|failed: timeout expired|failed to connect to [^\n]{1,80} after
       [0-9]+ ?ms|name or service not known|name resolution|no such
       host|\bENOTFOUND|EAI_AGAIN|(resolve|translate) host|(connect|reach)[^\n]{0,80}(invalid argument|EINVAL))
@@ -390,6 +390,11 @@ pre_execution_checks:
     type: condition
     condition: incident.recurrence <= params.max_recurrence
     fail_action: escalate
+  - name: nobody_has_paused_it
+    type: condition
+    condition: "!incident.events.exists(e, e.message.matches('Paused (frontend|proxy) '))"
+    fail_action: escalate
+    reason: HAProxy says so when it is told to at its socket; a restart would open what somebody has closed.
   - name: its_configuration_passes_its_own_test
     type: command
     argv: [timeout, "20", nice, "${params.config_test}"]

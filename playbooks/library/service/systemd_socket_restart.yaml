@@ -79,11 +79,18 @@ steps:
     operation: reset_failed
     timeout_seconds: 30
     fail_action: warn
-  - name: let_the_burst_pass
-    type: wait
+  - name: for_how_long_it_counts
+    type: command
     when: checks.what_it_triggers.stdout == ''
-    duration: 3s
-    reason: One that starts a process for each connection counts them for two seconds, and would fail again.
+    argv: [systemctl, show, --property=TriggerLimitIntervalUSec, --value, --, "${params.socket}"]
+    timeout_seconds: 10
+    fail_action: warn
+  - name: let_the_burst_pass
+    type: command
+    when: checks.what_it_triggers.stdout == ''
+    argv: [sleep, "${steps.?for_how_long_it_counts.?stdout.orValue('').matches('^[0-9]{1,2}s$') ? steps.for_how_long_it_counts.stdout : steps.?for_how_long_it_counts.?stdout.orValue('').contains('min') ? '60s' : '2s'}"]
+    timeout_seconds: 120
+    reason: One that starts a process for each connection goes on counting them, for two seconds as a rule, and would fail again.
   - name: forget_the_sockets_failure
     type: systemd_unit
     unit: ${params.socket}

@@ -48,7 +48,10 @@ fn last_complaint(journal: &str, shown: &str) -> Option<(SystemTime, Vec<PathBuf
     // Each attempt ends with its result; so does systemd's refusal of another, which is none.
     let mut attempts = journal.split(": Failed with result").skip(1);
     let attempt = attempts.find(|a| !a.contains("Start request repeated too quickly"))?;
-    attempt.lines().find_map(|line| {
+    // What it said in a run before, which ended well, is nothing to go by.
+    let has_ended = |line: &str| line.contains(": Stopped ") || line.contains(": Deactivated ");
+    let mut lines = attempt.lines().take_while(|line| !has_ended(line));
+    lines.find_map(|line| {
         let (at, said) = line.split_once(' ')?;
         let lower = said.to_ascii_lowercase();
         COMPLAINTS.iter().find(|words| lower.contains(*words))?;
@@ -148,6 +151,9 @@ mod tests {
             &["/srv/x"],
         );
         assert_eq!(complaint("7.0 h shop[8]: /etc/a.ini: syntax error"), None);
+        let earlier =
+            "7.0 h systemd[1]: Stopped shop.service.\n6.5 h shop[7]: /srv/a: Permission denied";
+        assert_eq!(complaint(earlier), None);
         assert_eq!(last_complaint("", ""), None);
     }
 
