@@ -1,6 +1,6 @@
 metadata:
   name: backup_job_retry
-  version: "1.6.0"
+  version: "1.7.0"
   description: >
     The last backup failed or is too old, and what made it fail has passed: the newest snapshot or
     archive is older than it may be, the backup unit failed, it was killed, the target could not be
@@ -339,7 +339,8 @@ steps:
     timeout: 1h
     retries: 1
     retry_delay: 30s
-    fail_action: escalate
+    fail_action: warn
+    reason: If it fails again the verification says so, and a playbook for what it complains of now may follow.
 
 verification:
   - name: there_is_a_new_backup
