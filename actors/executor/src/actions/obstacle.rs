@@ -158,15 +158,15 @@ mod tests {
     }
 
     /// A time that is after all that was done, and before what is done next, by the coarse clock of file systems.
-    fn meanwhile() -> SystemTime {
-        std::thread::sleep(Duration::from_millis(30));
+    async fn meanwhile() -> SystemTime {
+        tokio::time::sleep(Duration::from_millis(30)).await;
         let now = SystemTime::now();
-        std::thread::sleep(Duration::from_millis(30));
+        tokio::time::sleep(Duration::from_millis(30)).await;
         now
     }
 
-    #[test]
-    fn what_is_put_back_or_opened_is_mended_and_what_is_written_beside_it_is_not() {
+    #[tokio::test]
+    async fn what_is_put_back_or_opened_is_mended_and_what_is_written_beside_it_is_not() {
         let home = tempfile::tempdir().unwrap();
         let [away, data] = ["away", "data"].map(|name| home.path().join(name));
         let [file, unborn] = ["settings", "log"].map(|name| data.join(name));
@@ -174,18 +174,18 @@ mod tests {
         fs::create_dir(&away).unwrap();
         fs::write(away.join("settings"), "").unwrap();
 
-        let then = meanwhile();
+        let then = meanwhile().await;
         assert!(!is_mended(then, &file));
         fs::rename(&away, &data).unwrap();
         assert!(is_mended(then, &file) && is_mended(then, &unborn));
         assert_eq!(mended_since(then, vec![file.clone(), away]), None);
 
-        let then = meanwhile();
+        let then = meanwhile().await;
         fs::write(data.join("other"), "").unwrap();
         fs::write(&file, "more").unwrap();
         assert!(!is_mended(then, &file) && !is_mended(then, &unborn));
 
-        let then = meanwhile();
+        let then = meanwhile().await;
         fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
         assert!(is_mended(then, &file));
     }
