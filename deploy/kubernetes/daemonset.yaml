@@ -48,7 +48,7 @@ spec:
       terminationGracePeriodSeconds: 60
       containers:
         - name: hale
-          image: hale:0.5.0
+          image: hale:0.6.0
           args: [node, --config, /etc/hale/hale.toml, --data-dir, /var/lib/hale]
           env:
             - name: HALE_HOST

@@ -18,10 +18,12 @@ pub mod happening;
 pub mod id;
 pub mod incident;
 pub mod ledger;
+pub mod mode;
 pub mod planted;
 pub mod port;
 pub mod reading;
 pub mod record;
+pub mod redact;
 pub mod series;
 pub mod time;
 pub mod wire;
@@ -34,6 +36,7 @@ pub use id::{
     ApprovalId, ExecutionId, Fence, HostName, IncidentId, PlaybookName, ServiceName, TokenId,
 };
 pub use incident::{Consumer, Incident, IncidentState};
+pub use mode::NodeMode;
 pub use reading::{Anomaly, BaselineStats, Direction, Observed, Reading, Severity};
 pub use series::{Batch, Bounds, Event, EventSource, Harm, Level, Sample, SeriesKey, SeriesKind};
 pub use time::Timestamp;

@@ -1,6 +1,7 @@
 //! What a host says about itself: samples of series, and events.
 
 use crate::id::{HostName, ServiceName};
+use crate::redact;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -46,6 +47,21 @@ impl SeriesKey {
                 .labels
                 .iter()
                 .all(|(k, v)| k.len().max(v.len()) <= MAX_LABEL_BYTES)
+    }
+
+    /// Returns whether a metric, or a glob over metrics, counts log lines.
+    pub fn is_derived_from_logs(metric: &str) -> bool {
+        metric.starts_with("log.")
+    }
+
+    /// Removes secrets and personal data from its name and labels.
+    pub fn redact(&mut self) {
+        redact::in_place(&mut self.metric);
+        for (name, value) in &mut self.labels {
+            if let Some(redacted) = redact::field(name, value.as_str().into()).as_str() {
+                redacted.clone_into(value);
+            }
+        }
     }
 
     /// Reads what [`fmt::Display`] writes. `None` if it is malformed.

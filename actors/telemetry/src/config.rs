@@ -379,7 +379,7 @@ impl Secret {
 
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(crate::mask::MASK)
+        f.write_str(hale_model::redact::MASK)
     }
 }
 

@@ -2,10 +2,11 @@
 
 use crate::jobs;
 use crate::limits::Drops;
-use crate::mask::mask;
 use crate::severity;
 use crate::template::{self, Book};
-use hale_model::{Event, EventSource, Harm, Level, Sample, SeriesKey, ServiceName, Timestamp};
+use hale_model::{
+    Event, EventSource, Harm, Level, Sample, SeriesKey, ServiceName, Timestamp, redact,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The longest message an event carries, in bytes.
@@ -85,14 +86,14 @@ impl Folder {
             && self.jobs.len() < MAX_JOBS
         {
             // Masked whole: half a secret is not recognised as one.
-            let mut name = mask(job).into_owned();
+            let mut name = redact::text(job).into_owned();
             template::truncate(&mut name, jobs::MAX_NAME_BYTES);
             self.jobs.insert(name);
         }
         if parsed.continues || parsed.level < origin.min_level {
             return;
         }
-        let masked = mask(&parsed.message);
+        let masked = redact::text(&parsed.message);
         let template = self.book.name(&masked);
         if template == template::OVERFLOW {
             self.drops.add("templates", 1);

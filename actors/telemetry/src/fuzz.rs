@@ -8,9 +8,9 @@ use crate::fold::{Folder, MAX_MESSAGE_BYTES, Origin};
 use crate::lines::Splitter;
 use crate::sensors::{health, kernel, redis};
 use crate::template::MAX_TEMPLATE_BYTES;
-use crate::{Span, mask, severity, snapshot, statsd};
+use crate::{Span, severity, snapshot, statsd};
 use hale_hostile::Parser;
-use hale_model::{HostName, Level, ServiceName, Timestamp};
+use hale_model::{HostName, Level, ServiceName, Timestamp, redact};
 
 /// All of them.
 pub const PARSERS: &[Parser] = &[
@@ -109,9 +109,9 @@ fn log(bytes: &[u8]) {
     let mut folder = Folder::new(16, 16);
     for line in &whole {
         let parsed = severity::parse(line);
-        let masked = mask::mask(&parsed.message);
-        // What was masked once has nothing left to mask.
-        assert!(mask::mask(&masked).len() <= masked.len() + mask::MASK.len());
+        let masked = redact::text(&parsed.message);
+        // Redacted text has nothing left to redact.
+        assert!(redact::text(&masked).len() <= masked.len() + redact::MASK.len());
         folder.take(&origin, line, Timestamp::from_secs(1));
     }
     let (_, events, _) = folder.flush();

@@ -16,7 +16,6 @@ pub mod fuzz;
 pub mod jobs;
 pub mod limits;
 pub mod lines;
-pub mod mask;
 mod plugin;
 pub mod rates;
 pub mod sensors;

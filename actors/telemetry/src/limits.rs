@@ -77,6 +77,12 @@ impl Gate {
 
     /// The samples that may pass. What may not is counted in `drops`.
     pub fn admit(&mut self, mut samples: Vec<Sample>, drops: &mut Drops) -> Vec<Sample> {
+        for sample in &mut samples {
+            // Clients choose the names and tags of StatsD series.
+            if !self.known.contains_key(&sample.series) {
+                sample.series.redact();
+            }
+        }
         samples.retain(|sample| match self.refuse(sample) {
             Some(reason) => {
                 drops.add(reason, 1);

@@ -25,7 +25,7 @@ pub mod units;
 pub mod walk;
 
 use crate::limits::Drops;
-use crate::{mask, template};
+use crate::template;
 use hale_model::{Consumer, Event, EventSource, Level, Sample, ServiceName, Timestamp};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -196,7 +196,7 @@ pub(crate) fn event(
     message: &str,
     origin: &str,
 ) -> Event {
-    let mut message = mask::mask(message).into_owned();
+    let mut message = hale_model::redact::text(message).into_owned();
     template::truncate(&mut message, crate::fold::MAX_MESSAGE_BYTES);
     Event {
         at,

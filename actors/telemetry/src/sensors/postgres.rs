@@ -76,7 +76,7 @@ impl Postgres {
     pub fn new(config: PostgresConfig, evidence: Arc<Evidence>) -> Self {
         let at = format!("postgresql at {}:{}", config.host, config.port);
         let origin = config.name.clone().unwrap_or(match &config.url {
-            Some(url) => crate::mask::mask(url.reveal()).into_owned(),
+            Some(url) => hale_model::redact::text(url.reveal()).into_owned(),
             None => at,
         });
         Self {
