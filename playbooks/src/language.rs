@@ -36,6 +36,10 @@ pub struct Playbook {
     /// How far it is proven.
     #[serde(skip_serializing_if = "Proof::is_linted")]
     pub proof: Proof,
+    /// How much its steps can change. Like `reverses` and `measures`, this decides who may start a
+    /// run and not what the run does, so it is not part of the digest.
+    #[serde(skip)]
+    pub impact: Impact,
     /// Typed parameters.
     pub parameters: Vec<Parameter>,
     /// What is looked at on the host, before anything is decided, to tell whether it fits.
@@ -119,6 +123,27 @@ impl Proof {
     }
 }
 
+/// How much a playbook or step can change.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Impact {
+    /// Restarts or reloads a failed service, frees space held by logs, caches and core dumps, ends
+    /// idle stateless sessions, or retries a job that is safe to repeat.
+    Routine,
+    /// Anything else.
+    #[default]
+    Change,
+}
+
+impl Impact {
+    /// Returns its name in playbooks and responses.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Routine => "routine",
+            Self::Change => "change",
+        }
+    }
+}
+
 /// How much a probe's finding says.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -144,6 +169,9 @@ pub struct Probe {
     /// Left out where it is false, so that it is no part of the digests of playbooks that do without it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ripens: bool,
+    /// Whether a match is a measurement of the fault on the system itself, independent of log text.
+    #[serde(skip)]
+    pub measures: bool,
 }
 
 /// What is leased while a playbook runs.
@@ -245,6 +273,12 @@ pub struct Step {
     pub hold: Duration,
     /// In rollback: the step it undoes. None: it runs whenever anything is undone.
     pub undoes: Option<String>,
+    /// `change` marks a step of a `routine` playbook that is not routine.
+    #[serde(skip)]
+    pub impact: Option<Impact>,
+    /// The withdrawal that it reverses, where its arguments do not show that.
+    #[serde(skip)]
+    pub reverses: Option<String>,
 }
 
 /// What a unit is told.

@@ -7,6 +7,7 @@
 //! that comes with the binary is [`library`].
 
 mod check;
+pub mod effects;
 pub mod expr;
 mod finding;
 #[cfg(any(test, fuzzing))]
@@ -16,6 +17,7 @@ mod library;
 mod node;
 mod quantity;
 mod relations;
+mod safety;
 mod schema;
 mod settle;
 mod shape;
@@ -24,8 +26,8 @@ mod typed;
 pub use expr::{Env, EvalError, Expr, Template};
 pub use finding::{Finding, FindingSeverity, Place};
 pub use language::{
-    Action, FailAction, Parameter, ParameterType, Playbook, Probe, Proof, ScopeKind, SeriesPattern,
-    Signature, Step, Weight,
+    Action, FailAction, Impact, Parameter, ParameterType, Playbook, Probe, Proof, ScopeKind,
+    SeriesPattern, Signature, Step, Weight,
 };
 pub use library::library;
 pub use node::MAX_PLAYBOOK_BYTES;
@@ -112,7 +114,10 @@ fn look(file: &str, text: &str) -> (Option<Playbook>, Vec<Finding>) {
         return (None, findings.sorted());
     }
     let playbook = match typed::playbook(&root) {
-        Ok(playbook) => Some(playbook),
+        Ok(playbook) => {
+            safety::check(&playbook, &root, &mut findings);
+            Some(playbook)
+        }
         Err(why) => {
             findings.error(root.at, why, "correct it");
             None

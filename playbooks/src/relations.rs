@@ -214,6 +214,17 @@ fn probes(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
             findings.error(weight.at, "only a probe has a weight", instead);
         }
     }
+    for (field, section) in [
+        ("measures", DIAGNOSE),
+        ("impact", "steps"),
+        ("reverses", "steps"),
+    ] {
+        let misplaced = steps.iter().filter(|step| step.section != section);
+        for node in misplaced.filter_map(|step| step.node.get(field)) {
+            let message = format!("`{field}` applies only in `{section}`");
+            findings.error(node.at, message, "remove it");
+        }
+    }
     let all = root.get(DIAGNOSE).map_or(&[][..], Node::items);
     if all.len() > MAX_PROBES {
         let message = format!("it has {} probes, the most is {MAX_PROBES}", all.len());

@@ -180,6 +180,11 @@ const METADATA: &[Field] = &[
         "How far it is proven. `linted`, the default, asks until it has earned more; `proven`: a test caused the real fault and saw it resolved.",
     ),
     may(
+        "impact",
+        Want::OneOf(&["routine", "change"]),
+        "How much its steps can change. In `safe` mode a `change`, the default, needs approval until it has earned autonomy.",
+    ),
+    may(
         "references",
         Want::List(&LINE),
         "Where the procedure comes from.",
@@ -321,6 +326,21 @@ pub(crate) const COMMON: &[Field] = &[
         "ripens",
         Want::Bool,
         "In diagnose: time alone may bring about what it looks for, so it looks again while the incident lasts.",
+    ),
+    may(
+        "measures",
+        Want::Bool,
+        "In diagnose: a match measures the fault on the system itself, independent of log text.",
+    ),
+    may(
+        "impact",
+        Want::OneOf(&["change"]),
+        "In steps: marks a conditional step of a `routine` playbook as a change.",
+    ),
+    may(
+        "reverses",
+        LINE,
+        "In steps: the state that it reverses, if that arises only on request: `replay is paused`. It then needs approval in every mode.",
     ),
     may(
         "undoes",

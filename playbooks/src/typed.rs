@@ -5,8 +5,9 @@
 use crate::check::bytes_of;
 use crate::expr::{Expr, Template};
 use crate::language::{
-    Action, FailAction, FileOperation, Parameter, ParameterType, Playbook, Probe, ProcessMatch,
-    ProcessOperation, Proof, ScopeKind, SeriesPattern, Signature, Step, UnitOperation, Weight,
+    Action, FailAction, FileOperation, Impact, Parameter, ParameterType, Playbook, Probe,
+    ProcessMatch, ProcessOperation, Proof, ScopeKind, SeriesPattern, Signature, Step,
+    UnitOperation, Weight,
 };
 use crate::node::{Kind, Node};
 use crate::quantity;
@@ -68,6 +69,7 @@ pub(crate) fn playbook(root: &Node) -> Result<Playbook, String> {
             Some("proven") => Proof::Proven,
             _ => Proof::Linted,
         },
+        impact: impact(meta).unwrap_or_default(),
         diagnose: probes(root)?,
         parameters: root
             .get("parameters")
@@ -162,6 +164,7 @@ fn probes(root: &Node) -> Result<Vec<Probe>, String> {
             step,
             weight,
             ripens,
+            measures: flag(node, "measures").unwrap_or(false),
         })
     };
     let items = root.get("diagnose").map_or(&[][..], Node::items);
@@ -195,6 +198,15 @@ fn step(node: &Node, habits: Habits) -> Result<Step, String> {
         retry_delay: span(node, "retry_delay").unwrap_or(Duration::from_secs(1)),
         hold: span(node, "hold").unwrap_or_default(),
         undoes: text(node, "undoes"),
+        impact: impact(node),
+        reverses: text(node, "reverses"),
+    })
+}
+
+fn impact(node: &Node) -> Option<Impact> {
+    text(node, "impact").map(|impact| match impact.as_str() {
+        "routine" => Impact::Routine,
+        _ => Impact::Change,
     })
 }
 

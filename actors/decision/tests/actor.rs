@@ -31,6 +31,7 @@ fn playbooks() -> Vec<Playbook> {
         version: entry.version,
         description: entry.description,
         tags: vec![],
+        impact: hale_playbooks::Impact::Routine,
         idempotent: true,
         services: entry.services,
         aliases: entry.aliases,

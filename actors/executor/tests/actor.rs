@@ -300,6 +300,7 @@ async fn probes_look_at_the_host_all_at_once_and_change_nothing() {
             ..step(name, command(argv))
         },
         weight: Weight::Strong,
+        measures: false,
         ripens: false,
     };
     let mut known = playbook("revive", &file);
@@ -386,6 +387,7 @@ async fn probes_that_would_change_nothing_are_not_waited_for() {
     let probe = |name: &str, argv: &[&str]| Probe {
         step: step(name, command(argv)),
         weight: Weight::Strong,
+        measures: false,
         ripens: false,
     };
     quick.diagnose = vec![probe("there", &["true"])];
@@ -425,6 +427,7 @@ async fn a_probe_whose_expectation_has_no_value_says_why() {
     misspelt.diagnose = vec![Probe {
         step,
         weight: Weight::Strong,
+        measures: false,
         ripens: false,
     }];
     let names = vec![misspelt.name.clone()];
@@ -446,6 +449,7 @@ async fn probes_that_would_change_nothing_are_not_even_begun() {
     let probe = |name: String, argv: &[&str]| Probe {
         step: step(&name, command(argv)),
         weight: Weight::Strong,
+        measures: false,
         ripens: false,
     };
     first.diagnose = vec![probe("there".into(), &["true"])];
@@ -474,6 +478,7 @@ async fn a_share_whose_grant_is_heard_of_too_late_is_given_back() {
     known.diagnose = vec![Probe {
         step: step("there", command(&["true"])),
         weight: Weight::Strong,
+        measures: false,
         ripens: false,
     }];
     let world = World::start(vec![known]).await;
@@ -499,6 +504,7 @@ async fn probes_wait_for_who_acts_there_and_then_look_all_the_same() {
     let is_seen = Probe {
         step: step("there", command(&["true"])),
         weight: Weight::Strong,
+        measures: false,
         ripens: false,
     };
     known.diagnose = vec![is_seen];

@@ -68,6 +68,7 @@ pub(super) fn playbook(idempotent: bool) -> Playbook {
         version: "1.0.0".into(),
         description: "simulated".into(),
         tags: vec![],
+        impact: hale_playbooks::Impact::Routine,
         idempotent,
         services: vec![],
         aliases: vec![],
@@ -106,6 +107,8 @@ fn step(name: &str, action: Action) -> Step {
     Step {
         name: name.into(),
         action,
+        impact: None,
+        reverses: None,
         reason: None,
         when: None,
         expect: None,

@@ -71,6 +71,8 @@ pub(crate) fn step(name: &str, action: Action) -> Step {
     Step {
         name: name.into(),
         action,
+        impact: None,
+        reverses: None,
         reason: None,
         when: None,
         expect: None,
@@ -98,6 +100,7 @@ pub(crate) fn playbook() -> Playbook {
         version: "1.0.0".into(),
         description: "frees room".into(),
         tags: vec![],
+        impact: hale_playbooks::Impact::Routine,
         idempotent: true,
         services: vec![],
         aliases: vec![],

@@ -60,6 +60,8 @@ pub(crate) fn step(name: &str, action: Action) -> Step {
     Step {
         name: name.into(),
         action,
+        impact: None,
+        reverses: None,
         reason: None,
         when: None,
         expect: None,

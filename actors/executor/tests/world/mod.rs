@@ -444,6 +444,7 @@ pub(crate) fn playbook(name: &str, file: &Path) -> Playbook {
         version: "1.0.0".into(),
         description: "revives the shop".into(),
         tags: vec![],
+        impact: hale_playbooks::Impact::Routine,
         idempotent: true,
         services: vec!["shop".into()],
         aliases: vec![],
