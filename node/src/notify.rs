@@ -289,6 +289,7 @@ fn text_of_record(record: &Record, entry: Option<&EntryRef>) -> String {
         OutcomeStatus::Aborted => "⚠️ *Not touched, needs you*",
         OutcomeStatus::Expired => "⌛ *Nobody answered, needs you*",
         OutcomeStatus::Abandoned => "⚠️ *Broken off, needs you*",
+        OutcomeStatus::WouldHaveRun => "👁 *Would have run*",
         OutcomeStatus::Failed => "❌ *Failed, needs you*",
         OutcomeStatus::Escalated | OutcomeStatus::Denied | OutcomeStatus::SelfResolved => {
             "⚠️ *Needs you*"

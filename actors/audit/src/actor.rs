@@ -329,7 +329,8 @@ fn disposition(report: &ExecutionReport) -> Disposition {
         OutcomeStatus::Aborted
         | OutcomeStatus::Denied
         | OutcomeStatus::Expired
-        | OutcomeStatus::SelfResolved => Disposition::Released,
+        | OutcomeStatus::SelfResolved
+        | OutcomeStatus::WouldHaveRun => Disposition::Released,
     }
 }
 

@@ -135,6 +135,8 @@ pub enum OutcomeStatus {
     Abandoned,
     /// The signals were normal again before anything was done.
     SelfResolved,
+    /// The node is in `observe` mode and only recorded the playbook that it chose.
+    WouldHaveRun,
 }
 
 impl OutcomeStatus {
@@ -150,6 +152,7 @@ impl OutcomeStatus {
             Self::Expired => "expired",
             Self::Abandoned => "abandoned",
             Self::SelfResolved => "self_resolved",
+            Self::WouldHaveRun => "would_have_run",
         }
     }
 }

@@ -3,11 +3,13 @@
 //! the same commands gives the same bytes on every node.
 
 mod autonomy;
+mod maintenance;
 mod policy;
 mod refusal;
 
 pub use autonomy::{Closing, History, LEVEL_SCHEMA, Level, LevelChange, NOTE_SCHEMA, Note};
-pub use policy::{Budget, BudgetLimit, Token, Waiting, WaitsFor};
+pub use maintenance::{MAINTENANCE_SCHEMA, MAX_WINDOW, Window, WindowEnd};
+pub use policy::{Budget, BudgetLimit, HOST_SHARE_BREAKER, Token, Waiting, WaitsFor};
 pub use refusal::{LedgerError, Refusal};
 
 use crate::chain::Entry;
@@ -78,6 +80,8 @@ pub enum EntryKind {
     Level,
     /// A root-cause note was opened or closed.
     Note,
+    /// A maintenance window was started or ended.
+    Maintenance,
 }
 
 impl EntryKind {
@@ -95,6 +99,7 @@ impl EntryKind {
             Self::Recovery => 8,
             Self::Level => 9,
             Self::Note => 10,
+            Self::Maintenance => 11,
         }
     }
 
@@ -112,6 +117,7 @@ impl EntryKind {
             8 => Self::Recovery,
             9 => Self::Level,
             10 => Self::Note,
+            11 => Self::Maintenance,
             _ => return None,
         })
     }
@@ -130,6 +136,7 @@ impl EntryKind {
             Self::Recovery => "recovery",
             Self::Level => "level",
             Self::Note => "note",
+            Self::Maintenance => "maintenance",
         }
     }
 }
@@ -370,7 +377,7 @@ pub enum Command {
         /// The digest of each text, sorted by name, each once, at most [`MAX_EDITIONS`].
         editions: Vec<(PlaybookName, Digest)>,
     },
-    /// What was seen of a playbook that was chosen for an incident and did not run.
+    /// Reports what became of an incident for which a playbook was chosen.
     Seen {
         /// By which node.
         node: NodeId,
@@ -413,6 +420,11 @@ pub enum Command {
         /// A [`Note`], for the chain.
         entry: Signed,
     },
+    /// Starts or ends a maintenance window.
+    Maintenance {
+        /// A [`Window`], for the audit log.
+        entry: Signed,
+    },
 }
 
 /// Asks for a share of a scope, to look at it.
@@ -438,7 +450,7 @@ pub struct SharedLease {
     pub look: Look,
 }
 
-/// What became of an incident for which a playbook was chosen that did not run.
+/// What became of an incident for which a playbook was chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Sighting {
     /// It went away by itself.
@@ -447,6 +459,8 @@ pub enum Sighting {
     Agreed,
     /// It was mended by another playbook: in shadow it had been wrong.
     Disagreed,
+    /// The playbook ran and passed its verification, and the incident then resolved.
+    Resolved,
 }
 
 impl Command {
@@ -474,6 +488,7 @@ impl Command {
             | Self::Append { entry }
             | Self::SetLevel { entry }
             | Self::Note { entry }
+            | Self::Maintenance { entry }
             | Self::Answer { entry, .. }
             | Self::CloseApproval { entry, .. }
             | Self::Freeze { entry, .. }

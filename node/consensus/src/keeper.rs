@@ -105,11 +105,16 @@ async fn perform(shell: &Shell, effect: Effect) {
     }
 }
 
-/// Whether nobody who is alive runs another version than this node: who does not know the newer
-/// rules can't go on after them.
+/// Returns whether every live node runs this release; an older one cannot apply newer rules. Gossip
+/// must know every voter and learner, because a leader that has just started knows no peers yet.
 fn all_run_this_release(shell: &Shell) -> bool {
-    let alive = shell.asker.transport.alive().unwrap_or_default();
-    alive.iter().all(|a| a.release == env!("CARGO_PKG_VERSION"))
+    let Some(alive) = shell.asker.transport.alive() else {
+        return true;
+    };
+    let is_known =
+        |node| node == shell.config.key.node_id() || alive.iter().any(|a| a.peer.node == node);
+    shell.group().members().all(|member| is_known(member.node))
+        && alive.iter().all(|a| a.release == env!("CARGO_PKG_VERSION"))
 }
 
 fn closing(shell: &Shell, id: &ApprovalId) -> Option<Command> {

@@ -194,7 +194,7 @@ impl Line {
             match what {
                 Sighting::Agreed => tracing::info!(%playbook, "in shadow it was right"),
                 Sighting::Disagreed => tracing::info!(%playbook, "in shadow it was wrong"),
-                Sighting::WentAway => {}
+                Sighting::WentAway | Sighting::Resolved => {}
             }
             let command = Command::Seen {
                 node: self.parts.key.node_id(),

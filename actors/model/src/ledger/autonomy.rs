@@ -12,7 +12,7 @@ pub const NOTE_SCHEMA: &str = "hale.note.v1";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct History {
-    /// Runs that ended with every verification passed.
+    /// Runs that passed every verification and resolved a real incident.
     pub succeeded: u64,
     /// Runs that failed or were rolled back.
     pub failed: u64,

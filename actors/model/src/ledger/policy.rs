@@ -29,6 +29,9 @@ pub struct Token {
     pub live: bool,
 }
 
+/// The budget named by a refusal when too many of a service's hosts are being changed at once.
+pub const HOST_SHARE_BREAKER: &str = "breakers.hosts_percent";
+
 /// A bound on how much is done at once or within an hour, over the whole cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Budget {

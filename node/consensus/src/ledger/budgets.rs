@@ -51,7 +51,7 @@ impl Ledger {
         self.grants.values().filter(counted).count() as u64
     }
 
-    fn hosts_of(&self, service: Option<&ServiceName>) -> u64 {
+    pub(super) fn hosts_of(&self, service: Option<&ServiceName>) -> u64 {
         let Some(service) = service else {
             return self.roster.len() as u64;
         };

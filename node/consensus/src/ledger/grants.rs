@@ -33,7 +33,8 @@ impl Ledger {
             return self.wait(index, ask, kept);
         }
         self.check_room(&ask)?;
-        if let Some(kept) = self.kept_by_budgets(&ask, &needs) {
+        let kept = self.kept_by_budgets(&ask, &needs);
+        if let Some(kept) = kept.or_else(|| self.kept_by_breaker(&ask)) {
             return self.wait(index, ask, kept);
         }
         Ok(self.grant(index, ask, &needs))

@@ -65,3 +65,5 @@ pub const MAX_ENVIRONMENTS: usize = 32;
 pub const MAX_NOTES: usize = 1024;
 /// Open root-cause notes of one host.
 pub const MAX_NOTES_PER_HOST: usize = 32;
+/// Maintenance windows; the one that ended first gives way to a new one.
+pub const MAX_WINDOWS: usize = 1024;

@@ -4,12 +4,14 @@
 
 mod approvals;
 mod authority;
+mod breaker;
 mod budgets;
 mod check;
 mod grants;
 mod levels;
 pub mod limits;
 mod looks;
+mod maintenance;
 mod news;
 mod notes;
 mod queue;
@@ -30,7 +32,7 @@ pub use rows::{Change, Row, StateError};
 use hale_model::chain::Entry;
 use hale_model::ledger::{
     Answer, Approval, Budget, Command, EntryKind, EntryRef, Lease, Note, Refusal, SharedLease,
-    Signed, Token, Waiting,
+    Sighting, Signed, Token, Waiting, Window,
 };
 use hale_model::{
     ApprovalId, Digest, ExecutionId, Fence, HostName, NodeId, PlaybookName, ServiceName, TokenId,
@@ -101,7 +103,7 @@ struct Recent {
 
 /// The rules that this binary follows when told to. The first are those of a ledger that was
 /// never told any.
-pub const RULES: u32 = RULES_WITH_LEVELS;
+pub const RULES: u32 = RULES_WITH_SAFETY;
 const FIRST_RULES: u32 = 1;
 /// From these on an execution whose scope is held waits in line.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -114,10 +116,18 @@ pub const RULES_WITH_EDITIONS: u32 = 4;
 pub const RULES_WITH_LOOKS: u32 = 5;
 /// From these on outcomes count by environment, and levels and root-cause notes are on the chain.
 pub const RULES_WITH_LEVELS: u32 = 6;
+/// Adds maintenance windows and the limit on the share of a service's hosts. A success counts only
+/// when its incident has resolved.
+pub const RULES_WITH_SAFETY: u32 = 7;
 
 /// From which rules on a command means something: an older binary can't read a later one's.
 pub fn rules_for(command: &Command) -> u32 {
     match command {
+        Command::Maintenance { .. }
+        | Command::Seen {
+            what: Sighting::Resolved,
+            ..
+        } => RULES_WITH_SAFETY,
         Command::Editions { .. } | Command::Seen { .. } => RULES_WITH_EDITIONS,
         Command::Look(_) | Command::EndLook { .. } | Command::ExpireLook { .. } => RULES_WITH_LOOKS,
         Command::Environment { .. } | Command::SetLevel { .. } | Command::Note { .. } => {
@@ -129,7 +139,8 @@ pub fn rules_for(command: &Command) -> u32 {
 
 /// What is said to a command whose rules are not in force yet.
 pub(crate) fn too_early() -> Refusal {
-    Refusal::BadEntry("not all nodes run a release that knows of this yet".into())
+    let why = "it needs every node to run this release; `hale members` shows their versions";
+    Refusal::BadEntry(why.into())
 }
 
 /// The state. See the module.
@@ -149,6 +160,8 @@ pub struct Ledger {
     uncounted: BTreeSet<Fence>,
     /// By the incidents' signature.
     notes: BTreeMap<Digest, Note>,
+    /// Maintenance windows by ID.
+    windows: BTreeMap<String, Window>,
     looks: BTreeMap<Fence, SharedLease>,
     /// By the entry's number.
     recent: BTreeMap<u64, Recent>,
@@ -273,6 +286,7 @@ impl Ledger {
             Command::Environment { node, environment } => self.tell_environment(node, environment),
             Command::SetLevel { entry } => self.set_level(entry),
             Command::Note { entry } => self.take_note(entry),
+            Command::Maintenance { entry } => self.set_window(entry),
         };
         outcome.unwrap_or_else(|refusal| Applied::done(Answer::Refused(refusal)))
     }

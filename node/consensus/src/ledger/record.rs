@@ -1,6 +1,6 @@
 //! How playbooks did: what is counted of them, on which service, and since which text.
 
-use super::{Applied, Ledger, RULES_WITH_EDITIONS, Row, limits};
+use super::{Applied, Ledger, RULES_WITH_EDITIONS, RULES_WITH_SAFETY, Row, limits};
 use hale_model::ledger::{History, Lease, MAX_EDITIONS, Refusal, Sighting};
 use hale_model::{Digest, NodeId, OutcomeStatus, PlaybookName, ServiceName};
 use serde::{Deserialize, Serialize};
@@ -86,12 +86,10 @@ impl Ledger {
             self.touched.insert(Row::Uncounted(lease.fence));
             return;
         }
-        let place = (lease.playbook.clone(), lease.service.clone());
-        if self.outcomes.len() >= limits::MAX_HISTORIES && !self.outcomes.contains_key(&place) {
-            return;
-        }
         let mut one = History::default();
         match outcome {
+            // Its node reports when the incident has resolved.
+            OutcomeStatus::Success if self.rules() >= RULES_WITH_SAFETY => return,
             OutcomeStatus::Success => one.succeeded = 1,
             // What nobody finished has not helped either.
             OutcomeStatus::Failed | OutcomeStatus::RolledBack | OutcomeStatus::Abandoned => {
@@ -101,9 +99,16 @@ impl Ledger {
             OutcomeStatus::Escalated
             | OutcomeStatus::Denied
             | OutcomeStatus::Expired
-            | OutcomeStatus::SelfResolved => return,
+            | OutcomeStatus::SelfResolved
+            | OutcomeStatus::WouldHaveRun => return,
         }
-        if !self.attribute(&lease.holder, &place, one) {
+        let place = (lease.playbook.clone(), lease.service.clone());
+        self.add_outcome(&lease.holder, place, one);
+    }
+
+    fn add_outcome(&mut self, node: &NodeId, place: Place, one: History) {
+        let is_full = self.outcomes.len() >= limits::MAX_HISTORIES;
+        if is_full && !self.outcomes.contains_key(&place) || !self.attribute(node, &place, one) {
             return;
         }
         self.touched
@@ -114,7 +119,7 @@ impl Ledger {
         outcomes.aborted += one.aborted;
     }
 
-    /// Counts an incident for which a playbook was chosen and did not run.
+    /// Counts what became of an incident for which a playbook was chosen.
     pub(super) fn see(
         &mut self,
         node: NodeId,
@@ -122,16 +127,20 @@ impl Ledger {
         what: Sighting,
     ) -> Result<Applied, Refusal> {
         self.may_tell(&node, RULES_WITH_EDITIONS)?;
-        if self.sightings.len() >= limits::MAX_HISTORIES && !self.sightings.contains_key(&place) {
-            return Ok(Applied::nothing());
-        }
         let mut one = History::default();
         match what {
             Sighting::WentAway => one.went_away = 1,
             Sighting::Agreed => one.agreed = 1,
             Sighting::Disagreed => one.disagreed = 1,
+            Sighting::Resolved => {
+                self.may_tell(&node, RULES_WITH_SAFETY)?;
+                one.succeeded = 1;
+                self.add_outcome(&node, place, one);
+                return Ok(Applied::nothing());
+            }
         }
-        if !self.attribute(&node, &place, one) {
+        let is_full = self.sightings.len() >= limits::MAX_HISTORIES;
+        if is_full && !self.sightings.contains_key(&place) || !self.attribute(&node, &place, one) {
             return Ok(Applied::nothing());
         }
         let seen = self.sightings.entry(place.clone()).or_default();

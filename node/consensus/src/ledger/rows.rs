@@ -3,7 +3,7 @@
 
 use super::record::{Outcomes, Sightings};
 use super::{Asked, Earned, Head, Ledger, Made, RULES, Recent};
-use hale_model::ledger::{Budget, Lease, Note, SharedLease, Waiting};
+use hale_model::ledger::{Budget, Lease, Note, SharedLease, Waiting, Window};
 use hale_model::planted::{self, Mistake};
 use hale_model::{
     ApprovalId, Digest, Fence, HostName, NodeId, PlaybookName, ServiceName, TokenId, wire,
@@ -56,6 +56,8 @@ pub enum Row {
     Note(Digest),
     /// An open grant whose outcome will not be counted.
     Uncounted(Fence),
+    /// A maintenance window, by its ID.
+    Window(String),
 }
 
 /// Why bytes are not a ledger's state.
@@ -115,6 +117,7 @@ enum Content {
     Earned(PlaybookName, Option<ServiceName>, BTreeMap<String, Earned>),
     Note(Note),
     Uncounted(Fence),
+    Window(Window),
 }
 
 impl Ledger {
@@ -170,6 +173,7 @@ impl Ledger {
         names.extend(self.earned.keys().cloned().map(|(p, s)| Row::Earned(p, s)));
         names.extend(self.notes.keys().map(|d| Row::Note(*d)));
         names.extend(self.uncounted.iter().map(|f| Row::Uncounted(*f)));
+        names.extend(self.windows.keys().cloned().map(Row::Window));
         let with_content = |row: Row| {
             let content = self.content(&row);
             content
@@ -227,6 +231,7 @@ impl Ledger {
             }
             Row::Note(d) => self.notes.get(d).cloned().map(Content::Note),
             Row::Uncounted(f) => self.uncounted.get(f).copied().map(Content::Uncounted),
+            Row::Window(id) => self.windows.get(id).cloned().map(Content::Window),
         };
         content
             .map(|c| wire::encode(&c).map_err(StateError::Encode))
@@ -302,6 +307,9 @@ impl Ledger {
                 }
                 Content::Uncounted(fence) => {
                     ledger.uncounted.insert(fence);
+                }
+                Content::Window(window) => {
+                    ledger.windows.insert(window.id.clone(), window);
                 }
                 Content::Note(note) => {
                     ledger.notes.insert(note.signature, note);

@@ -1,0 +1,83 @@
+//! Maintenance windows: periods in which no playbook runs on a host or service.
+
+use crate::{HostName, ServiceName, Timestamp};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::time::Duration;
+
+/// The schema of a [`Window`].
+pub const MAINTENANCE_SCHEMA: &str = "hale.maintenance.v1";
+/// The longest window.
+pub const MAX_WINDOW: Duration = Duration::from_secs(30 * 86_400);
+
+/// A maintenance window: the body of a `maintenance` entry, written at its start and again if it is
+/// ended early.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Window {
+    /// Always [`MAINTENANCE_SCHEMA`].
+    pub schema: String,
+    /// Its ID.
+    pub id: String,
+    /// The host; every host if none.
+    pub host: Option<HostName>,
+    /// The service; the whole host if none.
+    pub service: Option<ServiceName>,
+    /// Who started it.
+    pub by: String,
+    /// Why.
+    pub reason: String,
+    /// When it started, by the signing node's clock.
+    pub started_at: Timestamp,
+    /// When it expires. Each host compares this with its own clock.
+    pub until: Timestamp,
+    /// Who ended it early, and when.
+    pub ended: Option<WindowEnd>,
+}
+
+/// The early end of a [`Window`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct WindowEnd {
+    /// Who ended it.
+    pub by: String,
+    /// When.
+    pub at: Timestamp,
+}
+
+impl Window {
+    /// Returns whether it is in effect.
+    pub fn is_active(&self, now: Timestamp) -> bool {
+        self.ended.is_none() && now < self.until
+    }
+
+    /// Returns whether it applies to a host, or to any service on it.
+    pub fn concerns(&self, host: &HostName) -> bool {
+        self.host.as_ref().is_none_or(|own| own == host)
+    }
+
+    /// Returns whether it covers a service on a host, or with no service the host itself.
+    pub fn covers(&self, host: &HostName, service: Option<&ServiceName>) -> bool {
+        self.concerns(host) && (self.service.is_none() || self.service.as_ref() == service)
+    }
+
+    /// Describes what it covers: `shop on all hosts`.
+    pub fn scope(&self) -> String {
+        let host = self.host.as_ref().map_or("all hosts", HostName::as_str);
+        match &self.service {
+            Some(service) => format!("{service} on {host}"),
+            None => host.to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for Window {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (id, until, by, reason) = (&self.id, self.until, &self.by, &self.reason);
+        write!(
+            f,
+            "window {id} covers {} until {until} ({by}: {reason})",
+            self.scope()
+        )
+    }
+}

@@ -1,0 +1,67 @@
+//! Maintenance windows. The ledger stores them; each host decides by its own clock whether one is active.
+
+use super::{Applied, Ledger, RULES_WITH_SAFETY, Row, check, limits};
+use hale_model::ledger::{Answer, EntryKind, MAX_WINDOW, Refusal, Signed, Window};
+use hale_model::{Fence, Timestamp};
+
+impl Ledger {
+    /// Returns the windows that are in effect at `now`.
+    pub fn windows(&self, now: Timestamp) -> impl Iterator<Item = &Window> {
+        self.windows.values().filter(move |w| w.is_active(now))
+    }
+
+    /// Starts or ends a window. Repeating either changes nothing.
+    pub(super) fn set_window(&mut self, entry: Signed) -> Result<Applied, Refusal> {
+        self.may_tell(&entry.signer, RULES_WITH_SAFETY)?;
+        let window: Window = self.read(&entry, EntryKind::Maintenance)?;
+        check::text("the schema", &window.schema, limits::MAX_BY_BYTES)?;
+        check::text("the ID", &window.id, limits::MAX_BY_BYTES)?;
+        check::text("the name", &window.by, limits::MAX_BY_BYTES)?;
+        check::text("the reason", &window.reason, limits::MAX_TEXT_BYTES)?;
+        match (self.windows.get(&window.id), &window.ended) {
+            (None, None) => self.admit_window(&window)?,
+            (Some(known), Some(end)) if known.ended.is_none() => {
+                check::text("the name", &end.by, limits::MAX_BY_BYTES)?;
+                let as_started = Window {
+                    ended: None,
+                    ..window.clone()
+                };
+                if *known != as_started {
+                    return Err(Refusal::BadEntry(
+                        "it differs from the stored window".into(),
+                    ));
+                }
+            }
+            (Some(_), _) => return Ok(Applied::nothing()),
+            (None, Some(_)) => return Err(Refusal::BadEntry("there is no such window".into())),
+        }
+        self.touched.insert(Row::Window(window.id.clone()));
+        self.windows.insert(window.id.clone(), window);
+        let mut out = Applied::nothing();
+        let entry = Some(self.write(Fence(0), entry, &mut out));
+        out.answer = Answer::Done { entry };
+        Ok(out)
+    }
+
+    /// Checks a new window. At the limit it replaces the window that ended first. The signer's clock
+    /// may be wrong, so nothing is removed earlier than that.
+    fn admit_window(&mut self, window: &Window) -> Result<(), Refusal> {
+        let length = window.until.since(window.started_at);
+        if length.is_zero() || length > MAX_WINDOW {
+            return Err(Refusal::BadEntry("a window lasts at most 30 days".into()));
+        }
+        if self.windows.len() < limits::MAX_WINDOWS {
+            return Ok(());
+        }
+        let over = self.windows.values();
+        let over = over.filter(|known| !known.is_active(window.started_at));
+        let first = over.min_by_key(|known| known.ended.as_ref().map_or(known.until, |end| end.at));
+        let id = first.map(|known| known.id.clone()).ok_or(Refusal::Full {
+            what: "active maintenance windows".into(),
+            limit: limits::MAX_WINDOWS as u64,
+        })?;
+        self.windows.remove(&id);
+        self.touched.insert(Row::Window(id));
+        Ok(())
+    }
+}
