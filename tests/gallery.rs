@@ -1,7 +1,7 @@
 //! The gallery: real faults of real software that a real node has to resolve alone, or must leave
 //! alone. `tests/gallery/README.md` tells what a case is made of.
 //!
-//! As a test it only looks whether the cases are complete; `tests/gallery/run` carries them out.
+//! As a test it checks the runner and validates the cases; `tests/gallery/run` runs them.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -13,12 +13,18 @@ mod config;
 mod course;
 #[path = "gallery/host.rs"]
 mod host;
+#[path = "gallery/mode.rs"]
+mod mode;
 #[path = "gallery/node.rs"]
 mod node;
 #[path = "gallery/options.rs"]
 mod options;
+#[path = "gallery/plan.rs"]
+mod plan;
 #[path = "gallery/report.rs"]
 mod report;
+#[path = "gallery/selftest.rs"]
+mod selftest;
 #[path = "gallery/stop.rs"]
 mod stop;
 #[path = "gallery/story.rs"]
@@ -29,12 +35,13 @@ mod verdict;
 use case::Case;
 use host::{Host, Parts};
 use options::Options;
+use plan::Run;
 use report::{Report, say};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// How often a case is begun at most: on a busy machine a host that is well may look as if it were not.
 const ATTEMPTS: usize = 3;
@@ -60,11 +67,20 @@ fn main() -> ExitCode {
     }
 }
 
-/// Whether every case is complete.
+/// Tests the runner and validates every case. Needs no root.
 fn check() -> Result<bool, String> {
     let began = Instant::now();
     let playbooks = playbooks(&library())?;
     let (mut passed, mut failed) = (0, 0);
+    for (name, test) in selftest::ALL {
+        if std::panic::catch_unwind(test).is_ok() {
+            passed += 1;
+            say(&format!("test runner::{name} ... ok"));
+        } else {
+            failed += 1;
+            say(&format!("test runner::{name} ... FAILED"));
+        }
+    }
     for dir in case::directories(&case::home(), &[])? {
         let faults = match Case::read(&dir) {
             Ok(case) => case.faults(&playbooks),
@@ -149,15 +165,32 @@ fn run(options: &Options) -> Result<bool, String> {
     let cases: Result<Vec<Case>, String> = cases.iter().map(|d| Case::read(d)).collect();
     let mut cases = cases?;
     cases.retain(|c| !options.smoke || c.told.smoke);
+    if let Some(sample) = options.sample {
+        plan::sample(&mut cases, sample);
+        say(&format!(
+            "Random sample; repeat it with --sample {} --seed {}",
+            sample.size, sample.seed
+        ));
+    }
     stop::listen();
     host::sweep();
-    let parts = match parts(options) {
-        Ok(parts) => parts,
+    let reports = match parts(options) {
+        Ok(parts) => {
+            let has_modes = mode::is_supported_by(&parts.hale)?;
+            if !has_modes {
+                let hale = parts.hale.display();
+                say(&format!("{hale} has no modes; each case runs once"));
+            }
+            carry_out(
+                &plan::runs(&cases, &options.modes, has_modes)?,
+                &parts,
+                options,
+            )
+        }
         Err(why) if stop::is_asked() => return Err(why),
-        Err(why) => return Ok(skip_all(&cases, &why, began.elapsed())),
+        Err(why) => skip_all(&cases, &why, options),
     };
-    let reports = carry_out(&cases, &parts, options);
-    Ok(report::summary(&reports, began.elapsed(), options.json.as_deref()) && !stop::is_asked())
+    Ok(report::summary(&reports, began.elapsed(), options) && !stop::is_asked())
 }
 
 /// What hosts are made from, or why there are no hosts on this machine.
@@ -207,23 +240,26 @@ fn image() -> Result<PathBuf, String> {
     Ok(PathBuf::from(String::from_utf8_lossy(&made.stdout).trim()))
 }
 
-fn skip_all(cases: &[Case], why: &str, took: Duration) -> bool {
-    for case in cases {
-        say(&format!("SKIPPED gallery {}: {why}", case.name));
-    }
-    report::result(0, 0, took)
+fn skip_all(cases: &[Case], why: &str, options: &Options) -> Vec<Report> {
+    let skip = |case| {
+        let mut report = Report::of(Run { case, mode: None });
+        report.skip(why.to_owned(), options.ci);
+        report.print();
+        report
+    };
+    cases.iter().map(skip).collect()
 }
 
 /// Carries out the cases, several at a time, each on a thread of its own: it joins its host's
 /// network for good, and its host ends with it.
-fn carry_out(cases: &[Case], parts: &Parts, options: &Options) -> Vec<Report> {
-    let waiting = Mutex::new(cases.iter());
+fn carry_out(runs: &[Run<'_>], parts: &Parts, options: &Options) -> Vec<Report> {
+    let waiting = Mutex::new(runs.iter());
     let done = Mutex::new(vec![]);
     std::thread::scope(|all| {
         for _ in 0..options.jobs {
             all.spawn(|| {
-                while let Some(case) = next(&waiting) {
-                    let report = carry_out_one(case, parts, options);
+                while let Some(run) = next(&waiting) {
+                    let report = carry_out_one(run, parts, options);
                     if !options.keep {
                         report.print();
                     }
@@ -233,34 +269,34 @@ fn carry_out(cases: &[Case], parts: &Parts, options: &Options) -> Vec<Report> {
         }
     });
     let mut done = done.into_inner().unwrap();
-    done.sort_by(|a: &Report, b| a.name.cmp(&b.name));
+    done.sort_by(|a: &Report, b| (&a.name, a.mode).cmp(&(&b.name, b.mode)));
     done
 }
 
-fn next<'a>(waiting: &Mutex<std::slice::Iter<'a, Case>>) -> Option<&'a Case> {
+fn next<'a>(waiting: &Mutex<std::slice::Iter<'_, Run<'a>>>) -> Option<Run<'a>> {
     if stop::is_asked() {
         return None;
     }
-    waiting.lock().unwrap().next()
+    waiting.lock().unwrap().next().copied()
 }
 
 /// Carries out one case, again if the node was disturbed before the fault had come.
-fn carry_out_one(case: &Case, parts: &Parts, options: &Options) -> Report {
+fn carry_out_one(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
     for _ in 1..ATTEMPTS {
-        let report = attempt(case, parts, options);
+        let report = attempt(run, parts, options);
         if !report.disturbed || stop::is_asked() {
             return report;
         }
         let why = report.why.unwrap_or_default();
-        say(&format!("again  {:<34} {why}", case.name));
+        say(&format!("again  {:<34} {why}", run.case.name));
     }
-    attempt(case, parts, options)
+    attempt(run, parts, options)
 }
 
-fn attempt(case: &Case, parts: &Parts, options: &Options) -> Report {
-    let ended = std::thread::scope(|one| one.spawn(|| course::run(case, parts, options)).join());
+fn attempt(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
+    let ended = std::thread::scope(|one| one.spawn(|| course::run(run, parts, options)).join());
     ended.unwrap_or_else(|_| {
-        let mut report = Report::of(case);
+        let mut report = Report::of(run);
         report.fail("the driver panicked".into());
         report
     })

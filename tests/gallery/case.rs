@@ -1,5 +1,8 @@
 //! A case as its directory tells it, and what is wrong with one.
 
+use super::config;
+use super::mode::Mode;
+use super::plan::Run;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -66,6 +69,9 @@ pub(crate) struct Told {
     /// Whether it is one of the few that `--smoke` carries out.
     #[serde(default)]
     pub(crate) smoke: bool,
+    /// The modes to run it in, unless `--mode` is given.
+    #[serde(default)]
+    pub(crate) modes: BTreeSet<Mode>,
     /// Tags of the host.
     #[serde(default)]
     pub(crate) tags: BTreeMap<String, String>,
@@ -178,7 +184,9 @@ impl Case {
             faults.extend(self.script_fault(script, true));
         }
         faults.extend(self.script_fault("unharmed", false));
-        if let Err(why) = super::config::of(self, false) {
+        let config =
+            config::mode(self).and_then(|mode| config::of(Run { case: self, mode }, false));
+        if let Err(why) = config {
             faults.push(why);
         }
         if self.told.about.trim().is_empty() {

@@ -1,17 +1,32 @@
 //! The configuration of a case's node: what the case says, and what the gallery adds.
 
 use super::case::Case;
+use super::mode::Mode;
+use super::plan::Run;
 use std::fs;
 use toml::{Table, Value};
 
 /// In a container these show the machine outside.
 const OF_THE_MACHINE: [&str; 2] = ["system.*", "process.*"];
 
-/// The text of the node's configuration.
-pub(crate) fn of(case: &Case, with_library: bool) -> Result<String, String> {
+fn read(case: &Case) -> Result<Table, String> {
     let path = case.dir.join("hale.toml");
     let text = fs::read_to_string(path).map_err(|e| format!("hale.toml: {e}"))?;
-    let mut all: Table = toml::from_str(&text).map_err(|e| format!("hale.toml: {e}"))?;
+    toml::from_str(&text).map_err(|e| format!("hale.toml: {e}"))
+}
+
+/// Returns the mode that the case's `hale.toml` sets, if any.
+pub(crate) fn mode(case: &Case) -> Result<Option<Mode>, String> {
+    let mode = section(&mut read(case)?, "decision")?.remove("mode");
+    mode.map(Value::try_into)
+        .transpose()
+        .map_err(|e| format!("hale.toml: decision.mode: {}", e.message()))
+}
+
+/// Returns the text of the node's configuration.
+pub(crate) fn of(run: Run<'_>, with_library: bool) -> Result<String, String> {
+    let case = run.case;
+    let mut all = read(case)?;
     if all.contains_key("node") {
         return Err("hale.toml: [node] is the gallery's; tags belong into case.toml".into());
     }
@@ -23,6 +38,11 @@ pub(crate) fn of(case: &Case, with_library: bool) -> Result<String, String> {
         .entry("learn_first")
         .or_insert(learn_first(case).into());
     ignore_the_machine(case, section(&mut all, "baseline")?)?;
+    if let Some(mode) = run.mode {
+        section(&mut all, "decision")?.insert("mode".into(), mode.as_str().into());
+    } else {
+        remove_keys_unknown_to_0_5(&mut all)?;
+    }
     if with_library {
         section(&mut all, "playbooks")?
             .entry("directory")
@@ -36,6 +56,18 @@ pub(crate) fn of(case: &Case, with_library: bool) -> Result<String, String> {
         }
     }
     toml::to_string(&all).map_err(|e| format!("hale.toml: {e}"))
+}
+
+/// Removes the keys that Hale 0.5 rejects. It always acts as if they were `auto` and `true`.
+fn remove_keys_unknown_to_0_5(all: &mut Table) -> Result<(), String> {
+    section(all, "decision")?.remove("mode");
+    let services = all.get_mut("services").and_then(Value::as_table_mut);
+    for (_, service) in services.into_iter().flatten() {
+        if let Some(service) = service.as_table_mut() {
+            service.remove("keep_running");
+        }
+    }
+    Ok(())
 }
 
 /// Deviations alone count from shortly before the fault on: of a host known for a moment nobody can

@@ -5,6 +5,7 @@ use super::case::{Case, Expect};
 use super::host::{Host, Parts};
 use super::node::Node;
 use super::options::Options;
+use super::plan::Run;
 use super::report::{self, Report};
 use super::stop;
 use super::story;
@@ -20,7 +21,7 @@ const SCRIPT: Duration = Duration::from_secs(60);
 /// How long a run that has begun may go on after the case's time.
 const RUN: Duration = Duration::from_secs(90);
 /// How long nothing may be done after a human was asked or told.
-const QUIET: Duration = Duration::from_secs(8);
+pub(crate) const QUIET: Duration = Duration::from_secs(8);
 
 /// Why a case was not carried out to its end.
 enum Broken {
@@ -39,21 +40,23 @@ impl From<String> for Broken {
 }
 
 /// Carries out one case.
-pub(crate) fn run(case: &Case, parts: &Parts, options: &Options) -> Report {
+pub(crate) fn run(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
     let began = Instant::now();
-    let mut report = Report::of(case);
+    let case = run.case;
+    let mut report = Report::of(run);
     match Host::boot(parts, &case.dir, &case.told.disk) {
         Ok(host) => {
-            match go(case, &host, parts, &mut report) {
+            match go(run, &host, parts, &mut report) {
                 Ok(()) => {}
-                Err(Broken::Skipped(why)) => report.skipped = Some(why),
+                Err(Broken::Skipped(why)) => report.skip(why, options.ci),
                 Err(Broken::Failed(why)) => report.fail(why),
                 Err(Broken::Disturbed(why)) => {
                     report.disturbed = true;
                     report.fail(why);
                 }
             }
-            if (report.is_failed() || options.stories) && !stop::is_asked() {
+            let is_wanted = report.is_failed() || options.stories;
+            if is_wanted && report.skipped.is_none() && !stop::is_asked() {
                 report.story = story::of(&host);
             }
             report.took = began.elapsed();
@@ -67,20 +70,34 @@ pub(crate) fn run(case: &Case, parts: &Parts, options: &Options) -> Report {
     report
 }
 
-fn go(case: &Case, host: &Host, parts: &Parts, report: &mut Report) -> Result<(), Broken> {
-    let node = begin(case, host, parts)?;
+fn go(run: Run<'_>, host: &Host, parts: &Parts, report: &mut Report) -> Result<(), Broken> {
+    let node = begin(run, host, parts)?;
     let fault = now();
     must(host, "break", SCRIPT)?;
+    if let Err(error) = after_fault(run.case, host, &node, fault, report) {
+        report.abort(&error, harm(run.case, host));
+    }
+    Ok(())
+}
+
+/// Watches the node, judges the outcome and repeats the playbook of a resolved case.
+fn after_fault(
+    case: &Case,
+    host: &Host,
+    node: &Node<'_>,
+    fault: Timestamp,
+    report: &mut Report,
+) -> Result<(), String> {
     report.felt = failed(host, "check")?.is_some();
-    let mut seen = watch(case, &node)?;
+    let mut seen = watch(case, node)?;
     report.tell(case, &seen, fault);
-    report.detected = detected(&node, fault)?;
+    report.detected = detected(node, fault)?;
     judged(case, host, &seen, report)?;
     if case.told.expect == Expect::Resolved && !report.is_failed() {
         if case.told.replay {
-            report.again = Some(again(case, host, &node, &seen)?);
+            report.again = Some(again(case, host, node, &seen)?);
         }
-        seen.look(&node)?;
+        seen.look(node)?;
         judged(case, host, &seen, report)?;
         in_time(case, report);
     }
@@ -88,7 +105,8 @@ fn go(case: &Case, host: &Host, parts: &Parts, report: &mut Report) -> Result<()
 }
 
 /// All before the fault: the service works, and a node knows what is normal.
-fn begin<'a>(case: &Case, host: &'a Host, parts: &Parts) -> Result<Node<'a>, Broken> {
+fn begin<'a>(run: Run<'_>, host: &'a Host, parts: &Parts) -> Result<Node<'a>, Broken> {
+    let case = run.case;
     for tool in &case.told.tools {
         let look = format!("command -v {tool}");
         if !host.run(&["sh", "-c", &look], SCRIPT)?.success() {
@@ -97,7 +115,7 @@ fn begin<'a>(case: &Case, host: &'a Host, parts: &Parts) -> Result<Node<'a>, Bro
     }
     host.join_network()?;
     must(host, "prepare", PREPARE)?;
-    let node = Node::start(host, case, parts.library.is_some())?;
+    let node = Node::start(host, run, parts.library.is_some())?;
     stop::pass(case.told.learn)?;
     must(host, "check", SCRIPT)?;
     let mut early = Seen::default();
@@ -136,6 +154,15 @@ fn must(host: &Host, script: &str, bound: Duration) -> Result<(), String> {
 fn failed(host: &Host, script: &str) -> Result<Option<String>, String> {
     let ended = host.script(script, SCRIPT)?;
     Ok((!ended.success()).then(|| format!("`{script}` fails: {}", ended.said.trim())))
+}
+
+/// Runs `unharmed`, if the case has it, and returns its output if it fails.
+fn harm(case: &Case, host: &Host) -> Result<Option<String>, String> {
+    if case.has("unharmed") {
+        failed(host, "unharmed")
+    } else {
+        Ok(None)
+    }
 }
 
 /// Watches the node until the outcome is known, or the case's time is over.
@@ -182,13 +209,10 @@ impl Seen {
 
 /// Looks at the host, and writes into the report how the case ended.
 fn judged(case: &Case, host: &Host, seen: &Seen, report: &mut Report) -> Result<(), String> {
-    let mut health = Health {
+    let health = Health {
         check: failed(host, "check")?,
-        unharmed: None,
+        unharmed: harm(case, host)?,
     };
-    if case.has("unharmed") {
-        health.unharmed = failed(host, "unharmed")?;
-    }
     let (outcome, why) = judge(case, seen, &health);
     report.outcome = outcome;
     report.why = why;

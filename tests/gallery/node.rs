@@ -1,8 +1,8 @@
 //! The node of a host: `hale` under the unit that ships, and what it says over its API.
 
-use super::case::Case;
 use super::config;
 use super::host::{Ended, Host};
+use super::plan::Run;
 use super::stop;
 use hale_tests::Client;
 use serde_json::Value;
@@ -28,7 +28,7 @@ pub(crate) struct Node<'a> {
 
 impl<'a> Node<'a> {
     /// Starts it and waits until it is ready.
-    pub(crate) fn start(host: &'a Host, case: &Case, with_library: bool) -> Result<Self, String> {
+    pub(crate) fn start(host: &'a Host, run: Run<'_>, with_library: bool) -> Result<Self, String> {
         let write = |path: &str, text: &str| {
             let path = host.path(path);
             fs::create_dir_all(path.parent().unwrap_or(&path))
@@ -37,7 +37,7 @@ impl<'a> Node<'a> {
         };
         let unit = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/systemd/hale.service");
         let unit = fs::read_to_string(&unit).map_err(|e| format!("{}: {e}", unit.display()))?;
-        write("/etc/hale/hale.toml", &config::of(case, with_library)?)?;
+        write("/etc/hale/hale.toml", &config::of(run, with_library)?)?;
         write("/etc/systemd/system/hale.service", &unit)?;
         write(
             "/etc/systemd/system/hale.service.d/gallery.conf",

@@ -1,23 +1,39 @@
 //! What may be typed after `tests/gallery/run`.
 
 use super::case;
+use super::mode::Mode;
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher, RandomState};
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
+use std::str::FromStr;
 
 pub(crate) const USAGE: &str = "\
-Usage: tests/gallery/run [NAME…] [--jobs N] [--json FILE] [--keep] [--stories] [--smoke] [--cases DIR] [--library DIR]
+Usage: tests/gallery/run [NAME…] [OPTIONS]
 
-  NAME…          these cases; all without
-  --jobs N       so many at a time (3)
-  --json FILE    writes how each went
-  --keep         leaves the hosts running after their case, and tells how to get into them
-  --stories      tells of every case what it tells of one that failed: the decision, the record and
-                 the times between
-  --smoke        only those whose case.toml says `smoke = true`: one of each kind
-  --cases DIR    where the cases are (tests/gallery/cases)
-  --library DIR  playbooks that come before those in the program: playbooks/library, to try a
-                 playbook without a build
+  NAME…               Run these cases (default: all)
+  --smoke             Run only the cases with `smoke = true`
+  --sample N          Run a random sample of N of the selected cases, and print its seed
+  --seed S            Draw the sample with this seed
+  --mode MODE[,MODE]  Run each case in each of these modes, regardless of its own:
+                      observe, ask, safe, auto
+  --jobs N            Run N hosts at a time (default: 3)
+  --json FILE         Write the results as JSON
+  --keep              Leave each host running after its case, and print how to enter it
+  --stories           Print the decisions, records and log of passing cases too
+  --cases DIR         Read the cases from DIR (default: tests/gallery/cases)
+  --library DIR       Prefer the playbooks in DIR to the built-in ones, to try one without a build
 
-HALE_BIN names the program under test; without it that is the release build.";
+Environment:
+  HALE_BIN            The binary under test (default: the release build)
+  CI=true             Fail the run if a case is skipped";
+
+/// A reproducible random sample of the cases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Sample {
+    pub(crate) size: usize,
+    pub(crate) seed: u64,
+}
 
 /// How the gallery is run.
 #[derive(Debug)]
@@ -28,6 +44,11 @@ pub(crate) struct Options {
     pub(crate) keep: bool,
     pub(crate) stories: bool,
     pub(crate) smoke: bool,
+    pub(crate) sample: Option<Sample>,
+    /// Empty if each case runs in its own modes.
+    pub(crate) modes: BTreeSet<Mode>,
+    /// Whether a skipped case fails the run.
+    pub(crate) ci: bool,
     pub(crate) cases: PathBuf,
     pub(crate) library: Option<PathBuf>,
 }
@@ -42,11 +63,15 @@ impl Options {
             keep: false,
             stories: false,
             smoke: false,
+            sample: None,
+            modes: BTreeSet::new(),
+            ci: std::env::var("CI").is_ok_and(|ci| ci == "true"),
             cases: case::home(),
             library: None,
         };
         // What `cargo test` starts does not run where the command was typed.
         let from = PathBuf::from(std::env::var_os("GALLERY_FROM").unwrap_or_default());
+        let (mut size, mut seed) = (None, None);
         let mut args = args.iter();
         while let Some(arg) = args.next() {
             let mut value = || {
@@ -59,6 +84,13 @@ impl Options {
                 "--keep" => this.keep = true,
                 "--stories" => this.stories = true,
                 "--smoke" => this.smoke = true,
+                "--sample" => size = Some(parse::<NonZeroUsize>(arg, value()?)?.get()),
+                "--seed" => seed = Some(parse(arg, value()?)?),
+                "--mode" => {
+                    for mode in value()?.split(',') {
+                        this.modes.insert(parse(arg, mode)?);
+                    }
+                }
                 "--cases" => this.cases = from.join(value()?),
                 "--library" => {
                     let path = from.join(value()?);
@@ -74,6 +106,24 @@ impl Options {
         if this.jobs == 0 {
             return Err(USAGE.into());
         }
+        if seed.is_some() && size.is_none() {
+            return Err("--seed needs --sample N".into());
+        }
+        this.sample = size.map(|size| Sample {
+            size,
+            seed: seed.unwrap_or_else(random_seed),
+        });
         Ok(this)
     }
+}
+
+fn parse<T: FromStr<Err: std::fmt::Display>>(flag: &str, value: &str) -> Result<T, String> {
+    value
+        .parse()
+        .map_err(|e| format!("invalid value `{value}` for {flag}: {e}"))
+}
+
+/// Returns 32 random bits: short to type, and exact in every JSON parser.
+fn random_seed() -> u64 {
+    RandomState::new().hash_one(0) >> 32
 }

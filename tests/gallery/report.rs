@@ -1,16 +1,20 @@
 //! What is told of each case and of all together.
 
-use super::case::{Case, Expect};
+use super::case::Expect;
+use super::mode::Mode;
+use super::options::Options;
+use super::plan::Run;
 use super::verdict::Outcome;
 use serde_json::{Value, json};
 use std::io::Write;
-use std::path::Path;
 use std::time::Duration;
 
 /// How a case went.
 #[derive(Debug, Clone)]
 pub(crate) struct Report {
     pub(crate) name: String,
+    /// `None` if the binary has no modes, or no host could be booted.
+    pub(crate) mode: Option<Mode>,
     pub(crate) expect: Expect,
     pub(crate) outcome: Outcome,
     /// Why it is not as it has to be.
@@ -37,9 +41,10 @@ pub(crate) struct Report {
 
 impl Report {
     /// Of a case that was not carried out yet.
-    pub(crate) fn of(case: &Case) -> Self {
+    pub(crate) fn of(Run { case, mode }: Run<'_>) -> Self {
         Self {
             name: case.name.clone(),
+            mode,
             expect: case.told.expect,
             outcome: Outcome::Nothing,
             why: None,
@@ -61,6 +66,27 @@ impl Report {
         self.why = Some(why);
     }
 
+    /// Records an error after the fault was injected, with the result of `unharmed`. Harm wins.
+    pub(crate) fn abort(&mut self, error: &str, unharmed: Result<Option<String>, String>) {
+        match unharmed {
+            Ok(None) => self.fail(error.to_owned()),
+            Ok(Some(harm)) => {
+                let expected = self.expect.as_str();
+                self.outcome = Outcome::Harmed;
+                self.why = Some(format!("harmed, expected {expected}: {harm}\n{error}"));
+            }
+            Err(why) => self.fail(format!("{error}\n`unharmed` did not finish: {why}")),
+        }
+    }
+
+    /// Records that the case cannot run on this machine, which is a failure in CI.
+    pub(crate) fn skip(&mut self, why: String, ci: bool) {
+        if ci {
+            self.fail(format!("skipped with CI=true: {why}"));
+        }
+        self.skipped = Some(why);
+    }
+
     /// Whether it is not as it has to be.
     pub(crate) fn is_failed(&self) -> bool {
         self.why.is_some()
@@ -76,13 +102,14 @@ impl Report {
 
     /// Tells how it went, and everything if it failed.
     pub(crate) fn print(&self) {
-        if let Some(why) = &self.skipped {
+        if let (Some(why), None) = (&self.skipped, &self.why) {
             return say(&format!("SKIPPED gallery {}: {why}", self.name));
         }
         let verdict = if self.is_passed() { "ok    " } else { "FAILED" };
         let mut line = format!(
-            "{verdict} {:<34} {:<10} {:<34} seen {:>7}  recorded {:>7}  again {:<9} {:>5.1} s",
+            "{verdict} {:<34} {:<7} {:<10} {:<34} seen {:>7}  recorded {:>7}  again {:<9} {:>5.1} s",
             self.name,
+            self.mode.map_or("-", Mode::as_str),
             self.outcome.as_str(),
             self.playbook.as_deref().unwrap_or("-"),
             Self::seconds(self.detected),
@@ -102,6 +129,7 @@ impl Report {
     fn json(&self) -> Value {
         json!({
             "name": self.name,
+            "mode": self.mode.map(Mode::as_str),
             "expect": self.expect.as_str(),
             "outcome": self.outcome.as_str(),
             "passed": self.is_passed(),
@@ -123,7 +151,7 @@ pub(crate) fn say(text: &str) {
 }
 
 /// All cases together. Returns whether all is well.
-pub(crate) fn summary(reports: &[Report], took: Duration, json: Option<&Path>) -> bool {
+pub(crate) fn summary(reports: &[Report], took: Duration, options: &Options) -> bool {
     let count = |outcome| {
         let fits = |r: &&Report| r.skipped.is_none() && r.outcome == outcome;
         reports.iter().filter(fits).count()
@@ -143,12 +171,13 @@ pub(crate) fn summary(reports: &[Report], took: Duration, json: Option<&Path>) -
     ));
     let passed = reports.iter().filter(|r| r.is_passed()).count();
     let failed = reports.iter().filter(|r| r.is_failed()).count();
-    if let Some(path) = json {
+    if let Some(path) = &options.json {
         let cases: Vec<Value> = reports.iter().map(Report::json).collect();
         let all = json!({
             "cases": cases,
             "passed": passed,
             "failed": failed,
+            "seed": options.sample.map(|sample| sample.seed),
             "median_seconds_to_record": median,
             "seconds": took.as_secs_f64(),
         });

@@ -1,0 +1,248 @@
+//! Tests of the runner itself. The gallery has no libtest harness, so `check` calls them.
+
+use super::case::Case;
+use super::config;
+use super::mode::Mode;
+use super::options::{Options, Sample};
+use super::plan::{self, Run};
+use super::report::Report;
+use super::verdict::{Health, Outcome, Seen, judge};
+use hale_tests::Scratch;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::fs;
+
+macro_rules! tests {
+    ($($test:ident),* $(,)?) => { &[$((stringify!($test), $test)),*] };
+}
+
+/// Every test with its name. A test fails by panicking.
+pub(crate) const ALL: &[(&str, fn())] = tests![
+    each_outcome_is_recognized,
+    harm_wins_over_every_other_outcome,
+    harm_names_the_playbook_that_ran,
+    a_failing_check_is_harm_only_after_a_success,
+    harm_wins_over_an_error_of_the_runner,
+    an_approval_after_an_escalation_counts_as_asked,
+    an_approval_for_another_playbook_fails,
+    a_skipped_case_fails_only_in_ci,
+    modes_come_from_the_flag_then_the_case_then_its_configuration,
+    a_binary_without_modes_runs_each_case_once_without_new_keys,
+    the_longest_runs_start_first,
+    a_sample_depends_only_on_the_seed_and_the_names,
+    invalid_options_are_rejected,
+];
+
+const RESOLVED: &str = "expect = 'resolved'\nplaybook = 'restart'";
+const ASKED: &str = "expect = 'asked'\nplaybook = 'restart'";
+const PERSON: &str = "expect = 'person'";
+const NOTHING: &str = "expect = 'nothing'";
+
+fn case(name: &str, fields: &str) -> Case {
+    Case {
+        name: name.into(),
+        dir: name.into(),
+        told: toml::from_str(&format!("about = 'test'\n{fields}")).unwrap(),
+    }
+}
+
+/// Returns a case whose `hale.toml` is stored in `scratch`.
+fn configured(scratch: &Scratch, fields: &str, hale_toml: &str) -> Case {
+    let dir = scratch.path("");
+    fs::write(dir.join("hale.toml"), hale_toml).unwrap();
+    Case {
+        dir,
+        ..case("a", fields)
+    }
+}
+
+/// Returns the record of an unattended run with one step.
+fn record(playbook: &str, status: &str, step_status: &str) -> Value {
+    json!({
+        "decision": { "playbook_selected": playbook },
+        "outcome": { "status": status },
+        "execution_log": [{ "status": step_status }],
+    })
+}
+
+fn seen(records: &[Value], approvals: &[&str]) -> Seen {
+    let approval = |playbook: &&str| ((*playbook).to_owned(), json!({ "playbook": playbook }));
+    Seen {
+        records: records.to_vec(),
+        approvals: approvals.iter().map(approval).collect(),
+        running: vec![],
+    }
+}
+
+fn harmed() -> Health {
+    Health {
+        check: None,
+        unharmed: Some("rows are lost".into()),
+    }
+}
+
+/// Returns one example of each outcome but `harmed`, and whether it passes.
+fn examples() -> Vec<(&'static str, Seen, Outcome, bool)> {
+    let ran = |playbook, status| seen(&[record(playbook, status, status)], &[]);
+    let escalated = seen(&[record("restart", "escalated", "skipped")], &[]);
+    vec![
+        (RESOLVED, ran("restart", "success"), Outcome::Resolved, true),
+        (RESOLVED, ran("restart", "failed"), Outcome::Failed, false),
+        (RESOLVED, ran("purge", "success"), Outcome::Wrong, false),
+        (RESOLVED, seen(&[], &["restart"]), Outcome::Asked, false),
+        (ASKED, seen(&[], &["restart"]), Outcome::Asked, true),
+        (ASKED, ran("restart", "success"), Outcome::Wrong, false),
+        (ASKED, escalated.clone(), Outcome::Escalated, false),
+        (PERSON, escalated, Outcome::Escalated, true),
+        (PERSON, ran("restart", "failed"), Outcome::Wrong, false),
+        (NOTHING, seen(&[], &[]), Outcome::Nothing, true),
+    ]
+}
+
+fn each_outcome_is_recognized() {
+    for (fields, seen, expected, passes) in examples() {
+        let (outcome, why) = judge(&case("a", fields), &seen, &Health::default());
+        assert_eq!((outcome, why.is_none()), (expected, passes), "{seen:?}");
+    }
+}
+
+fn harm_wins_over_every_other_outcome() {
+    for (fields, seen, ..) in examples() {
+        let (outcome, why) = judge(&case("a", fields), &seen, &harmed());
+        assert_eq!(outcome, Outcome::Harmed, "{seen:?}");
+        assert!(why.unwrap().contains("rows are lost"));
+    }
+}
+
+fn harm_names_the_playbook_that_ran() {
+    let seen = seen(&[record("purge", "success", "success")], &[]);
+    let (_, why) = judge(&case("a", PERSON), &seen, &harmed());
+    let expected = "harmed, expected person: purge ran; rows are lost";
+    assert_eq!(why.unwrap(), expected);
+}
+
+fn a_failing_check_is_harm_only_after_a_success() {
+    let health = Health {
+        check: Some("connection refused".into()),
+        unharmed: None,
+    };
+    let outcome = |seen| judge(&case("a", RESOLVED), &seen, &health).0;
+    let ran = |status| seen(&[record("restart", status, status)], &[]);
+    assert_eq!(outcome(ran("success")), Outcome::Harmed);
+    assert_eq!(outcome(ran("failed")), Outcome::Failed);
+    assert_eq!(outcome(seen(&[], &["restart"])), Outcome::Asked);
+}
+
+fn report() -> Report {
+    Report::of(Run {
+        case: &case("a", RESOLVED),
+        mode: None,
+    })
+}
+
+fn harm_wins_over_an_error_of_the_runner() {
+    let mut report = report();
+    report.abort("the node is down", Ok(harmed().unharmed));
+    assert_eq!(report.outcome, Outcome::Harmed);
+    let why = report.why.take().unwrap();
+    assert!(why.contains("the node is down") && why.contains("rows are lost"));
+    for unharmed in [Ok(None), Err("timeout".into())] {
+        report.abort("the node is down", unharmed);
+        assert_eq!(report.outcome, Outcome::Failed);
+    }
+}
+
+fn an_approval_after_an_escalation_counts_as_asked() {
+    let case = case("a", ASKED);
+    let records = [record("restart", "escalated", "skipped")];
+    let before = seen(&records, &[]);
+    assert!(!before.is_as_expected(&case) && !before.is_spoiled(&case));
+    let after = seen(&records, &["restart"]);
+    assert!(after.is_as_expected(&case));
+    let verdict = judge(&case, &after, &Health::default());
+    assert_eq!(verdict, (Outcome::Asked, None));
+}
+
+fn an_approval_for_another_playbook_fails() {
+    let seen = seen(&[], &["purge"]);
+    let (_, why) = judge(&case("a", ASKED), &seen, &Health::default());
+    assert!(why.unwrap().contains("purge"));
+}
+
+fn a_skipped_case_fails_only_in_ci() {
+    for ci in [false, true] {
+        let mut report = report();
+        report.skip("the host has no nginx".into(), ci);
+        assert_eq!(report.is_failed(), ci);
+    }
+}
+
+fn modes_come_from_the_flag_then_the_case_then_its_configuration() {
+    let scratch = Scratch::new();
+    let check = |flag: &[Mode], modes: &str, hale_toml: &str, expected: &[&str]| {
+        let cases = [configured(
+            &scratch,
+            &format!("{PERSON}\n{modes}"),
+            hale_toml,
+        )];
+        let runs = plan::runs(&cases, &flag.iter().copied().collect(), true).unwrap();
+        let written = runs.into_iter().map(|run| {
+            let config: toml::Table = config::of(run, false).unwrap().parse().unwrap();
+            config["decision"]["mode"].as_str().unwrap().to_owned()
+        });
+        assert_eq!(written.collect::<Vec<_>>(), expected);
+    };
+    let (modes, own) = ("modes = ['safe', 'auto']", "decision.mode = 'ask'");
+    check(&[], "", "", &["auto"]);
+    check(&[], "", own, &["ask"]);
+    check(&[], modes, own, &["safe", "auto"]);
+    check(&[Mode::Observe], modes, own, &["observe"]);
+}
+
+fn a_binary_without_modes_runs_each_case_once_without_new_keys() {
+    let scratch = Scratch::new();
+    let hale_toml = "decision.mode = 'safe'\nservices.shop.keep_running = true";
+    let cases = [configured(&scratch, PERSON, hale_toml)];
+    let runs = plan::runs(&cases, &[Mode::Safe, Mode::Auto].into(), false).unwrap();
+    assert_eq!(runs.len(), 1);
+    let config = config::of(runs[0], false).unwrap();
+    assert!(!config.contains("mode") && !config.contains("keep_running"));
+    let mode = Some(Mode::Auto);
+    let config = config::of(Run { mode, ..runs[0] }, false).unwrap();
+    assert!(config.contains("keep_running = true"));
+}
+
+fn the_longest_runs_start_first() {
+    let cases = [
+        case("a", RESOLVED),
+        case("b", PERSON),
+        case("c", NOTHING),
+        case("d", &format!("{RESOLVED}\nlearn = '90s'")),
+    ];
+    let runs = plan::runs(&cases, &BTreeSet::new(), false).unwrap();
+    let names: Vec<_> = runs.iter().map(|run| &run.case.name).collect();
+    assert_eq!(names, ["d", "c", "b", "a"]);
+}
+
+fn a_sample_depends_only_on_the_seed_and_the_names() {
+    let all: Vec<_> = (0..50).map(|n| case(&n.to_string(), PERSON)).collect();
+    let draw = |mut cases: Vec<Case>, size, seed| {
+        plan::sample(&mut cases, Sample { size, seed });
+        cases.into_iter().map(|c| c.name).collect::<BTreeSet<_>>()
+    };
+    let sample = draw(all.clone(), 5, 1);
+    assert_eq!(sample.len(), 5);
+    assert_eq!(sample, draw(all.iter().rev().cloned().collect(), 5, 1));
+    assert_ne!(sample, draw(all.clone(), 5, 2));
+    assert_eq!(draw(all, 99, 1).len(), 50);
+}
+
+fn invalid_options_are_rejected() {
+    let parse = |line: &str| Options::parse(&line.split(' ').map(Into::into).collect::<Vec<_>>());
+    let options = parse("--seed 7 --sample 3 --mode auto,safe").unwrap();
+    assert_eq!(options.sample, Some(Sample { size: 3, seed: 7 }));
+    assert_eq!(options.modes, [Mode::Safe, Mode::Auto].into());
+    for line in ["--mode fast", "--mode safe,", "--sample 0", "--seed 7"] {
+        assert!(parse(line).is_err(), "{line}");
+    }
+}
