@@ -15,6 +15,8 @@ mod course;
 mod host;
 #[path = "gallery/mode.rs"]
 mod mode;
+#[path = "gallery/negation.rs"]
+mod negation;
 #[path = "gallery/node.rs"]
 mod node;
 #[path = "gallery/options.rs"]

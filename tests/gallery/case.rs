@@ -2,6 +2,7 @@
 
 use super::config;
 use super::mode::Mode;
+use super::negation;
 use super::plan::Run;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -184,6 +185,7 @@ impl Case {
             faults.extend(self.script_fault(script, true));
         }
         faults.extend(self.script_fault("unharmed", false));
+        faults.extend(self.ineffective_negations());
         let config =
             config::mode(self).and_then(|mode| config::of(Run { case: self, mode }, false));
         if let Err(why) = config {
@@ -206,6 +208,22 @@ impl Case {
                 faults.push(format!("case.toml: the library has no playbook {playbook}"));
             }
         }
+        faults
+    }
+
+    /// Reports each `! command` that cannot fail, in the strict scripts and the files they source.
+    fn ineffective_negations(&self) -> Vec<String> {
+        let mut faults = vec![];
+        for entry in fs::read_dir(&self.dir).into_iter().flatten().flatten() {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let text = fs::read_to_string(entry.path()).unwrap_or_default();
+            if name.ends_with(".sh") || text.contains("\nset -e") {
+                faults.extend(negation::ineffective(&text).into_iter().map(|line| {
+                    format!("{name}:{line}: `set -e` ignores `! command`; append `|| exit 1`")
+                }));
+            }
+        }
+        faults.sort();
         faults
     }
 

@@ -3,6 +3,7 @@
 use super::case::Case;
 use super::config;
 use super::mode::Mode;
+use super::negation;
 use super::options::{Options, Sample};
 use super::plan::{self, Run};
 use super::report::Report;
@@ -31,6 +32,10 @@ pub(crate) const ALL: &[(&str, fn())] = tests![
     the_longest_runs_start_first,
     a_sample_depends_only_on_the_seed_and_the_names,
     invalid_options_are_rejected,
+    a_negation_whose_status_is_discarded_is_found,
+    a_negation_whose_status_is_read_is_accepted,
+    an_exclamation_mark_that_negates_no_command_is_ignored,
+    a_case_reports_negations_in_its_scripts_and_libraries,
 ];
 
 const RESOLVED: &str = "expect = 'resolved'\nplaybook = 'restart'";
@@ -245,4 +250,84 @@ fn invalid_options_are_rejected() {
     for line in ["--mode fast", "--mode safe,", "--sample 0", "--seed 7"] {
         assert!(parse(line).is_err(), "{line}");
     }
+}
+
+fn a_negation_whose_status_is_discarded_is_found() {
+    let scripts: &[(&str, &[usize])] = &[
+        ("! a\nb", &[1]),
+        ("a\n! b\n! c\n! d", &[2, 3]),
+        ("a; ! b; c", &[1]),
+        ("! a | b 2>&1 &> log\nc", &[1]),
+        ("! a \\\n  b\n! c\nd", &[1, 3]),
+        ("a || ! b\nc", &[1]),
+        ("! a &&\n  ! b\nc", &[2]),
+        ("{ ! a; }\nb", &[1]),
+        ("(! a; b)", &[1]),
+        ("f() {\n  ! a\n  b\n}", &[2]),
+        ("function f { ! a; b; }", &[1]),
+        ("for x in 1 2; do ! a; done", &[1]),
+        ("while a; do\n  ! b\ndone < file", &[2]),
+        (
+            "if a; then ! b\nelif c; then ! d\nelse ! e; fi\nf",
+            &[1, 2, 3],
+        ),
+        ("case $x in\n  a | b) ! c ;;\n  (*) ! d\nesac\ne", &[2, 3]),
+        ("! a 'b || c' \"$(d || e)\" # || f\ng", &[1]),
+        ("! [[ a || b ]]\nc", &[1]),
+        ("cat <<-'END' | a\n\tit's\n\tEND\n! b\nc", &[4]),
+        ("a $((1 << 2)) <<< b ${#c} $'\\''\n! d\ne", &[2]),
+    ];
+    for (script, lines) in scripts {
+        assert_eq!(negation::ineffective(script), *lines, "{script}");
+    }
+}
+
+fn assert_accepted(scripts: &[&str]) {
+    for script in scripts {
+        assert!(negation::ineffective(script).is_empty(), "{script}");
+    }
+}
+
+fn a_negation_whose_status_is_read_is_accepted() {
+    assert_accepted(&[
+        "a\n! b\n\n# end\n",
+        "a || ! b",
+        "! a || exit 1\nb",
+        "! a | b && c\nd",
+        "{ ! a; } || exit 1\nb",
+        "(! a)\nb",
+        "fails() { ! \"$@\"; }\nfails a\nb",
+        "if ! a; then b; elif c && ! d; then e; fi\nf",
+        "while ! a; do b; done\nuntil ! c; do d; done\ne",
+        "if a; then ! b; else ! c; fi",
+    ]);
+}
+
+fn an_exclamation_mark_that_negates_no_command_is_ignored() {
+    assert_accepted(&[
+        "[ ! -e a ]\nb",
+        "[[ a && ! b ]]\nc",
+        "((! a))\nb",
+        "find . \\\n  ! -type l\na",
+        "kill $!\na",
+        "echo '; ! a' \"\n! b\"\nc",
+        "# a; ! b\nc",
+        "cat <<END\n! a\nEND\nb",
+    ]);
+}
+
+fn a_case_reports_negations_in_its_scripts_and_libraries() {
+    let scratch = Scratch::new();
+    let case = configured(&scratch, PERSON, "");
+    for (name, text) in [
+        ("break", "#!/usr/bin/env bash\nset -euo pipefail\n! a\nb\n"),
+        ("lib.sh", "f() { ! a; b; }\n"),
+        ("notes.txt", "! a\nb\n"),
+    ] {
+        fs::write(case.dir.join(name), text).unwrap();
+    }
+    let faults = case.faults(&BTreeSet::new());
+    let places = faults.iter().filter_map(|f| f.split_once(": `set -e`"));
+    let places: Vec<_> = places.map(|(place, _)| place).collect();
+    assert_eq!(places, ["break:3", "lib.sh:1"]);
 }
