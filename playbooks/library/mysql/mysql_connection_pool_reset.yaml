@@ -1,6 +1,6 @@
 metadata:
   name: mysql_connection_pool_reset
-  version: "1.3.0"
+  version: "1.4.0"
   description: >
     MySQL or MariaDB has run out of connections because clients leak idle sessions: "Too many
     connections" (error 1040), Threads_connected is at max_connections, most of the process list
@@ -53,10 +53,11 @@ parameters:
     max: 604800
   when_exhausted_idle_seconds:
     type: duration
-    description: The same while no connection is left for others.
-    default: 3s
+    description: A shorter threshold that applies while no connection is left. The default has no effect, because the
+      server does not show all session state. Set it only if the clients keep no state in their sessions.
+    default: 168h
     min: 1
-    max: 3600
+    max: 604800
   spare_users:
     type: text
     description: A regular expression over users that are left alone.
@@ -125,32 +126,80 @@ pre_execution_checks:
     retry_delay: 1s
     fail_action: escalate
     reason: While every slot is taken one more is kept for an administrator; it may be in use for a moment.
+  # Prints a query for the ids of all sessions with visible state. Each statement contributes its part only if the
+  # server has the table and the account may read it. The last part, InnoDB transactions, is required.
+  - name: state_query
+    type: command
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--raw", "--skip-column-names", "--force"]
+    stdin: |
+      -- InnoDB temporary tables (MySQL 8)
+      SELECT 'SELECT id FROM information_schema.innodb_session_temp_tablespaces WHERE purpose = ''USER'' UNION'
+        FROM (SELECT COUNT(*) FROM information_schema.innodb_session_temp_tablespaces) AS readable;
+      -- GET_LOCK, LOCK TABLES and HANDLER (MariaDB with the metadata_lock_info plugin)
+      SELECT 'SELECT thread_id FROM information_schema.metadata_lock_info UNION'
+        FROM (SELECT COUNT(*) FROM information_schema.metadata_lock_info) AS readable;
+      -- GET_LOCK, LOCK TABLES and HANDLER
+      SELECT 'SELECT processlist_id FROM performance_schema.threads WHERE processlist_id > 0 AND thread_id IN
+        (SELECT owner_thread_id FROM performance_schema.metadata_locks) UNION'
+        FROM (SELECT COUNT(*) FROM performance_schema.threads, performance_schema.metadata_locks WHERE 0) AS readable;
+      -- Prepared statements
+      SELECT 'SELECT processlist_id FROM performance_schema.threads WHERE processlist_id > 0 AND thread_id IN
+        (SELECT owner_thread_id FROM performance_schema.prepared_statements_instances) UNION'
+        FROM (SELECT COUNT(*) FROM performance_schema.threads, performance_schema.prepared_statements_instances WHERE 0) AS readable;
+      -- User variables
+      SELECT 'SELECT processlist_id FROM performance_schema.threads WHERE processlist_id > 0 AND thread_id IN
+        (SELECT thread_id FROM performance_schema.user_variables_by_thread) UNION'
+        FROM (SELECT COUNT(*) FROM performance_schema.threads, performance_schema.user_variables_by_thread WHERE 0) AS readable;
+      -- Transactions that have not touched an InnoDB table
+      SELECT 'SELECT processlist_id FROM performance_schema.threads WHERE processlist_id > 0 AND thread_id IN
+        (SELECT thread_id FROM performance_schema.events_transactions_current WHERE state = ''ACTIVE'') UNION'
+        FROM (SELECT COUNT(*) FROM performance_schema.threads, performance_schema.events_transactions_current WHERE 0) AS readable;
+      -- Sessions that ever ran CREATE TABLE, the only trace of temporary tables in MariaDB and in other engines.
+      -- The same for LOCK TABLES and HANDLER, where metadata locks are not instrumented.
+      SELECT 'SELECT processlist_id FROM performance_schema.threads WHERE processlist_id > 0 AND thread_id IN
+        (SELECT thread_id FROM performance_schema.events_statements_summary_by_thread_by_event_name
+         WHERE count_star > 0 AND (event_name = ''statement/sql/create_table''
+           OR event_name IN (''statement/sql/lock_tables'', ''statement/sql/ha_open'') AND NOT EXISTS
+             (SELECT 1 FROM performance_schema.setup_instruments WHERE name = ''wait/lock/metadata/sql/mdl'' AND enabled = ''YES''))) UNION'
+        FROM (SELECT COUNT(*) FROM performance_schema.threads, performance_schema.events_statements_summary_by_thread_by_event_name,
+          performance_schema.setup_instruments WHERE 0) AS readable;
+      SELECT 'SELECT trx_mysql_thread_id FROM information_schema.innodb_trx'
+        FROM (SELECT COUNT(*) FROM information_schema.innodb_trx) AS readable;
+    expect_exit: [0, 1]
+    expect: result.stdout.trim().endsWith('information_schema.innodb_trx')
+    timeout_seconds: 10
+    retries: 10
+    retry_delay: 500ms
+    fail_action: escalate
+    reason: Without the PROCESS privilege, open transactions cannot be told from idle sessions.
   - name: enough_sessions_are_leaked
     type: command
     when: "!params.of_one_user"
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT old > 0 AND ((total - old) * 100 < @@max_connections * ${params.healthy_percent} OR young = 0) AND (total < @@max_connections - 1 OR old >= young * 2) FROM (SELECT COUNT(*) AS total, COALESCE(SUM(s AND age > lim), 0) AS old, COALESCE(SUM(s AND age <= lim), 0) AS young FROM (SELECT command = 'Sleep' AND user NOT RLIKE '${params.spare_users}' AND id NOT IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx) AS s, time AS age, IF((SELECT COUNT(*) FROM information_schema.processlist) >= @@max_connections - 1, LEAST(${params.idle_seconds}, ${params.when_exhausted_idle_seconds}), ${params.idle_seconds}) AS lim FROM information_schema.processlist) AS sessions) AS sums"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT old > 0 AND ((total - old) * 100 < @@max_connections * ${params.healthy_percent} OR young = 0) AND (total < @@max_connections - 1 OR old >= young * 2) FROM (SELECT COUNT(*) AS total, COALESCE(SUM(s AND age > lim), 0) AS old, COALESCE(SUM(s AND age <= lim), 0) AS young FROM (SELECT command = 'Sleep' AND user NOT RLIKE '${params.spare_users}' AND id NOT IN (SELECT * FROM (${checks.state_query.stdout}) AS with_state) AS s, time AS age, IF((SELECT COUNT(*) FROM information_schema.processlist) >= @@max_connections - 1, LEAST(${params.idle_seconds}, ${params.when_exhausted_idle_seconds}), ${params.idle_seconds}) AS lim FROM information_schema.processlist) AS sessions) AS sums"]
     expect: result.stdout.startsWith('1')
     timeout_seconds: 10
-    fail_action: wait
-    max_wait_seconds: 60
-    reason: Where the connections are taken by real work there is nothing to end, and sessions that
-      fell asleep a moment ago get the time to go on. Where many fall asleep anew, clients are at work with them.
+    retries: 14
+    retry_delay: 500ms
+    fail_action: escalate
+    reason: Too few sessions without state have been idle for `idle_seconds`. A session that was used more recently
+      may hold state that the server does not show, so an operator has to decide.
   - name: enough_sessions_of_the_user_are_leaked
     type: command
     when: params.of_one_user
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT old > 0 AND (old * 5 >= total OR young = 0) AND old >= young * 2 FROM (SELECT COUNT(*) AS total, COALESCE(SUM(s AND age > ${params.when_exhausted_idle_seconds}), 0) AS old, COALESCE(SUM(s AND age <= ${params.when_exhausted_idle_seconds}), 0) AS young FROM (SELECT command = 'Sleep' AND id NOT IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx) AS s, time AS age FROM information_schema.processlist WHERE user NOT RLIKE '${params.spare_users}' AND user IN (${params.full_users})) AS sessions) AS sums"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT old > 0 AND (old * 5 >= total OR young = 0) AND old >= young * 2 FROM (SELECT COUNT(*) AS total, COALESCE(SUM(s AND age > LEAST(${params.idle_seconds}, ${params.when_exhausted_idle_seconds})), 0) AS old, COALESCE(SUM(s AND age <= LEAST(${params.idle_seconds}, ${params.when_exhausted_idle_seconds})), 0) AS young FROM (SELECT command = 'Sleep' AND id NOT IN (SELECT * FROM (${checks.state_query.stdout}) AS with_state) AS s, time AS age FROM information_schema.processlist WHERE user NOT RLIKE '${params.spare_users}' AND user IN (${params.full_users})) AS sessions) AS sums"]
     expect: result.stdout.startsWith('1')
     timeout_seconds: 10
-    fail_action: wait
-    max_wait_seconds: 60
-    reason: Where the connections are taken by real work there is nothing to end, and sessions that
-      fell asleep a moment ago get the time to go on. Where many fall asleep anew, clients are at work with them.
+    retries: 14
+    retry_delay: 500ms
+    fail_action: escalate
+    reason: Too few sessions without state have been idle for `idle_seconds`. A session that was used more recently
+      may hold state that the server does not show, so an operator has to decide.
 
 steps:
   - name: find_leaked_sessions
     type: command
     when: "!params.of_one_user"
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SET SESSION group_concat_max_len = 100000; SELECT COALESCE(GROUP_CONCAT('KILL ', id SEPARATOR '; '), 'DO 0') FROM information_schema.processlist WHERE command = 'Sleep' AND user NOT RLIKE '${params.spare_users}' AND id NOT IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx) AND time > IF((SELECT COUNT(*) FROM information_schema.processlist) >= @@max_connections - 1, LEAST(${params.idle_seconds}, ${params.when_exhausted_idle_seconds}), ${params.idle_seconds})"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SET SESSION group_concat_max_len = 100000; SELECT COALESCE(GROUP_CONCAT('KILL ', id SEPARATOR '; '), 'DO 0') FROM information_schema.processlist WHERE command = 'Sleep' AND user NOT RLIKE '${params.spare_users}' AND id NOT IN (SELECT * FROM (${checks.state_query.stdout}) AS with_state) AND time > IF((SELECT COUNT(*) FROM information_schema.processlist) >= @@max_connections - 1, LEAST(${params.idle_seconds}, ${params.when_exhausted_idle_seconds}), ${params.idle_seconds})"]
     expect: result.stdout.matches('^(DO 0|KILL [0-9]+(; KILL [0-9]+)*)\\s*$')
     timeout_seconds: 10
     retries: 10
@@ -158,7 +207,7 @@ steps:
   - name: find_leaked_sessions_of_the_user
     type: command
     when: params.of_one_user
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SET SESSION group_concat_max_len = 100000; SELECT COALESCE(GROUP_CONCAT('KILL ', id SEPARATOR '; '), 'DO 0') FROM information_schema.processlist WHERE command = 'Sleep' AND id NOT IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx) AND time > ${params.when_exhausted_idle_seconds} AND user NOT RLIKE '${params.spare_users}' AND user IN (${params.full_users})"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SET SESSION group_concat_max_len = 100000; SELECT COALESCE(GROUP_CONCAT('KILL ', id SEPARATOR '; '), 'DO 0') FROM information_schema.processlist WHERE command = 'Sleep' AND id NOT IN (SELECT * FROM (${checks.state_query.stdout}) AS with_state) AND time > LEAST(${params.idle_seconds}, ${params.when_exhausted_idle_seconds}) AND user NOT RLIKE '${params.spare_users}' AND user IN (${params.full_users})"]
     expect: result.stdout.matches('^(DO 0|KILL [0-9]+(; KILL [0-9]+)*)\\s*$')
     timeout_seconds: 10
     retries: 10

@@ -1,6 +1,6 @@
 metadata:
   name: postgres_connection_pool_reset
-  version: "1.4.0"
+  version: "1.5.0"
   description: >
     The PostgreSQL connection pool is exhausted because clients leak idle sessions: connections
     are close to or at max_connections, utilization is near 100 percent, most sessions are idle,
@@ -46,11 +46,11 @@ parameters:
     max: 604800
   when_exhausted_idle_seconds:
     type: duration
-    description: The same while no slot is left and new clients are being refused. A pool that
-      loses idle sessions opens new ones; a client that is refused has nothing.
-    default: 3s
+    description: A shorter threshold that applies while no slot is left. The default has no effect, because the
+      server does not show all session state. Set it only if the clients keep no state in their sessions.
+    default: 168h
     min: 1
-    max: 3600
+    max: 604800
   superusers_last:
     type: boolean
     description: Whether idle sessions of superusers are ended where no slot is left and no
@@ -89,10 +89,8 @@ diagnose:
   - name: most_sessions_are_idle
     type: sql_query
     query: >
-      SELECT count(*) FILTER (WHERE (state = 'idle' AND query !~* '(^|;|[*]/)[[:space:]]*LISTEN[[:space:]]'
-               OR state = 'active' AND wait_event = 'PgSleep' AND xact_start = query_start
-               AND query ~* '^[[:space:]]*SELECT[[:space:]]+pg_sleep[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})([.][0-9]*)?[[:space:]]*[)][[:space:]]*;?[[:space:]]*$'
-               AND (SELECT 2 * count(*) FILTER (WHERE s.wait_event = 'PgSleep') > count(*) FROM pg_stat_activity s WHERE s.backend_type = 'client backend'))) AS idle, count(*) AS total
+      SELECT count(*) FILTER (WHERE state = 'idle' AND query !~* '(^|;|[*]/)[[:space:]]*LISTEN[[:space:]]') AS idle,
+             count(*) AS total
       FROM pg_stat_activity
       WHERE backend_type = 'client backend' AND application_name NOT ILIKE 'hale%'
     expect: result.rows[0].idle * 2 > result.rows[0].total
@@ -122,10 +120,7 @@ pre_execution_checks:
     type: sql_query
     query: >
       SELECT count(*) AS total,
-             count(*) FILTER (WHERE (state = 'idle' AND query !~* '(^|;|[*]/)[[:space:]]*LISTEN[[:space:]]'
-               OR state = 'active' AND wait_event = 'PgSleep' AND xact_start = query_start
-               AND query ~* '^[[:space:]]*SELECT[[:space:]]+pg_sleep[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})([.][0-9]*)?[[:space:]]*[)][[:space:]]*;?[[:space:]]*$'
-               AND (SELECT 2 * count(*) FILTER (WHERE s.wait_event = 'PgSleep') > count(*) FROM pg_stat_activity s WHERE s.backend_type = 'client backend'))) AS idle,
+             count(*) FILTER (WHERE state = 'idle') AS idle,
              count(*) FILTER (WHERE state = 'active') AS active,
              (SELECT count(*) FROM pg_stat_replication) AS replicas,
              current_setting('max_connections')::bigint AS max,
@@ -139,8 +134,7 @@ pre_execution_checks:
                (SELECT string_agg('database ' || d.oid, ',') FROM pg_database d
                 WHERE d.datconnlimit > 0 AND d.datconnlimit - d.datconnlimit / 10
                   <= (SELECT count(*) FROM pg_stat_activity a WHERE a.datid = d.oid)))
-             ELSE '' END AS full_by_their_own_limit,
-             extract(epoch FROM clock_timestamp())::float8 AS measured_at
+             ELSE '' END AS full_by_their_own_limit
       FROM pg_stat_activity WHERE backend_type = 'client backend'
     bind: ["${incident.events.exists(e, e.message.matches('too many connections for (role|database)'))}"]
     expect_rows: 1
@@ -154,10 +148,7 @@ pre_execution_checks:
       SELECT (SELECT rolsuper FROM pg_roles WHERE rolname = current_user) OR EXISTS (
         SELECT FROM pg_stat_activity a
         JOIN pg_roles r ON r.oid = a.usesysid
-        WHERE a.backend_type = 'client backend' AND (a.state = 'idle' AND a.query !~* '(^|;|[*]/)[[:space:]]*LISTEN[[:space:]]'
-            OR a.state = 'active' AND a.wait_event = 'PgSleep' AND a.xact_start = a.query_start
-            AND a.query ~* '^[[:space:]]*SELECT[[:space:]]+pg_sleep[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})([.][0-9]*)?[[:space:]]*[)][[:space:]]*;?[[:space:]]*$'
-            AND (SELECT 2 * count(*) FILTER (WHERE s.wait_event = 'PgSleep') > count(*) FROM pg_stat_activity s WHERE s.backend_type = 'client backend'))
+        WHERE a.backend_type = 'client backend' AND a.state = 'idle'
           AND NOT r.rolsuper AND a.application_name NOT ILIKE 'hale%') AS may
     expect_rows: 1
     expect: result.rows[0].may
@@ -173,17 +164,9 @@ pre_execution_checks:
         FROM pg_stat_activity WHERE backend_type = 'client backend'
       )
       SELECT count(*) AS total,
-             count(*) FILTER (WHERE application_name NOT ILIKE 'hale%'
-               AND (state = 'idle' AND query !~* '(^|;|[*]/)[[:space:]]*LISTEN[[:space:]]'
-                 OR state = 'active' AND wait_event = 'PgSleep' AND xact_start = query_start
-                 AND query ~* '^[[:space:]]*SELECT[[:space:]]+pg_sleep[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})([.][0-9]*)?[[:space:]]*[)][[:space:]]*;?[[:space:]]*$'
-                 AND (SELECT 2 * count(*) FILTER (WHERE s.wait_event = 'PgSleep') > count(*) FROM pg_stat_activity s WHERE s.backend_type = 'client backend'))
-               AND pid NOT IN (SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND granted AND pid IS NOT NULL)
-               AND state_change < clock_timestamp() - make_interval(secs =>
-                 CASE WHEN exhausted THEN least($1::float8, $2::float8) ELSE $1::float8 END)) AS left_idle,
              count(*) FILTER (WHERE state = 'idle' AND application_name NOT ILIKE 'hale%'
-               AND query !~* '(^|;|[*]/)[[:space:]]*LISTEN[[:space:]]'
-               AND state_change >= clock_timestamp() - make_interval(secs => least($1::float8, $2::float8))) AS just_used
+               AND state_change < clock_timestamp() - make_interval(secs =>
+                 CASE WHEN exhausted THEN least($1::float8, $2::float8) ELSE $1::float8 END)) AS left_idle
       FROM pg_stat_activity CROSS JOIN pool WHERE backend_type = 'client backend'
     bind:
       - ${params.idle_seconds}
@@ -193,10 +176,128 @@ pre_execution_checks:
     expect_rows: 1
     expect: >-
       result.rows[0].left_idle > 0 &&
-      (checks.measure_pool.rows[0].full_by_their_own_limit != '' || result.rows[0].left_idle * 20 >= result.rows[0].total) &&
-      (!checks.measure_pool.rows[0].exhausted || result.rows[0].left_idle >= result.rows[0].just_used * 2)
-    reason: Sessions that rest for a moment between two requests belong to clients at work; to end them frees nothing.
-      Where many of a full pool were used just now, those that rest for longer belong to the same clients.
+      (checks.measure_pool.rows[0].full_by_their_own_limit != '' || result.rows[0].left_idle * 20 >= result.rows[0].total)
+    reason: Too few sessions have been idle for `idle_seconds`. A session that was used more recently may hold state
+      that the server does not show, so an operator has to decide.
+    timeout_seconds: 5
+    retries: 12
+    retry_delay: 400ms
+    fail_action: escalate
+  # The next three checks list temporary tables by their files, because pg_class covers only the connected database.
+  # An idle session cannot acquire state, so the result stays valid for sessions idle since before `checked_at`.
+  - name: server_files
+    type: sql_query
+    query: >
+      SELECT extract(epoch FROM clock_timestamp())::float8 AS checked_at,
+             has_function_privilege('pg_ls_dir(text, boolean, boolean)', 'EXECUTE') AS listable,
+             coalesce((SELECT setting FROM pg_settings WHERE name = 'data_directory'), '') AS directory
+    expect_rows: 1
+    timeout_seconds: 5
+    fail_action: escalate
+  - name: temporary_files_by_sql
+    type: sql_query
+    when: checks.server_files.rows[0].listable
+    query: >
+      WITH roots AS MATERIALIZED (
+        SELECT 'base' AS root
+        UNION ALL
+        SELECT concat_ws('/', 'pg_tblspc', space, version)
+        FROM pg_ls_dir('pg_tblspc', true, false) AS space, pg_ls_dir('pg_tblspc/' || space, true, false) AS version
+        WHERE version LIKE concat('PG_', current_setting('server_version_num')::int / 10000, '%')
+      )
+      SELECT coalesce(string_agg(DISTINCT d.oid || '/' || substring(file FROM '^t[0-9]+_'), ' '), '') AS files
+      FROM roots, pg_database d, pg_ls_dir(root || '/' || d.oid, true, false) AS file
+    expect_rows: 1
+    timeout_seconds: 10
+    fail_action: escalate
+  - name: temporary_files_on_disk
+    type: command
+    when: "!checks.server_files.rows[0].listable && checks.server_files.rows[0].directory.startsWith('/')"
+    argv: [find, -L, "${checks.server_files.rows[0].directory}/base", "${checks.server_files.rows[0].directory}/pg_tblspc",
+      -maxdepth, "4", -regex, ".*/t[0-9]+_[0-9]+", -printf, "%P\n"]
+    expect_exit: [0, 1]
+    timeout_seconds: 10
+    fail_action: escalate
+    reason: The data directory of a remote server, or one that the node may not read, yields no files.
+  # PostgreSQL 16 and later map a temporary table to its session. On older servers it counts for every session
+  # that could have created it: those of its owner in the connected database, and all sessions of another database.
+  - name: leaked_sessions_hold_no_state
+    type: sql_query
+    query: >
+      WITH temporary_files AS (
+        SELECT DISTINCT m[1]::oid AS datid, m[2]::int AS backend
+        FROM regexp_matches($1::text, '([0-9]+)/t([0-9]+)_', 'g') AS m
+      ), temporary_tables AS (
+        SELECT DISTINCT c.relowner AS owner, substring(n.nspname FROM '[0-9]+$')::int AS backend
+        FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relpersistence = 't'
+      ), with_state AS (
+        SELECT pid FROM pg_locks WHERE granted AND pid IS NOT NULL AND locktype = 'advisory'
+        UNION
+        SELECT pid FROM pg_stat_activity
+        WHERE query ~* '(^|;|[*]/|\n)\s*(LISTEN|PREPARE(?!\s+TRANSACTION\M)|EXECUTE|DECLARE|FETCH|MOVE)\M'
+           OR query ~* '\m(CREATE(\s+OR\s+REPLACE)?|INTO)\s+((GLOBAL|LOCAL)\s+)?TEMP(ORARY)?\s|\mpg_temp[.]'
+           OR datname <> current_database() AND $1::text = 'truncated'
+        UNION
+        SELECT pg_stat_get_backend_pid(id) FROM pg_stat_get_backend_idset() AS id
+        WHERE current_setting('server_version_num')::int >= 160000
+          AND id IN (SELECT backend FROM temporary_tables UNION SELECT backend FROM temporary_files)
+        UNION
+        SELECT a.pid FROM pg_stat_activity a
+        WHERE current_setting('server_version_num')::int < 160000
+          AND CASE WHEN a.datname = current_database()
+                   THEN EXISTS (SELECT FROM temporary_tables t WHERE pg_has_role(a.usesysid, t.owner, 'MEMBER')
+                                   OR t.owner IN (SELECT proowner FROM pg_proc WHERE prosecdef))
+                   ELSE a.datid IN (SELECT datid FROM temporary_files) END
+      ), pool AS (
+        SELECT total, $6::boolean OR total >= slots - 2 AS exhausted, total < slots * $8::float8 AS has_room
+        FROM (SELECT count(*) AS total, current_setting('max_connections')::bigint
+                - current_setting('superuser_reserved_connections')::bigint AS slots
+              FROM pg_stat_activity WHERE backend_type = 'client backend') AS usage
+      ), idle AS (
+        SELECT a.pid, r.rolsuper, extract(epoch FROM a.state_change)::float8 AS since,
+               CASE WHEN pool.exhausted OR at_own_limit THEN least($3::float8, $4::float8) ELSE $3::float8 END AS threshold
+        FROM pg_stat_activity a JOIN pg_roles r ON r.oid = a.usesysid CROSS JOIN pool
+        CROSS JOIN LATERAL (SELECT ARRAY['role ' || a.usesysid, 'database ' || a.datid]
+                                     && string_to_array($7::text, ',') AS at_own_limit) AS own
+        WHERE a.backend_type = 'client backend' AND a.state = 'idle'
+          AND (at_own_limit OR $7::text = '' OR NOT pool.has_room)
+          AND (r.rolsuper OR NOT r.rolreplication)
+          AND a.pid NOT IN (SELECT pid FROM pg_stat_replication)
+          AND a.application_name NOT ILIKE 'hale%'
+          AND NOT EXISTS (SELECT FROM with_state s WHERE s.pid = a.pid)
+      ), candidates AS (
+        SELECT pid, since + threshold AS due_at FROM idle CROSS JOIN pool
+        WHERE since < $2::float8 AND since + threshold < $2::float8 + 4
+          AND (NOT rolsuper
+               OR $5::boolean AND pool.exhausted AND (SELECT rolsuper FROM pg_roles WHERE rolname = current_user)
+                  AND NOT EXISTS (SELECT FROM idle ordinary WHERE NOT ordinary.rolsuper))
+      )
+      SELECT (SELECT total FROM pool) AS total,
+             count(*) FILTER (WHERE due_at < extract(epoch FROM now())) AS leaked,
+             (SELECT count(*) FROM idle WHERE since + threshold >= extract(epoch FROM now())) AS just_used,
+             coalesce(array_agg(pid ORDER BY pid), '{}')::text AS pids,
+             coalesce(array_agg(due_at ORDER BY pid), '{}')::text AS due_at
+      FROM candidates
+    bind:
+      - >-
+        ${checks.server_files.rows[0].listable ? checks.temporary_files_by_sql.rows[0].files :
+        !checks.server_files.rows[0].directory.startsWith('/') ? '' :
+        checks.temporary_files_on_disk.?dropped_bytes.orValue(0) > 0 ? 'truncated' : checks.temporary_files_on_disk.stdout}
+      - ${checks.server_files.rows[0].checked_at}
+      - ${params.idle_seconds}
+      - ${params.when_exhausted_idle_seconds}
+      - ${params.superusers_last}
+      - ${checks.measure_pool.rows[0].exhausted}
+      - ${checks.measure_pool.rows[0].full_by_their_own_limit}
+      - ${params.healthy_share}
+    expect_rows: 1
+    expect: >-
+      result.rows[0].leaked > 0 &&
+      (checks.measure_pool.rows[0].full_by_their_own_limit != '' || result.rows[0].leaked * 20 >= result.rows[0].total) &&
+      (!checks.measure_pool.rows[0].exhausted || result.rows[0].leaked >= result.rows[0].just_used * 2)
+    reason: Sessions with advisory locks, temporary tables, prepared statements, cursors or LISTEN are in use. If many
+      sessions of a full pool were used recently, those idle for longer belong to the same active clients. If only
+      a role or a database is at its limit, ending the sessions of others frees nothing.
     timeout_seconds: 5
     retries: 12
     retry_delay: 400ms
@@ -207,66 +308,25 @@ steps:
     type: sql_query
     writes: true
     query: >
-      WITH pool AS (
-        SELECT count(*) AS total,
-               current_setting('max_connections')::bigint
-                 - current_setting('superuser_reserved_connections')::bigint AS slots
-        FROM pg_stat_activity WHERE backend_type = 'client backend'
-      ), urgency AS (
-        SELECT total, slots, $4::boolean OR total >= slots - 2 AS exhausted,
-               string_to_array($6::text, ',') AS full_ones FROM pool
-      ), idle AS MATERIALIZED (
-        SELECT a.pid, r.rolsuper, a.state_change,
-               a.state_change < clock_timestamp() - make_interval(secs =>
-                 CASE WHEN u.exhausted OR o.of_a_full_one THEN least($1::float8, $2::float8)
-                      ELSE $1::float8 END) AS leaked,
-               u.exhausted OR o.of_a_full_one AS urgent
-        FROM pg_stat_activity a
-        JOIN pg_roles r ON r.oid = a.usesysid
-        CROSS JOIN urgency u
-        CROSS JOIN LATERAL (SELECT 'role ' || a.usesysid = ANY (u.full_ones)
-                                OR 'database ' || a.datid = ANY (u.full_ones) AS of_a_full_one) o
-        WHERE a.backend_type = 'client backend'
-          AND (a.state = 'idle' AND a.query !~* '(^|;|[*]/)[[:space:]]*LISTEN[[:space:]]'
-            OR a.state = 'active' AND a.wait_event = 'PgSleep' AND a.xact_start = a.query_start
-            AND a.query ~* '^[[:space:]]*SELECT[[:space:]]+pg_sleep[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})([.][0-9]*)?[[:space:]]*[)][[:space:]]*;?[[:space:]]*$'
-            AND (SELECT 2 * count(*) FILTER (WHERE s.wait_event = 'PgSleep') > count(*) FROM pg_stat_activity s WHERE s.backend_type = 'client backend'))
-          AND a.pid <> pg_backend_pid()
-          AND (r.rolsuper OR NOT r.rolreplication)
-          AND a.pid NOT IN (SELECT pid FROM pg_stat_replication)
-          AND a.pid NOT IN (SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND granted AND pid IS NOT NULL)
-          AND a.application_name NOT ILIKE 'hale%'
-      ), candidates AS MATERIALIZED (
-        SELECT idle.* FROM idle CROSS JOIN urgency u
-        WHERE NOT idle.rolsuper
-           OR ($3::boolean AND u.exhausted
-               AND (SELECT rolsuper FROM pg_roles WHERE rolname = current_user)
-               AND NOT EXISTS (SELECT FROM idle ordinary WHERE NOT ordinary.rolsuper))
+      WITH unchanged AS MATERIALIZED (
+        SELECT pid, due_at < extract(epoch FROM now()) AS due
+        FROM unnest($1::text::int[], $2::text::float8[]) AS candidate (pid, due_at)
+        JOIN pg_stat_activity a USING (pid)
+        WHERE a.state = 'idle' AND a.state_change < to_timestamp($3::float8)
       ), ended AS MATERIALIZED (
-        SELECT pg_terminate_backend(pid) AS done FROM candidates WHERE leaked
+        SELECT pg_terminate_backend(pid) AS done FROM unchanged WHERE due
       )
       SELECT (SELECT count(*) FROM ended WHERE done) AS terminated,
-             (SELECT count(*) FROM candidates
-              WHERE urgent AND NOT leaked AND state_change < to_timestamp($5::float8)) AS still_too_young,
-             total AS total_before, slots, exhausted OR full_ones <> '{}' AS exhausted
-      FROM urgency
+             (SELECT count(*) FROM unchanged WHERE NOT due) AS still_too_young
     bind:
-      - ${params.idle_seconds}
-      - ${params.when_exhausted_idle_seconds}
-      - ${params.superusers_last}
-      - ${checks.measure_pool.rows[0].exhausted}
-      - ${checks.measure_pool.rows[0].measured_at}
-      - ${checks.measure_pool.rows[0].full_by_their_own_limit}
+      - ${checks.leaked_sessions_hold_no_state.rows[0].pids}
+      - ${checks.leaked_sessions_hold_no_state.rows[0].due_at}
+      - ${checks.server_files.rows[0].checked_at}
     expect_rows: 1
-    expect: >-
-      !result.rows[0].exhausted || result.rows[0].still_too_young == 0 ||
-      (params.when_exhausted_idle_seconds > 4.0 &&
-       double(result.rows[0].total_before - result.rows[0].terminated)
-         < double(result.rows[0].slots) * params.healthy_share)
-    reason: Only sessions that do nothing and hold neither a transaction nor an advisory lock; never those that wait for
-      notifications (LISTEN), of replication or of Hale, and those of superusers only where no slot is left and nobody else holds an idle one.
-      Of an exhausted pool the leaked sessions may be younger than the threshold; those that were
-      idle when the run began are given until they reach it.
+    expect: result.rows[0].still_too_young == 0
+    reason: Ends the checked sessions that have not been used since, and waits for those that reach the threshold
+      within 4 seconds. Replication and Hale's own sessions are never ended; those of superusers only if no slot is
+      left and no other session can be ended.
     timeout_seconds: 10
     retries: 12
     retry_delay: 400ms
