@@ -1,6 +1,6 @@
 metadata:
   name: postgres_idle_in_transaction_kill
-  version: "1.5.0"
+  version: "1.6.0"
   description: >
     PostgreSQL sessions sit idle in transaction: a client began a transaction and went away
     without commit or rollback. They hold row locks that others wait for, keep autovacuum from
@@ -188,13 +188,74 @@ pre_execution_checks:
     fail_action: wait
     max_wait_seconds: 60
     reason: A client that is only slow gets the time to commit; if it does, nothing is ended.
-
-steps:
-  - name: terminate_forgotten_transactions
+  # The next three checks list temporary tables by their files, because pg_class covers only the connected database.
+  # An idle session cannot acquire state, so the result stays valid for sessions idle since before `checked_at`.
+  - name: server_files
     type: sql_query
-    writes: true
     query: >
-      WITH RECURSIVE waits AS (
+      SELECT extract(epoch FROM clock_timestamp())::float8 AS checked_at,
+             has_function_privilege('pg_ls_dir(text, boolean, boolean)', 'EXECUTE') AS listable,
+             coalesce((SELECT setting FROM pg_settings WHERE name = 'data_directory'), '') AS directory
+    expect_rows: 1
+    timeout_seconds: 5
+    fail_action: escalate
+  - name: temporary_files_by_sql
+    type: sql_query
+    when: checks.server_files.rows[0].listable
+    query: >
+      WITH roots AS MATERIALIZED (
+        SELECT 'base' AS root
+        UNION ALL
+        SELECT concat_ws('/', 'pg_tblspc', space, version)
+        FROM pg_ls_dir('pg_tblspc', true, false) AS space, pg_ls_dir('pg_tblspc/' || space, true, false) AS version
+        WHERE version LIKE concat('PG_', current_setting('server_version_num')::int / 10000, '%')
+      )
+      SELECT coalesce(string_agg(DISTINCT d.oid || '/' || substring(file FROM '^t[0-9]+_'), ' '), '') AS files
+      FROM roots, pg_database d, pg_ls_dir(root || '/' || d.oid, true, false) AS file
+    expect_rows: 1
+    timeout_seconds: 10
+    fail_action: escalate
+  - name: temporary_files_on_disk
+    type: command
+    when: "!checks.server_files.rows[0].listable && checks.server_files.rows[0].directory.startsWith('/')"
+    argv: [find, -L, "${checks.server_files.rows[0].directory}/base", "${checks.server_files.rows[0].directory}/pg_tblspc",
+      -maxdepth, "4", -regex, ".*/t[0-9]+_[0-9]+", -printf, "%P\n"]
+    expect_exit: [0, 1]
+    timeout_seconds: 10
+    fail_action: escalate
+    reason: The data directory of a remote server, or one that the node may not read, yields no files.
+  # PostgreSQL 16 and later map a temporary table to its session. On older servers it counts for every session
+  # that could have created it: those of its owner in the connected database, and all sessions of another database.
+  - name: due_transactions
+    type: sql_query
+    query: >
+      WITH RECURSIVE temporary_files AS (
+        SELECT DISTINCT m[1]::oid AS datid, m[2]::int AS backend
+        FROM regexp_matches($1::text, '([0-9]+)/t([0-9]+)_', 'g') AS m
+      ), temporary_tables AS (
+        SELECT DISTINCT c.relowner AS owner, substring(n.nspname FROM '[0-9]+$')::int AS backend
+        FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relpersistence = 't'
+      ), with_state AS (
+        SELECT pid FROM pg_locks WHERE granted AND pid IS NOT NULL AND locktype <> 'virtualxid'
+          AND (locktype = 'advisory' OR mode NOT IN ('AccessShareLock', 'SIReadLock'))
+        UNION
+        SELECT pid FROM pg_stat_activity
+        WHERE backend_xid IS NOT NULL
+           OR query ~* '(^|;|[*]/|\n)\s*(LISTEN|PREPARE(?!\s+TRANSACTION\M)|EXECUTE|DECLARE|FETCH|MOVE)\M'
+           OR query ~* '\m(CREATE(\s+OR\s+REPLACE)?|INTO)\s+((GLOBAL|LOCAL)\s+)?TEMP(ORARY)?\s|\mpg_temp[.]'
+           OR datname <> current_database() AND $1::text = 'truncated'
+        UNION
+        SELECT pg_stat_get_backend_pid(id) FROM pg_stat_get_backend_idset() AS id
+        WHERE current_setting('server_version_num')::int >= 160000
+          AND id IN (SELECT backend FROM temporary_tables UNION SELECT backend FROM temporary_files)
+        UNION
+        SELECT a.pid FROM pg_stat_activity a
+        WHERE current_setting('server_version_num')::int < 160000
+          AND CASE WHEN a.datname = current_database()
+                   THEN EXISTS (SELECT FROM temporary_tables t WHERE pg_has_role(a.usesysid, t.owner, 'MEMBER')
+                                   OR t.owner IN (SELECT proowner FROM pg_proc WHERE prosecdef))
+                   ELSE a.datid IN (SELECT datid FROM temporary_files) END
+      ), waits AS (
         SELECT DISTINCT blocker, pid
         FROM pg_stat_activity, unnest(pg_blocking_pids(pid)) AS blocker
         WHERE wait_event_type = 'Lock'
@@ -204,36 +265,84 @@ steps:
         SELECT queue.blocker, waits.pid FROM queue JOIN waits ON waits.blocker = queue.pid
       ), waiting AS (
         SELECT blocker, count(*) AS sessions FROM queue GROUP BY blocker
-      ), ended AS MATERIALIZED (
-        SELECT pg_terminate_backend(a.pid) AS done
+      ), due AS (
+        SELECT a.pid, EXISTS (SELECT FROM with_state s WHERE s.pid = a.pid) AS has_state
         FROM pg_stat_activity a
         JOIN pg_roles r ON r.oid = a.usesysid
         WHERE a.backend_type = 'client backend'
           AND a.state LIKE 'idle in transaction%'
-          AND a.pid <> pg_backend_pid()
           AND (NOT r.rolsuper AND NOT r.rolreplication
-             OR r.rolsuper AND a.client_addr IS NULL AND a.application_name = 'psql'
-             AND a.pid IN (SELECT blocker FROM waiting)
-             AND $5::boolean AND (SELECT rolsuper FROM pg_roles WHERE rolname = current_user))
-          AND a.application_name !~* $3::text
+               OR r.rolsuper AND a.client_addr IS NULL AND a.application_name = 'psql'
+               AND a.pid IN (SELECT blocker FROM waiting)
+               AND $7::boolean AND (SELECT rolsuper FROM pg_roles WHERE rolname = current_user))
+          AND a.application_name !~* $5::text
+          AND a.state_change < to_timestamp($2::float8)
           AND a.state_change < clock_timestamp() - make_interval(secs =>
                 CASE WHEN a.pid IN (SELECT blocker FROM waiting WHERE sessions >= 3)
-                     THEN least($1::float8, $2::float8, $4::float8)
+                     THEN least($3::float8, $4::float8, $6::float8)
                      WHEN a.pid IN (SELECT blocker FROM waiting)
-                     THEN least($1::float8, $2::float8) ELSE $1::float8 END)
+                     THEN least($3::float8, $4::float8) ELSE $3::float8 END)
       )
-      SELECT count(*) FILTER (WHERE done) AS terminated FROM ended
+      SELECT count(*) AS total, count(*) FILTER (WHERE has_state) AS with_state,
+             coalesce(array_agg(pid) FILTER (WHERE has_state), '{}')::text AS pids_with_state,
+             coalesce(array_agg(pid) FILTER (WHERE NOT has_state), '{}')::text AS pids_without_state
+      FROM due
     bind:
+      - >-
+        ${checks.server_files.rows[0].listable ? checks.temporary_files_by_sql.rows[0].files :
+        !checks.server_files.rows[0].directory.startsWith('/') ? '' :
+        checks.temporary_files_on_disk.?dropped_bytes.orValue(0) > 0 ? 'truncated' : checks.temporary_files_on_disk.stdout}
+      - ${checks.server_files.rows[0].checked_at}
       - ${params.idle_seconds}
       - ${params.when_blocking_idle_seconds}
       - ${params.spare_applications}
       - ${params.when_blocking_many_idle_seconds}
       - "${params.superusers_too && !checks.who_sits_at_a_client.stdout.matches('(?m)^(pts|tty)')}"
     expect_rows: 1
-    expect: result.rows[0].terminated > 0
+    expect: result.rows[0].total > 0
     retries: 40
     retry_delay: 400ms
-    reason: Who waits may have given up a moment ago, and comes back.
+    reason: A blocked client may have timed out a moment ago and will retry.
+    timeout_seconds: 10
+    fail_action: escalate
+
+steps:
+  - name: terminate_transactions_with_state
+    type: sql_query
+    writes: true
+    when: checks.due_transactions.rows[0].with_state > 0
+    query: >
+      WITH unchanged AS MATERIALIZED (
+        SELECT pid FROM pg_stat_activity
+        WHERE pid = ANY ($1::text::int[]) AND state LIKE 'idle in transaction%'
+          AND state_change < to_timestamp($2::float8)
+      )
+      SELECT count(*) FILTER (WHERE pg_terminate_backend(pid)) AS terminated FROM unchanged
+    bind:
+      - ${checks.due_transactions.rows[0].pids_with_state}
+      - ${checks.server_files.rows[0].checked_at}
+    expect_rows: 1
+    reason: These clients lose uncommitted writes, locks, temporary tables or other session state.
+    timeout_seconds: 10
+    fail_action: escalate
+  - name: terminate_forgotten_transactions
+    type: sql_query
+    writes: true
+    query: >
+      WITH unchanged AS MATERIALIZED (
+        SELECT pid FROM pg_stat_activity
+        WHERE pid = ANY ($1::text::int[]) AND state LIKE 'idle in transaction%'
+          AND state_change < to_timestamp($2::float8)
+      )
+      SELECT count(*) FILTER (WHERE pg_terminate_backend(pid)) AS terminated FROM unchanged
+    bind:
+      - ${checks.due_transactions.rows[0].pids_without_state}
+      - ${checks.server_files.rows[0].checked_at}
+    expect_rows: 1
+    expect: >-
+      result.rows[0].terminated > 0 ||
+      checks.due_transactions.rows[0].with_state > 0 && steps.terminate_transactions_with_state.rows[0].terminated > 0
+    reason: These transactions have only read, and their sessions show no state.
     timeout_seconds: 10
     fail_action: escalate
 
