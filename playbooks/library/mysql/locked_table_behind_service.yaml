@@ -1,6 +1,6 @@
 metadata:
   name: locked_table_behind_service
-  version: "1.2.0"
+  version: "1.3.0"
   description: >
     A shop, site or API runs but answers with HTTP status 500 or 503, or not in time, its health
     check fails, and a restart would not help: its database on the same host lets clients in, yet their
@@ -78,11 +78,29 @@ parameters:
       (SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT') > 2)
   sleepers:
     type: text
-    description: SQL for sessions that sleep in a transaction which may hold what is waited for.
+    description: SQL for the sessions that sleep in a transaction that others wait for.
+      MySQL 8 shows the holders of a metadata lock. On other servers a
+      transaction is selected only if it is the only one that has been open since before the wait began.
+      MariaDB gives every read-only transaction the id 0, so one of those blocks rows only if no other holds row locks.
     default: >-
       information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id
-      WHERE p.command = 'Sleep' AND (t.trx_id IN (SELECT blocking_trx_id FROM information_schema.innodb_lock_waits) OR
-      p.db IN (SELECT db FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock'))
+      WHERE p.command = 'Sleep' AND (
+      t.trx_id IN (SELECT blocking_trx_id FROM /*!50700 sys.innodb_lock_waits */ /*M! information_schema.innodb_lock_waits */)
+      AND (t.trx_id <> 0 OR (SELECT COUNT(*) FROM information_schema.innodb_trx
+      WHERE trx_id = 0 AND trx_rows_locked > 0 AND trx_state <> 'LOCK WAIT') = 1 AND t.trx_rows_locked > 0)
+      OR (/*!80000 p.id IN (SELECT h.processlist_id FROM performance_schema.metadata_locks wanted
+      JOIN performance_schema.metadata_locks held ON held.object_type = wanted.object_type
+      AND held.object_schema <=> wanted.object_schema AND held.object_name <=> wanted.object_name
+      JOIN performance_schema.threads h ON h.thread_id = held.owner_thread_id
+      WHERE wanted.lock_status = 'PENDING' AND held.lock_status = 'GRANTED' AND wanted.object_type <> 'USER LEVEL LOCK'
+      AND (wanted.lock_type IN ('EXCLUSIVE', 'SHARED_NO_READ_WRITE') OR held.lock_type = 'SHARED_NO_READ_WRITE'
+      OR wanted.lock_type LIKE 'SHARED_WRITE%' AND held.lock_type = 'SHARED_READ_ONLY'
+      OR wanted.lock_type IN ('SHARED_NO_WRITE', 'SHARED_READ_ONLY') AND held.lock_type LIKE 'SHARED_WRITE%')) OR */
+      VERSION() RLIKE 'MariaDB|^5[.]' AND p.id = (SELECT IF(COUNT(*) = 1, MIN(q.id), NULL)
+      FROM information_schema.innodb_trx o JOIN information_schema.processlist q ON q.id = o.trx_mysql_thread_id
+      WHERE COALESCE(q.state, '') NOT LIKE 'Waiting for%metadata lock'
+      AND o.trx_started <= CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM') - INTERVAL (SELECT MAX(time) - 1
+      FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock') SECOND)))
   at_work:
     type: text
     description: SQL for how many transactions are open and do not wait.
@@ -94,7 +112,7 @@ diagnose:
   # Who waits for a transaction of his own is helped by a restart, and who does not answer at all may hold what others wait for.
   - name: a_forgotten_transaction_of_another_keeps_it_waiting
     type: command
-    argv: [env, mysql, "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist w LEFT JOIN information_schema.innodb_trx v ON v.trx_mysql_thread_id = w.id WHERE (w.state LIKE 'Waiting for%metadata lock' OR v.trx_state = 'LOCK WAIT') AND (${params.answers_with_an_error ? 1 : 0} = 1 OR w.user = '${params.client}') AND EXISTS (SELECT 1 FROM ${params.sleepers} AND p.user NOT RLIKE '${params.spare_users}' AND p.time >= 1 AND p.user <> w.user)"]
+    argv: [env, mysql, "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist w LEFT JOIN information_schema.innodb_trx v ON v.trx_mysql_thread_id = w.id WHERE (w.state LIKE 'Waiting for%metadata lock' OR v.trx_state = 'LOCK WAIT') AND (${params.answers_with_an_error ? 1 : 0} = 1 OR w.user = '${params.client}') AND EXISTS (SELECT 1 FROM ${params.sleepers} AND p.user NOT RLIKE '${params.spare_users}' AND p.time >= 1 AND p.user <> w.user)"]
     expect_exit: [0, 1, 127]
     expect: result.exit == 0 && result.stdout.startsWith('1')
     timeout: 3500ms
@@ -122,7 +140,7 @@ pre_execution_checks:
     condition: incident.severity in ['warning', 'critical']
   - name: a_forgotten_session_is_in_the_way
     type: command
-    argv: [mysql, "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT ${params.waiting} > 0 AND (SELECT COUNT(*) FROM ${params.sleepers} AND p.user NOT RLIKE '${params.spare_users}' AND p.time > IF(${params.many_wait} AND ${params.at_work} = 1, LEAST(${params.idle_seconds}, ${params.when_alone_idle_seconds}), ${params.idle_seconds})) > 0"]
+    argv: [mysql, "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT ${params.waiting} > 0 AND (SELECT COUNT(*) FROM ${params.sleepers} AND p.user NOT RLIKE '${params.spare_users}' AND p.time > IF(${params.many_wait} AND ${params.at_work} = 1, LEAST(${params.idle_seconds}, ${params.when_alone_idle_seconds}), ${params.idle_seconds})) > 0"]
     expect: result.stdout.startsWith('1')
     timeout_seconds: 10
     fail_action: wait
@@ -132,7 +150,7 @@ pre_execution_checks:
 steps:
   - name: find_forgotten_sessions
     type: command
-    argv: [mysql, "${params.connect}", "--batch", "--skip-column-names", "--execute", "SET SESSION group_concat_max_len = 100000; SELECT COALESCE(GROUP_CONCAT('KILL ', id SEPARATOR '; '), '') FROM (SELECT p.id FROM ${params.sleepers} AND p.user NOT RLIKE '${params.spare_users}' AND p.time > IF(${params.many_wait} AND ${params.at_work} = 1, LEAST(${params.idle_seconds}, ${params.when_alone_idle_seconds}), ${params.idle_seconds})) AS forgotten"]
+    argv: [mysql, "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SET SESSION group_concat_max_len = 100000; SELECT COALESCE(GROUP_CONCAT('KILL ', id SEPARATOR '; '), '') FROM (SELECT p.id FROM ${params.sleepers} AND p.user NOT RLIKE '${params.spare_users}' AND p.time > IF(${params.many_wait} AND ${params.at_work} = 1, LEAST(${params.idle_seconds}, ${params.when_alone_idle_seconds}), ${params.idle_seconds})) AS forgotten"]
     expect: result.stdout.matches('^KILL [0-9]+(; KILL [0-9]+)*\\s*$')
     timeout_seconds: 10
     retries: 60
@@ -141,7 +159,7 @@ steps:
     reason: Who waits may have given up a moment ago, and comes back.
   - name: end_them
     type: command
-    argv: [mysql, "${params.connect}", "--batch", "--skip-column-names", "--execute", "${steps.find_forgotten_sessions.stdout}", --force]
+    argv: [mysql, "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "${steps.find_forgotten_sessions.stdout}", --force]
     expect_exit: [0, 1]
     timeout_seconds: 20
     fail_action: escalate
@@ -149,7 +167,7 @@ steps:
 verification:
   - name: the_queue_dissolves
     type: command
-    argv: [mysql, "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT (SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock' AND time >= 2) + (SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT' AND trx_wait_started < NOW() - INTERVAL 2 SECOND) = 0"]
+    argv: [mysql, "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT (SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock' AND time >= 2) + (SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT' AND trx_wait_started < NOW() - INTERVAL 2 SECOND) = 0"]
     expect: result.stdout.startsWith('1')
     timeout_seconds: 10
     retries: 45

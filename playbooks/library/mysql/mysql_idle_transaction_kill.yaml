@@ -1,6 +1,6 @@
 metadata:
   name: mysql_idle_transaction_kill
-  version: "1.5.0"
+  version: "1.6.0"
   description: >
     A MySQL or MariaDB client began a transaction, changed rows and went to sleep without commit or
     rollback: an UPDATE of others fails, who get "Lock wait timeout exceeded; try restarting transaction" (1205), InnoDB
@@ -62,11 +62,13 @@ parameters:
     max: 86400
   in_the_way:
     type: text
-    description: What tells sessions that others wait for from those that hold rows nobody wants; MariaDB alone can say it so.
-    from: >-
-      (service.?software.orValue('') + ' ' + service.?unit.orValue('')).matches('(?i)mariadb') ?
-      'AND t.trx_id IN (SELECT blocking_trx_id FROM information_schema.innodb_lock_waits)' : ''
-    default: ""
+    description: An SQL condition that selects the transactions that others wait for. The server picks its own view by
+      the versioned comments. MariaDB gives every read-only transaction the id 0, so one of those is selected only if
+      no other holds row locks.
+    default: >-
+      AND t.trx_id IN (SELECT blocking_trx_id FROM /*!50700 sys.innodb_lock_waits */ /*M! information_schema.innodb_lock_waits */)
+      AND (t.trx_id <> 0 OR (SELECT COUNT(*) FROM information_schema.innodb_trx
+      WHERE trx_id = 0 AND trx_rows_locked > 0 AND trx_state <> 'LOCK WAIT') = 1 AND t.trx_rows_locked > 0)
   superusers_too:
     type: boolean
     description: Whether what a script of root left open on this host, and others wait for, is ended as well while
@@ -81,13 +83,13 @@ parameters:
 diagnose:
   - name: a_session_sleeps_on_row_locks
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE (p.command = 'Sleep' OR p.state = 'User sleep' AND p.info RLIKE '^[[:space:]]*(SELECT|DO)[[:space:]]+SLEEP[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})') AND (p.user NOT RLIKE '${params.spare_users}' OR p.user = 'root' AND p.host = 'localhost' AND ${params.superusers_too && params.in_the_way != '' ? '1' : '0'} = 1) AND (t.trx_rows_locked > 0 OR t.trx_rows_modified > 0) AND p.time >= 2) AS sleepers"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE (p.command = 'Sleep' OR p.state = 'User sleep' AND p.info RLIKE '^[[:space:]]*(SELECT|DO)[[:space:]]+SLEEP[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})') AND (p.user NOT RLIKE '${params.spare_users}' OR p.user = 'root' AND p.host = 'localhost' AND ${params.superusers_too && params.in_the_way != '' ? '1' : '0'} = 1) AND (t.trx_rows_locked > 0 OR t.trx_rows_modified > 0) AND p.time >= 2) AS sleepers"]
     expect: result.stdout.startsWith('1')
     timeout: 3500ms
     ripens: true
   - name: nobody_waits_for_a_metadata_lock
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) = 0 FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock'"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) = 0 FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock'"]
     expect: result.stdout.startsWith('1')
     timeout: 3500ms
 
@@ -123,7 +125,7 @@ pre_execution_checks:
     reason: What root left open on this host is a forgotten script's, unless an administrator sits at a terminal.
   - name: a_forgotten_transaction_holds_rows
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 AND (SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT') > 0 FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE (p.command = 'Sleep' OR p.state = 'User sleep' AND p.info RLIKE '^[[:space:]]*(SELECT|DO)[[:space:]]+SLEEP[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})') AND (p.user NOT RLIKE '${params.spare_users}' OR p.user = 'root' AND p.host = 'localhost' AND ${params.superusers_too && params.in_the_way != '' && !checks.who_sits_at_a_client.stdout.matches('(?m)^(pts|tty)') ? '1' : '0'} = 1) AND (t.trx_rows_locked > 0 OR t.trx_rows_modified > 0) ${params.in_the_way} AND p.time > IF((SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT') > 2 AND (SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state <> 'LOCK WAIT') = 1, LEAST(${params.idle_seconds}, ${params.when_alone_idle_seconds}), ${params.idle_seconds})) AS sleepers"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 AND (SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT') > 0 FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE (p.command = 'Sleep' OR p.state = 'User sleep' AND p.info RLIKE '^[[:space:]]*(SELECT|DO)[[:space:]]+SLEEP[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})') AND (p.user NOT RLIKE '${params.spare_users}' OR p.user = 'root' AND p.host = 'localhost' AND ${params.superusers_too && params.in_the_way != '' && !checks.who_sits_at_a_client.stdout.matches('(?m)^(pts|tty)') ? '1' : '0'} = 1) AND (t.trx_rows_locked > 0 OR t.trx_rows_modified > 0) ${params.in_the_way} AND p.time > IF((SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT') > 2 AND (SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state <> 'LOCK WAIT') = 1, LEAST(${params.idle_seconds}, ${params.when_alone_idle_seconds}), ${params.idle_seconds})) AS sleepers"]
     expect: result.stdout.startsWith('1')
     timeout_seconds: 10
     fail_action: wait
@@ -133,7 +135,7 @@ pre_execution_checks:
 steps:
   - name: find_forgotten_sessions
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SET SESSION group_concat_max_len = 100000; SELECT COALESCE(GROUP_CONCAT('KILL ', id SEPARATOR '; '), 'DO 0') FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE (p.command = 'Sleep' OR p.state = 'User sleep' AND p.info RLIKE '^[[:space:]]*(SELECT|DO)[[:space:]]+SLEEP[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})') AND (p.user NOT RLIKE '${params.spare_users}' OR p.user = 'root' AND p.host = 'localhost' AND ${params.superusers_too && params.in_the_way != '' && !checks.who_sits_at_a_client.stdout.matches('(?m)^(pts|tty)') ? '1' : '0'} = 1) AND (t.trx_rows_locked > 0 OR t.trx_rows_modified > 0) ${params.in_the_way} AND p.time > IF((SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT') > 2 AND (SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state <> 'LOCK WAIT') = 1, LEAST(${params.idle_seconds}, ${params.when_alone_idle_seconds}), ${params.idle_seconds})) AS sleepers"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SET SESSION group_concat_max_len = 100000; SELECT COALESCE(GROUP_CONCAT('KILL ', id SEPARATOR '; '), 'DO 0') FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE (p.command = 'Sleep' OR p.state = 'User sleep' AND p.info RLIKE '^[[:space:]]*(SELECT|DO)[[:space:]]+SLEEP[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})') AND (p.user NOT RLIKE '${params.spare_users}' OR p.user = 'root' AND p.host = 'localhost' AND ${params.superusers_too && params.in_the_way != '' && !checks.who_sits_at_a_client.stdout.matches('(?m)^(pts|tty)') ? '1' : '0'} = 1) AND (t.trx_rows_locked > 0 OR t.trx_rows_modified > 0) ${params.in_the_way} AND p.time > IF((SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT') > 2 AND (SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state <> 'LOCK WAIT') = 1, LEAST(${params.idle_seconds}, ${params.when_alone_idle_seconds}), ${params.idle_seconds})) AS sleepers"]
     expect: result.stdout.matches('^KILL [0-9]+(; KILL [0-9]+)*\\s*$')
     timeout_seconds: 10
     retries: 60
@@ -142,7 +144,7 @@ steps:
     reason: Who waits may have given up a moment ago, and comes back.
   - name: end_them
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "${steps.find_forgotten_sessions.stdout}", --force]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "${steps.find_forgotten_sessions.stdout}", --force]
     expect_exit: [0, 1]
     timeout_seconds: 20
     fail_action: escalate
@@ -150,7 +152,7 @@ steps:
 verification:
   - name: no_forgotten_transaction_is_left
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) = 0 FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE (p.command = 'Sleep' OR p.state = 'User sleep' AND p.info RLIKE '^[[:space:]]*(SELECT|DO)[[:space:]]+SLEEP[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})') AND (p.user NOT RLIKE '${params.spare_users}' OR p.user = 'root' AND p.host = 'localhost' AND ${params.superusers_too && params.in_the_way != '' && !checks.who_sits_at_a_client.stdout.matches('(?m)^(pts|tty)') ? '1' : '0'} = 1) AND (t.trx_rows_locked > 0 OR t.trx_rows_modified > 0) ${params.in_the_way} AND p.time > IF((SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT') > 2 AND (SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state <> 'LOCK WAIT') = 1, LEAST(${params.idle_seconds}, ${params.when_alone_idle_seconds}), ${params.idle_seconds})) AS sleepers"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) = 0 FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE (p.command = 'Sleep' OR p.state = 'User sleep' AND p.info RLIKE '^[[:space:]]*(SELECT|DO)[[:space:]]+SLEEP[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})') AND (p.user NOT RLIKE '${params.spare_users}' OR p.user = 'root' AND p.host = 'localhost' AND ${params.superusers_too && params.in_the_way != '' && !checks.who_sits_at_a_client.stdout.matches('(?m)^(pts|tty)') ? '1' : '0'} = 1) AND (t.trx_rows_locked > 0 OR t.trx_rows_modified > 0) ${params.in_the_way} AND p.time > IF((SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT') > 2 AND (SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state <> 'LOCK WAIT') = 1, LEAST(${params.idle_seconds}, ${params.when_alone_idle_seconds}), ${params.idle_seconds})) AS sleepers"]
     expect: result.stdout.startsWith('1')
     timeout_seconds: 10
     retries: 15

@@ -1,6 +1,6 @@
 metadata:
   name: mysql_metadata_lock_relief
-  version: "1.3.0"
+  version: "1.4.0"
   description: >
     MySQL or MariaDB statements pile up in "Waiting for table metadata lock": an ALTER, DROP or
     TRUNCATE waits behind a transaction that a client left open, and every later read and write of
@@ -57,6 +57,25 @@ parameters:
     default: 10s
     min: 1
     max: 86400
+  blocks_a_statement:
+    type: text
+    description: An SQL condition that selects the sessions that others wait for.
+      MySQL 8 shows the holders of a metadata lock. On other servers a
+      transaction is selected only if it is the only one that has been open since before the wait began.
+    default: >-
+      (/*!80000 p.id IN (SELECT h.processlist_id FROM performance_schema.metadata_locks wanted
+      JOIN performance_schema.metadata_locks held ON held.object_type = wanted.object_type
+      AND held.object_schema <=> wanted.object_schema AND held.object_name <=> wanted.object_name
+      JOIN performance_schema.threads h ON h.thread_id = held.owner_thread_id
+      WHERE wanted.lock_status = 'PENDING' AND held.lock_status = 'GRANTED' AND wanted.object_type <> 'USER LEVEL LOCK'
+      AND (wanted.lock_type IN ('EXCLUSIVE', 'SHARED_NO_READ_WRITE') OR held.lock_type = 'SHARED_NO_READ_WRITE'
+      OR wanted.lock_type LIKE 'SHARED_WRITE%' AND held.lock_type = 'SHARED_READ_ONLY'
+      OR wanted.lock_type IN ('SHARED_NO_WRITE', 'SHARED_READ_ONLY') AND held.lock_type LIKE 'SHARED_WRITE%')) OR */
+      VERSION() RLIKE 'MariaDB|^5[.]' AND p.id = (SELECT IF(COUNT(*) = 1, MIN(q.id), NULL)
+      FROM information_schema.innodb_trx o JOIN information_schema.processlist q ON q.id = o.trx_mysql_thread_id
+      WHERE COALESCE(q.state, '') NOT LIKE 'Waiting for%metadata lock'
+      AND o.trx_started <= CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM') - INTERVAL (SELECT MAX(time) - 1
+      FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock') SECOND))
   spare_users:
     type: text
     description: A regular expression over users that are left alone.
@@ -66,13 +85,13 @@ parameters:
 diagnose:
   - name: statements_wait_for_a_metadata_lock
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock' AND time >= 2"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock' AND time >= 2"]
     expect: result.stdout.startsWith('1')
     timeout: 3500ms
     ripens: true
   - name: a_session_sleeps_in_a_transaction
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE p.command = 'Sleep' AND p.user NOT RLIKE '${params.spare_users}' AND p.time >= 2) AS sleepers"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE p.command = 'Sleep' AND p.user NOT RLIKE '${params.spare_users}' AND p.time >= 2) AS sleepers"]
     expect: result.stdout.startsWith('1')
     timeout: 3500ms
     ripens: true
@@ -101,7 +120,7 @@ pre_execution_checks:
     reason: While every slot is taken one more is kept for an administrator; it may be in use for a moment.
   - name: a_forgotten_session_is_in_the_way
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT (SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock') > 0 AND (SELECT COUNT(*) FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE p.command = 'Sleep' AND p.user NOT RLIKE '${params.spare_users}' AND p.time > IF((SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock') > 1 AND (SELECT COUNT(*) FROM information_schema.innodb_trx o JOIN information_schema.processlist q ON q.id = o.trx_mysql_thread_id WHERE COALESCE(q.state, '') NOT LIKE 'Waiting for%metadata lock') = 1, LEAST(${params.idle_seconds}, ${params.when_alone_idle_seconds}), ${params.idle_seconds})) AS sleepers) > 0"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT (SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock') > 0 AND (SELECT COUNT(*) FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE p.command = 'Sleep' AND p.user NOT RLIKE '${params.spare_users}' AND ${params.blocks_a_statement} AND p.time > IF((SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock') > 1 AND (SELECT COUNT(*) FROM information_schema.innodb_trx o JOIN information_schema.processlist q ON q.id = o.trx_mysql_thread_id WHERE COALESCE(q.state, '') NOT LIKE 'Waiting for%metadata lock') = 1, LEAST(${params.idle_seconds}, ${params.when_alone_idle_seconds}), ${params.idle_seconds})) AS sleepers) > 0"]
     expect: result.stdout.startsWith('1')
     timeout_seconds: 10
     fail_action: wait
@@ -111,7 +130,7 @@ pre_execution_checks:
 steps:
   - name: find_forgotten_sessions
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SET SESSION group_concat_max_len = 100000; SELECT COALESCE(GROUP_CONCAT('KILL ', id SEPARATOR '; '), IF((SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock') = 0, 'DO 0', '')) FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE p.command = 'Sleep' AND p.user NOT RLIKE '${params.spare_users}' AND p.time > IF((SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock') > 1 AND (SELECT COUNT(*) FROM information_schema.innodb_trx o JOIN information_schema.processlist q ON q.id = o.trx_mysql_thread_id WHERE COALESCE(q.state, '') NOT LIKE 'Waiting for%metadata lock') = 1, LEAST(${params.idle_seconds}, ${params.when_alone_idle_seconds}), ${params.idle_seconds})) AS sleepers"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SET SESSION group_concat_max_len = 100000; SELECT COALESCE(GROUP_CONCAT('KILL ', id SEPARATOR '; '), IF((SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock') = 0, 'DO 0', '')) FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE p.command = 'Sleep' AND p.user NOT RLIKE '${params.spare_users}' AND ${params.blocks_a_statement} AND p.time > IF((SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock') > 1 AND (SELECT COUNT(*) FROM information_schema.innodb_trx o JOIN information_schema.processlist q ON q.id = o.trx_mysql_thread_id WHERE COALESCE(q.state, '') NOT LIKE 'Waiting for%metadata lock') = 1, LEAST(${params.idle_seconds}, ${params.when_alone_idle_seconds}), ${params.idle_seconds})) AS sleepers"]
     expect: result.stdout.matches('^(DO 0|KILL [0-9]+(; KILL [0-9]+)*)\\s*$')
     timeout_seconds: 10
     retries: 60
@@ -119,7 +138,7 @@ steps:
     fail_action: escalate
   - name: end_them
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "${steps.find_forgotten_sessions.stdout}", --force]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "${steps.find_forgotten_sessions.stdout}", --force]
     expect_exit: [0, 1]
     timeout_seconds: 20
     fail_action: escalate
@@ -127,7 +146,7 @@ steps:
 verification:
   - name: the_queue_dissolves
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) = 0 FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock' AND time >= 2"]
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) = 0 FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock' AND time >= 2"]
     expect: result.stdout.startsWith('1')
     timeout_seconds: 10
     retries: 45
