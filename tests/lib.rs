@@ -16,6 +16,7 @@ pub use harness::disk::Disk;
 pub use harness::events::Events;
 pub use harness::http::{Answer, Client};
 pub use harness::member::{Member, Start};
+pub use harness::mysql::{Mysql, MysqlSession};
 pub use harness::network::Network;
 pub use harness::node::Node;
 pub use harness::playbook::{Playbook, check, command};

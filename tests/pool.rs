@@ -5,7 +5,7 @@
 
 use hale_model::Stage;
 use hale_tests::{Cluster, Node, PgError, Scratch, Service, Session, wait_for, wait_until};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::io::Write;
 use std::time::{Duration, Instant};
 
@@ -17,6 +17,9 @@ const PROMISE: Duration = Duration::from_secs(10);
 const LEARN_READINGS: u64 = 12;
 /// Sessions that are at work throughout.
 const BUSY: usize = 3;
+const POOL_RESET: &str = "postgres_connection_pool_reset";
+/// The role that the documentation recommends: it has no reserved connection slot.
+const MONITOR_ROLE: &str = "CREATE ROLE monitor LOGIN IN ROLE pg_monitor, pg_signal_backend";
 
 fn configuration(cluster: &Cluster, shop: &Service) -> String {
     let (url, log, port) = (cluster.url("hale"), cluster.log(), cluster.port);
@@ -37,6 +40,9 @@ service = "postgresql"
 [services.postgresql]
 port = {port}
 health_url = "{health}"
+
+[playbooks.params.postgres_connection_pool_reset]
+idle_seconds = 2
 "#
     )
 }
@@ -249,6 +255,174 @@ fn a_database_that_is_down_is_handed_to_a_person() {
         record["outcome"]["human_intervention_required"], true,
         "{record:#}"
     );
-    assert_eq!(node.get("/v1/leases")["leases"], serde_json::json!([]));
+    assert_eq!(node.get("/v1/leases")["leases"], json!([]));
     chain.assert_sound();
+}
+
+/// Starts a node that can query `database` as `role` but does not monitor it, so that only
+/// manual runs act on it.
+fn manual_node(scratch: &Scratch, cluster: &Cluster, role: &str, database: &str) -> Node {
+    let port = cluster.port;
+    let url = format!("postgres://{role}@127.0.0.1:{port}/{database}");
+    let sections = format!("[executor.databases.postgresql]\nurl = {url:?}\n");
+    let node = Node::new(scratch, &sections).start();
+    let connected = format!(
+        "SELECT 1 FROM pg_stat_activity WHERE application_name = 'hale-executor' \
+         AND usename = '{role}' AND datname = '{database}'"
+    );
+    wait_until("the node is connected", Duration::from_secs(10), || {
+        !cluster.sql(&connected).is_empty()
+    });
+    node
+}
+
+/// Runs a playbook and returns its audit record.
+fn run(node: &Node, playbook: &str, params: &Value) -> Value {
+    let mut events = node.events();
+    let body = json!({ "service": "postgresql", "by": "a tester", "params": params });
+    let started = node.post(&format!("/v1/playbooks/{playbook}/run"), &body);
+    let incident = started["plan"]["incident"].as_str().unwrap();
+    events.wait("the record", Duration::from_secs(20), |h| {
+        h.stage == Stage::Recorded
+            && h.incident
+                .as_ref()
+                .is_some_and(|i| i.to_string() == incident)
+    });
+    node.chain().record_of(incident).clone()
+}
+
+fn session_after(cluster: &Cluster, role: &str, statements: &[&str]) -> Session {
+    let mut session = cluster.session(role, "worker").unwrap();
+    for statement in statements {
+        session.query(statement).unwrap();
+    }
+    session
+}
+
+fn is_open(session: &mut Session) -> bool {
+    session.query("SELECT 1").is_ok()
+}
+
+#[test]
+fn sessions_with_state_survive_a_pool_reset() {
+    let Some(cluster) = Cluster::start("sessions_with_state_survive_a_pool_reset", 40) else {
+        return;
+    };
+    prepare(&cluster);
+    cluster.sql(MONITOR_ROLE);
+    cluster.sql("CREATE ROLE batch LOGIN");
+    let scratch = Scratch::new();
+    let node = manual_node(&scratch, &cluster, "monitor", "postgres");
+    let states: [(&str, &[&str]); 8] = [
+        ("app", &["SELECT pg_advisory_lock(1)", "SELECT 1"]),
+        ("app", &["LISTEN jobs"]),
+        ("app", &["-- comment\nPREPARE next AS SELECT 1"]),
+        ("app", &["PREPARE next AS SELECT 1", "EXECUTE next"]),
+        ("app", &["DECLARE page CURSOR WITH HOLD FOR SELECT 1"]),
+        ("app", &["BEGIN", "SELECT 1"]),
+        ("batch", &["SELECT 1 AS n INTO TEMP staged"]),
+        ("batch", &["CREATE TEMP TABLE staged (n int)", "SELECT 1"]),
+    ];
+    let mut stateful = states.map(|(role, statements)| session_after(&cluster, role, statements));
+    let (mut leaked, ..) = leak(&cluster);
+
+    let record = run(&node, POOL_RESET, &json!({ "idle_seconds": 1 }));
+
+    for (session, state) in stateful.iter_mut().zip(states) {
+        assert!(is_open(session), "ended after {state:?}");
+    }
+    assert_eq!(record["outcome"]["status"], "success", "{record:#}");
+    assert!(!leaked.iter_mut().any(is_open));
+}
+
+#[test]
+fn a_pool_reset_sees_temporary_tables_in_other_databases() {
+    let test = "a_pool_reset_sees_temporary_tables_in_other_databases";
+    let Some(cluster) = Cluster::start(test, 20) else {
+        return;
+    };
+    prepare(&cluster);
+    cluster.sql(MONITOR_ROLE);
+    cluster.sql("CREATE DATABASE monitoring");
+    let params = json!({ "idle_seconds": 1 });
+    // The superuser lists files through the server; the other role's node reads the directory.
+    let scratches = [Scratch::new(), Scratch::new()];
+    let by_sql = manual_node(&scratches[0], &cluster, "hale", "monitoring");
+    let on_disk = manual_node(&scratches[1], &cluster, "monitor", "monitoring");
+    let statements = ["CREATE TEMP TABLE staged (n int)", "SELECT 1"];
+    let mut staging = session_after(&cluster, "app", &statements);
+    let leaked = leak(&cluster);
+
+    std::thread::scope(|scope| {
+        scope.spawn(|| run(&by_sql, POOL_RESET, &params));
+        run(&on_disk, POOL_RESET, &params);
+    });
+
+    staging.query("DROP TABLE staged").unwrap();
+    // PostgreSQL 16 and later have ended the other sessions already; older servers spared them.
+    let (mut leaked, mut more) = (leaked.0, leak(&cluster).0);
+    let record = run(&on_disk, POOL_RESET, &params);
+    assert_eq!(record["outcome"]["status"], "success", "{record:#}");
+    assert!(!leaked.iter_mut().chain(&mut more).any(is_open));
+}
+
+#[test]
+fn a_fresh_leak_is_escalated_by_default() {
+    let Some(cluster) = Cluster::start("a_fresh_leak_is_escalated_by_default", 20) else {
+        return;
+    };
+    prepare(&cluster);
+    let scratch = Scratch::new();
+    let node = manual_node(&scratch, &cluster, "hale", "postgres");
+    let (mut leaked, ..) = leak(&cluster);
+
+    let record = run(&node, POOL_RESET, &json!({}));
+
+    assert_eq!(record["outcome"]["status"], "escalated", "{record:#}");
+    assert_eq!(record["execution_log"], json!([]), "{record:#}");
+    assert!(leaked.iter_mut().all(is_open));
+}
+
+#[test]
+fn idle_transactions_with_state_are_ended_by_their_own_step() {
+    let test = "idle_transactions_with_state_are_ended_by_their_own_step";
+    let Some(cluster) = Cluster::start(test, 20) else {
+        return;
+    };
+    prepare(&cluster);
+    cluster.sql(MONITOR_ROLE);
+    cluster.sql("CREATE ROLE batch LOGIN");
+    let scratch = Scratch::new();
+    let node = manual_node(&scratch, &cluster, "monitor", "postgres");
+    let check = |transactions: &[(&str, &str)], expected: Value| {
+        let open = |(role, sql): &(&str, &str)| session_after(&cluster, role, &[sql, "SELECT 1"]);
+        let mut sessions: Vec<Session> = transactions.iter().map(open).collect();
+        let young = "SELECT 1 FROM pg_stat_activity WHERE application_name = 'worker' \
+                     AND state_change > now() - interval '1 second'";
+        wait_until("all are due", Duration::from_secs(5), || {
+            cluster.sql(young).is_empty()
+        });
+        let params = json!({ "idle_seconds": 1 });
+        let record = run(&node, "postgres_idle_in_transaction_kill", &params);
+        assert_eq!(record["outcome"]["status"], "success", "{record:#}");
+        let steps = record["execution_log"].as_array().unwrap().iter();
+        let ended = steps.map(|s| json!([s["step"], s["result"]["rows"][0]["terminated"]]));
+        assert_eq!(ended.collect::<Value>(), expected, "{record:#}");
+        assert!(!sessions.iter_mut().any(is_open));
+    };
+    let (with_state, without_state) = (
+        "terminate_transactions_with_state",
+        "terminate_forgotten_transactions",
+    );
+    let reader = ("app", "BEGIN; SELECT * FROM orders");
+    check(&[reader], json!([[with_state, null], [without_state, 1]]));
+    check(
+        &[
+            reader,
+            ("app", "BEGIN; INSERT INTO orders (what) VALUES ('tea')"),
+            ("app", "BEGIN; SELECT pg_advisory_lock(1)"),
+            ("batch", "CREATE TEMP TABLE staged (n int); COMMIT; BEGIN"),
+        ],
+        json!([[with_state, 3], [without_state, 1]]),
+    );
 }

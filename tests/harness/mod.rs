@@ -6,6 +6,7 @@ pub(crate) mod disk;
 pub(crate) mod events;
 pub(crate) mod http;
 pub(crate) mod member;
+pub(crate) mod mysql;
 pub(crate) mod network;
 pub(crate) mod node;
 pub(crate) mod playbook;
