@@ -1,0 +1,58 @@
+"""Gives a new cluster the content that later releases must be able to read."""
+
+import shop
+import state
+from checks import require, wait_for
+from hale import Node
+
+# Seconds. A younger baseline may learn the first outage as normal.
+MIN_BASELINE_AGE = 50
+
+
+def populate(nodes: list[Node], service: shop.Shop) -> None:
+    first, second, third = nodes
+    wait_for("a baseline", lambda: state.baseline(first)["age_seconds"] >= MIN_BASELINE_AGE)
+    second.cli("budget", "set", "shops", "--service", "shop", "--at-most", "2")
+    second.cli("budget", "set", "hourly", "--per-hour", "100")
+    third.cli("budget", "set", "share", "--service", "web", "--percent", "20")
+    third.cli("freeze", "--reason", "release 4.2", "--by", "ada")
+    second.cli("thaw", "--by", "ada")
+    third.cli("token", "create", "--ttl", "30d", "--uses", "5")
+    _approved_incident(first, service)
+    _earn_autonomy(first)
+    _unattended_incident(first, service)
+    _denied_incident(first, service)
+
+
+def _approved_incident(node: Node, service: shop.Shop) -> None:
+    service.fail()
+    shop.wait_for_anomaly(node)
+    node.cli("approve", shop.wait_for_approval(node), "--by", "ada", "--reason", "plan checked")
+    service.may_repair.set()
+    shop.wait_for_successes(node, 1)
+
+
+def _earn_autonomy(node: Node) -> None:
+    for successes in range(2, 6):
+        node.cli("playbook", "run", shop.PLAYBOOK, "--service", "shop", "--by", "ada")
+        shop.wait_for_successes(node, successes)
+    signed = wait_for("a level", lambda: node.get("/v1/audit/entries?kind=level")["entries"])
+    require(signed[-1]["body"]["to"] == "auto", f"the playbook is not promoted: {signed}")
+
+
+def _unattended_incident(node: Node, service: shop.Shop) -> None:
+    service.fail()
+    shop.wait_for_anomaly(node)
+    service.may_repair.set()
+    shop.wait_for_successes(node, 6)
+
+
+def _denied_incident(node: Node, service: shop.Shop) -> None:
+    """Causes the recurrence that opens a root-cause note and requires approval."""
+    service.fail()
+    shop.wait_for_anomaly(node)
+    node.cli("deny", shop.wait_for_approval(node), "--by", "ada", "--reason", "fixing the cause")
+    note = wait_for("a note", lambda: node.get("/v1/notes")["notes"])[0]
+    service.healthy = True
+    shop.wait_until_idle(node)
+    node.cli("note", "close", note["incident"], "--cause", "a connection leak", "--by", "ada")

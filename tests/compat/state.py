@@ -1,0 +1,86 @@
+"""Reads the stored state through the API and compares it with the recorded state."""
+
+import shop
+from checks import require, require_equal
+from hale import Node
+
+
+def _pick(rows: list[dict], *fields: str) -> list[dict]:
+    picked = [{field: row[field] for field in fields} for row in rows]
+    return sorted(picked, key=lambda row: row[fields[0]])
+
+
+def _members(node: Node):
+    return _pick(node.cli("members"), "host", "node", "zone", "removed")
+
+
+def _budgets(node: Node):
+    return _pick(node.get("/v1/budgets")["budgets"], "name", "service", "limit")
+
+
+def _tokens(node: Node):
+    return _pick(node.get("/v1/tokens")["tokens"], "id", "uses", "uses_left", "expires_at")
+
+
+def _freeze(node: Node):
+    return node.get("/v1/freeze")["frozen"]
+
+
+def _notes(node: Node):
+    return node.get("/v1/notes")["notes"]
+
+
+def _playbook(node: Node):
+    view = node.get(f"/v1/playbooks/{shop.PLAYBOOK}")
+    levels = _pick(view["levels"], "service", "level")
+    return {"digest": view["digest"], "history": view["history"], "levels": levels}
+
+
+def _incidents(node: Node):
+    rows = node.get("/v1/incidents?state=all")["incidents"]
+    fields = ["id", "host", "service", "state", "title", "opened_at", "resolved_at"]
+    return _pick(rows, *fields, "playbook", "route", "outcome")
+
+
+READERS = {
+    "members": _members,
+    "budgets": _budgets,
+    "tokens": _tokens,
+    "freeze": _freeze,
+    "notes": _notes,
+    "playbook": _playbook,
+    "incidents": _incidents,
+}
+
+
+def baseline(node: Node) -> dict:
+    rows = node.get("/v1/hosts/node-1/baselines?series=health.up")["baselines"]
+    require(rows and rows[0]["baseline"], "health.up has no baseline")
+    return {field: rows[0]["baseline"][field] for field in ("samples", "age_seconds")}
+
+
+def read(node: Node) -> dict:
+    state = {name: reader(node) for name, reader in READERS.items()}
+    return state | {"baseline": baseline(node)}
+
+
+def check(nodes: list[Node], name: str, recorded: dict) -> None:
+    for node in nodes:
+        actual = _without_additions(READERS[name](node), recorded[name])
+        require_equal(f"{name} on {node.name}", actual, recorded[name])
+
+
+def _without_additions(actual, recorded):
+    if isinstance(actual, dict) and isinstance(recorded, dict):
+        shared = recorded.keys() & actual.keys()
+        return {key: _without_additions(actual[key], recorded[key]) for key in sorted(shared)}
+    if isinstance(actual, list) and isinstance(recorded, list) and len(actual) == len(recorded):
+        return list(map(_without_additions, actual, recorded))
+    return actual
+
+
+def check_baseline(node: Node, recorded: dict) -> None:
+    """Fails if the node has started a new baseline, which is younger than the recorded one."""
+    for field, actual in baseline(node).items():
+        expected = recorded["baseline"][field]
+        require(actual >= expected, f"{field} of health.up is {actual}, and was {expected}")

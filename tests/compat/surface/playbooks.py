@@ -1,0 +1,35 @@
+"""Names and parameters of the built-in playbooks, and their source as a syntax corpus."""
+
+from collections.abc import Iterable
+
+from checks import Failure, require, require_equal
+from hale import Hale, Node
+
+
+def fetch(catalog: Node, names: Iterable[str]) -> dict[str, dict]:
+    """Returns the playbooks that exist among `names`."""
+    views = {}
+    for name in names:
+        try:
+            views[name] = catalog.get(f"/v1/playbooks/{name}")
+        except Failure:
+            continue
+    return views
+
+
+def lines(views: dict[str, dict]) -> set[str]:
+    found = set(views)
+    for name, view in views.items():
+        for parameter in view["definition"]["parameters"]:
+            found.add(f"{name} {parameter['name']} {parameter['kind']}")
+    return found
+
+
+def check_corpus(hale: Hale) -> None:
+    """Lints the release's playbooks, which operators copy to write their own."""
+    files = [f"library/{path.name}" for path in sorted(hale.directory.glob("library/*.yaml"))]
+    require(files, "the corpus is empty")
+    result = hale.json("playbook", "lint", *files, codes=[0, 1])
+    errors = [finding for finding in result["findings"] if "error" in finding.values()]
+    require(result["valid"], f"{len(errors)} lint errors, such as {errors[:5]}")
+    require_equal("files linted", result["files"], len(files))
