@@ -26,6 +26,8 @@ pub enum Target {
     Named(String),
     /// A program under Supervisor: the `supervisorctl` command with its options, and the name.
     Supervised(Vec<String>, String),
+    /// A container: the engine's command and the container's name.
+    Container(String, String),
     /// The arguments do not show it.
     Unknown,
 }

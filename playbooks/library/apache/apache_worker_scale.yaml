@@ -8,6 +8,7 @@ metadata:
     MaxRequestWorkers in the MPM's configuration to a bounded number, tests it, and reloads
     gracefully.
   tags: [apache, httpd, workers, MaxRequestWorkers, capacity]
+  impact: change
   idempotent: true
   services: [apache, httpd, apache2]
   not_when:

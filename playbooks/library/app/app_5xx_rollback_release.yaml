@@ -7,6 +7,7 @@ metadata:
     new version while the host and its dependencies are well. Goes back to the previous release with
     the configured command, restarts the service, and watches the error rate and the health check.
   tags: [application, 5xx, errors, release, deploy, rollback]
+  impact: change
   idempotent: true
   services: []
   not_when:

@@ -7,6 +7,7 @@ metadata:
     as ever. Starts further instances with the configured command, up to a limit, and checks that
     latency goes down.
   tags: [application, latency, slow, load, scale out, capacity]
+  impact: change
   idempotent: false
   services: []
   not_when:

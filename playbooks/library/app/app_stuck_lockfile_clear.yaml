@@ -8,6 +8,7 @@ metadata:
     is alive, or its number has been given to a process of somebody else. Makes sure that nobody holds
     the file, deletes it, and starts the service. No process is ended.
   tags: [service, start, lock file, pid file, stale, crash]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -70,6 +71,7 @@ diagnose:
     expect: result.stdout.matches('(?i)[.](pid|lock|lck)[^a-z].{0,60}(exists|already running)')
     reason: Older complaints may hide what it said last; a unit that fails for anything else keeps its file.
   - name: probe_its_process_is_gone_or_another_service
+    measures: true
     type: command
     argv: [xargs, "--arg-file=${params.lock_file}", --no-run-if-empty, --max-args=1, ps, -o, "unit:200=,args=", -p]
     expect_exit: [0, 123]

@@ -7,6 +7,7 @@ metadata:
     logged, while the master process is alive and its port accepts connections. Ends the hung
     workers only; the master starts new ones, sessions of the rest and the unit itself are kept.
   tags: [application, workers, hang, timeout, prefork, gunicorn, uwsgi]
+  impact: routine
   idempotent: true
   proof: proven
   services: []
@@ -52,6 +53,7 @@ diagnose:
     operation: count
     expect: params.worker_pattern != 'none' && result.count > 0
   - name: it_accepts_but_does_not_answer
+    measures: true
     type: command
     when: has(service.health_url)
     argv: [curl, -s, -o, /dev/null, -m, "1", "${service.health_url}"]

@@ -7,6 +7,7 @@ metadata:
     reached, a file changed or vanished as it was read, or the machine was off at its time. Checks that no backup runs and that its target
     answers, runs the job again at low priority and verifies that there is a new backup.
   tags: [backup, retry, snapshot, missed]
+  impact: routine
   idempotent: true
   proof: proven
   services: []
@@ -310,6 +311,7 @@ steps:
     retry_delay: 30s
     fail_action: escalate
   - name: remove_what_restic_left_locked
+    impact: change
     type: command
     when: >-
       checks.?where_its_repository_is.?stdout.orValue('') != '' && checks.?where_its_password_is.?stdout.orValue('').startsWith('/') ||

@@ -6,6 +6,7 @@ metadata:
     ago, while its unit rests and its timer waits for the next night, as after a host was off at its time. Starts the
     backup's unit once.
   tags: [backup, missed, overdue]
+  impact: routine
   idempotent: true
   services: []
   not_when:

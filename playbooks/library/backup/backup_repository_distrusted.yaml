@@ -9,6 +9,7 @@ metadata:
     swapped it, and backups may be missing. Running it again is useless, and to delete what it remembers
     hides the loss: a person has to find out why.
   tags: [backup, borg, restic, repository, rollback, security]
+  impact: change
   idempotent: true
   services: []
   not_when:

@@ -8,6 +8,7 @@ metadata:
     or check as root, and what that wrote belongs to root. Gives those files back to the user of the
     job, runs it again and checks that it ends well.
   tags: [backup, borg, restic, repository, permissions, ownership, root]
+  impact: change
   idempotent: true
   services: []
   not_when:

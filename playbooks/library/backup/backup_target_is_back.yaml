@@ -7,6 +7,7 @@ metadata:
     or directory". The target is there again, with the earlier backups in it. Runs the job once more; nothing is
     created or mounted for it.
   tags: [backup, borg, restic, repository, share, retry]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

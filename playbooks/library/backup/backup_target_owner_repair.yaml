@@ -7,6 +7,7 @@ metadata:
     "mkstemp failed: Permission denied", and its systemd unit failed with result exit-code. Root made the target directory anew, copied it to another disk or
     restored it, and it belongs to root since. Gives the directory to the user of the job, and runs it again.
   tags: [backup, dump, rsync, permissions, ownership, directory, copy, root]
+  impact: change
   idempotent: true
   services: []
   not_when:

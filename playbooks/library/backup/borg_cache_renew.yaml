@@ -7,6 +7,7 @@ metadata:
     exit-code. The host crashed, or its disk was full, while the cache was written; the repository is sound.
     Removes this one cache, which borg makes anew from the repository, runs the backup again and checks that it ends well.
   tags: [backup, borg, cache, crash, integrity]
+  impact: change
   idempotent: true
   services: []
   not_when:

@@ -7,6 +7,7 @@ metadata:
     repository is on a disk of this host, the lock bears this host's own name, and no borg runs here any more. Breaks
     this lock, runs the backup again and checks that it ends well.
   tags: [backup, borg, lock, stale, crash, power cut]
+  impact: change
   idempotent: true
   services: []
   not_when:

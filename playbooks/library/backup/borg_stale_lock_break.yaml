@@ -7,6 +7,7 @@ metadata:
     another host name or a container made anew. Once a person agrees that no other host backs up
     there now, makes sure that no borg runs here, breaks the lock, runs the job again and verifies it.
   tags: [backup, borg, lock, stale]
+  impact: change
   idempotent: true
   services: [borg]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     remove stale locks". Makes sure that no restic runs here, removes stale locks only, as restic
     itself judges them, runs the job again and checks that it ends well.
   tags: [backup, restic, lock, stale]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -66,6 +67,7 @@ diagnose:
     expect: result.stdout.matches('(?i)(repository is already locked|unable to create lock in backend|command can be used to remove stale locks)')
     timeout: 3500ms
   - name: the_repository_has_locks
+    measures: true
     type: command
     when: size(params.repository) > 0
     argv: [restic, "${params.repository}", --no-lock, --quiet, list, locks]

@@ -7,6 +7,7 @@ metadata:
     CassandraCompactionTaskPending fires. Raises the compaction throughput for a while, waits until
     the queue is short, and sets it back.
   tags: [cassandra, compaction, sstable, latency]
+  impact: change
   idempotent: true
   services: [cassandra]
   aliases: [scylladb]

@@ -7,6 +7,7 @@ metadata:
     see NoHostAvailable or UnavailableException. Restarts the node and waits until it is up in the
     ring and serves CQL again.
   tags: [cassandra, node, restart, ring]
+  impact: routine
   idempotent: true
   services: [cassandra]
   aliases: [scylladb]

@@ -7,6 +7,7 @@ metadata:
     the jobs write gets old. The account of a program has no password at all, yet a rule for people's passwords says that it is to be changed every
     few weeks. Takes that rule from the account, which nobody can log in to by a password, and cron runs the jobs when they are due.
   tags: [cron, pam, password, expired, aged, account, chage]
+  impact: change
   idempotent: true
   proof: proven
   services: [cron, crond]

@@ -7,6 +7,7 @@ metadata:
     What the job writes is too old: "the export is 900 s old". Takes the ending away from the name, runs a script once whose time has passed, and leaves a
     table to cron.
   tags: [cron, crontab, run-parts, file name, extension, deploy]
+  impact: change
   idempotent: true
   proof: proven
   services: [cron, crond]
@@ -60,6 +61,7 @@ parameters:
 
 diagnose:
   - name: cron_passes_over_a_file
+    measures: true
     type: command
     argv: [find, "${params.passed_over}", -exec, awk, "${params.makes_it}", "${params.missed}", "{}", ";", -print]
     expect_exit: [0, 1]

@@ -7,6 +7,7 @@ metadata:
     still running". Or runs without a lock pile up: "14 processes", "too many processes". Ends only the processes that
     wait, so that the jobs can clean up, and cron runs them anew when they are due.
   tags: [cron, job, hang, stale, overdue, lock]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -105,6 +106,7 @@ diagnose:
   # The daemon's parent is the first process; it has a child for each job that runs. A run that somebody else began
   # holds the lock of cron's. One that has outlived the daemon which began it is still in its unit.
   - name: one_runs_for_long
+    measures: true
     type: command
     ripens: true
     argv: [find, /etc/crontab, /etc/cron.d, /var/spool/cron, -maxdepth, "2", "(", -path, /etc/crontab, -exec, ps, -C, "cron,crond", -o, "etimes=,ppid=", ";",

@@ -6,6 +6,7 @@ metadata:
     crash, left its lock, a file or a directory, or its pid file behind: "another run is at work", "lock file exists", and what the job writes
     gets old. Removes the lock of the dead process, and runs the job again.
   tags: [cron, job, lock, pid file, stale]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -77,6 +78,7 @@ parameters:
 
 diagnose:
   - name: a_dead_one_left_its_lock
+    measures: true
     type: command
     weight: decisive
     ripens: true

@@ -7,6 +7,7 @@ metadata:
     but the process whose pid is in the lock is dead since a crash or a reboot. Removes the lock of the dead process,
     runs the job once and checks that it did its work.
   tags: [cron, job, lock, stale, rerun]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -79,6 +80,7 @@ diagnose:
     path: ${params.lock_file}
     expect: result.exists
   - name: its_process_is_dead
+    measures: true
     type: process
     when: params.lock_file != ''
     match: { pid_file: "${params.lock_file}" }

@@ -7,6 +7,7 @@ metadata:
     (LDAP, sssd, winbind) knew them, and does not look again. Starts the cron daemon again, which leaves
     jobs at work alone.
   tags: [cron, crontab, orphan, users, ldap, sssd]
+  impact: routine
   idempotent: true
   proof: proven
   services: [cron, crond, cronie]

@@ -7,6 +7,7 @@ metadata:
     An editor, an upload or a deployment left the script with mode 644. Lets those who may read the script also run
     it, and waits until cron's next run satisfies the check.
   tags: [cron, crontab, script, permissions, execute, chmod]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -59,6 +60,7 @@ parameters:
 
 diagnose:
   - name: a_script_of_cron_may_be_run_by_nobody
+    measures: true
     type: command
     argv: [find, /usr/local, /opt, /srv, /root, "-xdev", "-maxdepth", "6", "(", "-type", d, "(", "!", "-user", root,
       "-o", "-perm", /022, "-o", "-name", ".git", "-o", "-name", node_modules, "-o", "-name", "*-packages", ")",

@@ -6,6 +6,7 @@ metadata:
     scheduled jobs were missed and nothing of crontab has been started for minutes. Starts the daemon
     again and checks that it stays; a missed job is made up for only if the failing check names it.
   tags: [cron, crond, scheduler, jobs, restart]
+  impact: routine
   idempotent: true
   proof: proven
   services: [cron, crond, cronie]
@@ -59,6 +60,7 @@ parameters:
 
 diagnose:
   - name: no_daemon_is_at_work
+    measures: true
     type: command
     argv: [ps, -o, "stat=", -C, "cron,crond"]
     expect_exit: [0, 1]
@@ -143,6 +145,7 @@ steps:
     operation: count
     fail_action: warn
   - name: run_it
+    impact: change
     type: command
     when: steps.?its_runs.?count.orValue(1) == 0
     argv: [env, "--split-string=systemd-run --quiet --wait --collect --property=KillMode=process --property=WorkingDirectory=-~ --setenv=PATH=/usr/bin:/bin ${steps.the_missed_job.stdout.trim()}"]

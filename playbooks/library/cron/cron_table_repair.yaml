@@ -8,6 +8,7 @@ metadata:
     MODE (mode 0600 expected)". Takes the group's right to write away from
     tables of root and that to read from those of users, ends their last line, and checks that cron takes them.
   tags: [cron, crontab, permissions, deploy, chmod]
+  impact: change
   idempotent: true
   proof: proven
   services: [cron, crond]
@@ -34,6 +35,7 @@ metadata:
 
 diagnose:
   - name: cron_refuses_a_table
+    measures: true
     type: command
     argv: [find, /etc/crontab, /etc/cron.d, /var/spool/cron/crontabs, -maxdepth, "1", -type, f, -regextype, posix-extended, -regex, ".*/[A-Za-z0-9_-]+",
       "(", -perm, /022, -o, -path, "/var/spool/*", "!", -perm, "0600", -o, -size, "+0", -exec, grep, -qzP, "[^\\n]\\z", "{}", ";", ")", -print]

@@ -6,6 +6,7 @@ metadata:
     .npm in the home directory of a build user, /home or the runner's disk runs low, and builds fail with "No space left on device". Deletes
     what these tools have not written for a day, and the rest if nobody builds; they download it again when they need it.
   tags: [disk, cache, pip, npm, build]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

@@ -7,6 +7,7 @@ metadata:
     or /var/crash, and disk usage climbs with every crash. Deletes core dumps older than six hours
     and keeps the fresh ones for whoever looks into the crash.
   tags: [disk, coredump, crash, cleanup]
+  impact: routine
   idempotent: true
   proof: proven
   services: [systemd-coredump]

@@ -6,6 +6,7 @@ metadata:
     core or core.1234 take the space, disk usage is high and writes fail with "No space left on device". Deletes the
     dumps that are older than a day, but for the newest.
   tags: [disk, core, dump, crash, cleanup]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

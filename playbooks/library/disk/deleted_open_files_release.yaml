@@ -8,6 +8,7 @@ metadata:
     a reload and empties deleted log files through the handle that is still open; the process runs
     on.
   tags: [disk, deleted, open, files, lsof, space, logrotate]
+  impact: routine
   idempotent: true
   proof: proven
   services: []
@@ -57,6 +58,7 @@ parameters:
 
 diagnose:
   - name: a_large_deleted_file_is_open
+    measures: true
     type: command
     ripens: true
     argv: [find, -L, /proc, -mindepth, "1", -maxdepth, "3", "!", -path, "/proc/[0-9]*", -prune, -o, -path, "/proc/[0-9]*/*", "!", -path, "/proc/[0-9]*/fd*", -prune, -o, -type, f, -links, "0", -size, +4M, -print, -quit]

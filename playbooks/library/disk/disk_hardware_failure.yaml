@@ -6,6 +6,7 @@ metadata:
     resets, a file system was remounted read-only after EXT4-fs or XFS errors, or SMART predicts a
     failure. Nothing can be repaired from software; a person has to replace the device and restore.
   tags: [disk, hardware, io, smart]
+  impact: change
   idempotent: true
   services: []
   signature:

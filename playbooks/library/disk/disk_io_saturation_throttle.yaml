@@ -7,6 +7,7 @@ metadata:
     an archiver, an index run or a copy such as rsync, restic, borg, tar, pg_dump or updatedb. Sets
     that job to the idle I/O class and a high nice value; it goes on, but yields to everybody else.
   tags: [disk, io, saturation, backup, ionice]
+  impact: change
   idempotent: true
   services: []
   not_when:

@@ -7,6 +7,7 @@ metadata:
     Cuts oversized log files to their last megabytes in place, so that writers keep their handle,
     and compresses rotated ones. Only log files are touched, and the end of each is kept.
   tags: [disk, logs, cleanup, rotation]
+  impact: routine
   idempotent: true
   proof: proven
   services: []
@@ -76,6 +77,7 @@ diagnose:
     expect: result.stdout == incident.labels.mount
     reason: Cutting logs on one disk makes no room on another.
   - name: the_disk_needs_room
+    measures: true
     type: file
     ripens: true
     path: ${params.directory}/**

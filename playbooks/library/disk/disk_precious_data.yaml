@@ -6,6 +6,7 @@ metadata:
     uploads, mail, backups, images or customer files grow on a data volume, and nothing on it is a
     log, a cache or a temporary file. The volume has to be extended or the data moved by a person.
   tags: [disk, capacity, data, volume]
+  impact: change
   idempotent: true
   services: []
   not_when:

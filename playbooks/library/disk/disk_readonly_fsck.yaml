@@ -7,6 +7,7 @@ metadata:
     person agrees, stops the service that uses it, unmounts it, lets fsck make the repairs that are
     safe, mounts it and starts the service again.
   tags: [disk, ext4, fsck, read-only, repair]
+  impact: change
   idempotent: true
   services: []
   not_when:

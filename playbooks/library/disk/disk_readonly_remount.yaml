@@ -7,6 +7,7 @@ metadata:
     with "Read-only file system". Mounts it writable again if fstab wants it so and no I/O error was
     logged, and proves it with a write. After file system errors a person has to check it first.
   tags: [disk, mount, read-only, remount]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -36,6 +37,7 @@ parameters:
 
 diagnose:
   - name: it_is_read_only
+    measures: true
     type: command
     argv: [findmnt, --noheadings, --output=TARGET, --options=ro, --mountpoint, "${params.mount}"]
     expect_exit: [0, 1]

@@ -6,6 +6,7 @@ metadata:
     passwords over ssh day and night, and it is rotated once a month only. Keeps its latest hundred
     thousand records, so that `lastb` still tells who tries, and frees the rest.
   tags: [disk, logs, btmp, ssh, logins]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

@@ -7,6 +7,7 @@ metadata:
     df shows room, disk inodes percent near 100. Deletes small stale files in the configured
     session or cache directory.
   tags: [disk, inodes, sessions, cache, cleanup]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -61,6 +62,7 @@ parameters:
 
 diagnose:
   - name: inodes_are_short
+    measures: true
     type: command
     argv: [df, "--output=ipcent", "${params.directory}"]
     expect: >-

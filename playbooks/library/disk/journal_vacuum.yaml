@@ -7,6 +7,7 @@ metadata:
     system fills up. Rotates the journal and removes the oldest archived journal files until it
     fits its budget.
   tags: [disk, journald, systemd, logs]
+  impact: routine
   idempotent: true
   services: [systemd-journald, journald]
   not_when:

@@ -8,6 +8,7 @@ metadata:
     the kernels that it installed by itself and that are neither the newest, the one before it, nor
     running.
   tags: [disk, boot, kernel, apt, cleanup]
+  impact: change
   idempotent: true
   proof: proven
   services: [apt, unattended-upgrades]

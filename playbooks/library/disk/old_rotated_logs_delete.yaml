@@ -6,6 +6,7 @@ metadata:
     disk usage is near 100 percent and writes fail with "No space left on device". Deletes those that are older than a month,
     and if that is not enough those older than two weeks; never audit trails, or what is to be kept.
   tags: [disk, logs, rotation, retention, cleanup]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

@@ -7,6 +7,7 @@ metadata:
     don't have enough free space". Empties the package cache; everything in it can be downloaded
     again.
   tags: [disk, apt, packages, cache]
+  impact: routine
   idempotent: true
   services: [apt, unattended-upgrades]
   signature:

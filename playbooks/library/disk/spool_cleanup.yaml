@@ -7,6 +7,7 @@ metadata:
     the directory has more and more files and the disk fills up. Once a person agrees, deletes
     entries that have waited longer than anybody would still want them.
   tags: [disk, spool, queue, cleanup]
+  impact: change
   idempotent: true
   services: [cups, spool]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     "No space left on device" when they create a temporary file. Deletes files there that nobody
     has written for hours, and large ones after one hour.
   tags: [disk, tmp, scratch, cleanup]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -8,6 +8,7 @@ metadata:
     left on device". Deletes large temporary files that hold zeros alone and that nobody has open, however
     young they are.
   tags: [disk, tmp, cleanup]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -7,6 +7,7 @@ metadata:
     negative answer was cached and its TTL is long; bogus DNSSEC answers are kept after the zone was
     repaired. Flushes the zone, negative and bogus entries of unbound's cache; the rest is kept.
   tags: [dns, cache, stale, negative, nxdomain, unbound, flush]
+  impact: routine
   idempotent: true
   proof: proven
   services: [unbound]
@@ -55,6 +56,7 @@ parameters:
 
 diagnose:
   - name: it_reacts_and_tells_something_else
+    measures: true
     type: command
     when: params.zone == '.'
     argv: [timeout, "1.5", unbound-control, dump_infra]

@@ -7,6 +7,7 @@ metadata:
     /etc/nsswitch.conf was written with a strict umask and only root may read it. Lets everybody
     read these files again, as on every host; nothing in them is changed and nothing is restarted.
   tags: [dns, resolv.conf, hosts, permissions, chmod]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -32,6 +33,7 @@ metadata:
 
 diagnose:
   - name: not_all_may_read_one
+    measures: true
     type: command
     argv: [find, -L, /etc/resolv.conf, /etc/hosts, /etc/nsswitch.conf, -maxdepth, "0", -type, f, "!", -perm, "-444", -print]
     expect_exit: [0, 1]

@@ -7,6 +7,7 @@ metadata:
     host, port 53 refuses connections or nothing answers, the resolver's unit has failed. Restarts
     the resolver and checks that a name resolves again as programs see it.
   tags: [dns, resolver, restart, unbound, dnsmasq, name resolution]
+  impact: routine
   idempotent: true
   proof: proven
   services: [unbound, dnsmasq]
@@ -116,6 +117,7 @@ diagnose:
     timeout: 3500ms
     reason: The name server is asked, since /etc/hosts answers whether it lives or not.
   - name: the_resolver_does_not_react
+    measures: true
     type: command
     when: has(service.dns_control)
     argv: [timeout, "1", "${service.dns_control}"]

@@ -7,6 +7,7 @@ metadata:
     config", "module init for module validator failed". A full disk or a lost power supply emptied it while
     unbound renewed it. Puts the root zone's anchor there that the system's packages bring, and starts unbound again.
   tags: [dns, unbound, dnssec, trust anchor, root.key, resolver]
+  impact: change
   idempotent: true
   proof: proven
   services: [unbound]
@@ -49,6 +50,7 @@ parameters:
 
 diagnose:
   - name: its_anchor_holds_no_key
+    measures: true
     type: command
     argv: [awk, '!/^[ \t]*;/ && /[ \t](DNSKEY|DS)[ \t]/ { found = 1 } END { exit found }', "${params.anchor}"]
     timeout: 2s

@@ -7,6 +7,7 @@ metadata:
     control tool. Points unbound's forwarding at the configured spare name servers until its next
     reload, and drops the failures it remembers; points it back if that does not help.
   tags: [dns, forwarder, upstream, servfail, timeout, unbound]
+  impact: change
   idempotent: true
   proof: proven
   services: [unbound]
@@ -68,6 +69,7 @@ diagnose:
     expect: params.forwarders[0] != 'none' && result.stdout.contains(params.forwarders[0])
     timeout: 3s
   - name: the_name_can_not_be_asked_for
+    measures: true
     type: command
     when: params.probe_name != 'none'
     argv: [timeout, "1.5", getent, hosts, "${params.probe_name}"]

@@ -7,6 +7,7 @@ metadata:
     result exit-code and no name resolves. Root wrote the zone anew with a strict umask, and the server runs as a user
     of its own. Lets its group read that one file, which it tells everybody who asks anyway, and starts the server.
   tags: [dns, unbound, zone, zonefile, permissions, umask]
+  impact: change
   idempotent: true
   proof: proven
   services: [unbound]

@@ -7,6 +7,7 @@ metadata:
     dnsmasq, which runs as a user of its own, could not read it when it was told to. Lets everybody read that one file, whose contents dnsmasq
     tells everybody who asks, and has dnsmasq read it again without an interruption.
   tags: [dns, dnsmasq, hosts, addn-hosts, permissions, umask]
+  impact: change
   idempotent: true
   proof: proven
   services: [dnsmasq]

@@ -7,6 +7,7 @@ metadata:
     started and keeps other answers in its cache. Has dnsmasq forget its cache and read its hosts files
     again, without an interruption, and checks that the answer is right.
   tags: [dns, dnsmasq, stale, hosts, cache, reload]
+  impact: routine
   idempotent: true
   proof: proven
   services: [dnsmasq]

@@ -8,6 +8,7 @@ metadata:
     run. A deployment or a template wrote /etc/hosts anew without the line for localhost. Adds that line; all
     others stay, and nothing is restarted.
   tags: [dns, hosts, localhost, name resolution]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -33,6 +34,7 @@ metadata:
 
 diagnose:
   - name: no_line_names_it
+    measures: true
     type: command
     argv: [grep, --extended-regexp, "^[[:blank:]]*(127[.]|::1)[^#]*[[:blank:]]localhost([[:blank:]]|$)", /etc/hosts]
     expect_exit: [0, 1, 2]

@@ -7,6 +7,7 @@ metadata:
     a deployment has overwritten /etc/resolv.conf with name servers that are gone. Puts the host's own resolver
     before them; every other line stays, and nothing is restarted.
   tags: [dns, resolv.conf, resolver, vpn, dhcp, overwritten]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -52,6 +53,7 @@ diagnose:
     argv: [awk, "${params.own}", /proc/net/udp, /etc/resolv.conf]
     expect: result.stdout.startsWith('127.')
   - name: none_that_it_asks_answers
+    measures: true
     type: command
     argv: [env, "RES_OPTIONS=timeout:1 attempts:1", perl, "-MSocket=:addrinfo", -e, "${params.asks}"]
     expect: result.stdout == 'silence'

@@ -7,6 +7,7 @@ metadata:
     kubelet says "container runtime is down" or "failed to create containerd task", dockerd waits
     for it. Restarts containerd; running containers are kept by their shims.
   tags: [containerd, runtime, container]
+  impact: routine
   idempotent: true
   services: [containerd, docker, kubernetes]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     low. Cuts oversized container logs to their last megabytes in place, so that docker logs and the
     daemon keep working.
   tags: [docker, disk, logs, cleanup]
+  impact: routine
   idempotent: true
   services: [docker]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     fires, while the Docker daemon itself answers. Restarts this one container and watches until it
     runs and is healthy.
   tags: [docker, container, unhealthy, restart]
+  impact: routine
   idempotent: true
   services: [docker]
   aliases: [podman]

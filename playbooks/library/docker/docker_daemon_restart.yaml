@@ -8,6 +8,7 @@ metadata:
     Restarts dockerd; with live-restore the containers go on running, without it those with a
     restart policy come back with it.
   tags: [docker, dockerd, daemon]
+  impact: routine
   idempotent: true
   services: [docker]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     device" in overlay2. Removes dangling images and build cache that nobody has used for a week;
     volumes, containers and tagged images are left alone.
   tags: [docker, disk, images, build-cache, cleanup]
+  impact: routine
   idempotent: true
   services: [docker]
   not_when:

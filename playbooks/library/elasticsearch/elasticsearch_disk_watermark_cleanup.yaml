@@ -7,6 +7,7 @@ metadata:
     delete (api)" or cluster_block_exception, and writes are rejected. Deletes the indices that the
     operator has named as expendable, and takes the read-only block away once there is room.
   tags: [elasticsearch, disk, watermark, read-only, indices]
+  impact: change
   idempotent: true
   services: [elasticsearch]
   aliases: [opensearch]

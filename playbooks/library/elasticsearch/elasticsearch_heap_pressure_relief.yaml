@@ -7,6 +7,7 @@ metadata:
     large", ElasticsearchHeapUsageTooHigh fires. Clears the field data, query and request caches of
     this node, and cancels searches that still run if the heap stays full.
   tags: [elasticsearch, heap, jvm, gc, circuit-breaker]
+  impact: change
   idempotent: true
   services: [elasticsearch]
   aliases: [opensearch]

@@ -7,6 +7,7 @@ metadata:
     this node says "master not discovered yet" for minutes while the cluster has one. Restarts the
     node and waits until it has joined and its shards have come back.
   tags: [elasticsearch, node, restart, jvm]
+  impact: routine
   idempotent: true
   services: [elasticsearch]
   aliases: [opensearch]

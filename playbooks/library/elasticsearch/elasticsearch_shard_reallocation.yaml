@@ -7,6 +7,7 @@ metadata:
     ALLOCATION_FAILED, or allocation was switched off for a rolling restart and forgotten. Switches
     allocation on again and lets the cluster retry the shards that gave up.
   tags: [elasticsearch, shards, allocation, yellow, red]
+  impact: change
   idempotent: true
   services: [elasticsearch]
   aliases: [opensearch]

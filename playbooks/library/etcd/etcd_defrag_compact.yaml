@@ -8,6 +8,7 @@ metadata:
     blocks it for a moment, disarms the alarm and proves with a write that keys are accepted
     again. No current key is touched.
   tags: [etcd, defrag, compaction, space]
+  impact: change
   idempotent: true
   services: [etcd]
   not_when:

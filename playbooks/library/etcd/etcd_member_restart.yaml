@@ -8,6 +8,7 @@ metadata:
     it is healthy and takes part in proposals. The membership and its data directory are left as
     they are.
   tags: [etcd, member, restart, down]
+  impact: routine
   idempotent: true
   services: [etcd]
   not_when:

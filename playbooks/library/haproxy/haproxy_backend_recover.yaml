@@ -8,6 +8,7 @@ metadata:
     Sets the configured servers to healthy through the runtime socket; health checks go on and take
     out again whoever does not answer.
   tags: [haproxy, backend, server, down, health check, "503"]
+  impact: change
   idempotent: true
   proof: proven
   services: [haproxy]
@@ -71,6 +72,7 @@ parameters:
 
 diagnose:
   - name: probe_the_backend_has_no_server_left
+    measures: true
     type: command
     argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
     expect: result.stdout.matches('(?m)^' + params.backend + ',BACKEND,([^,]*,){15}DOWN')

@@ -9,6 +9,7 @@ metadata:
     and its private key was forgotten, or is still that of the former certificate. Looks for the key that belongs
     to the certificate, puts both into that one file, and starts HAProxy.
   tags: [haproxy, tls, certificate, private key, pem, bundle, renewal]
+  impact: change
   idempotent: true
   proof: proven
   services: [haproxy]

@@ -7,6 +7,7 @@ metadata:
     HAProxy lives and its runtime socket reacts. Reloads HAProxy gracefully: a new worker takes the
     clients that wait, the old one keeps the connections it has until they end.
   tags: [haproxy, maxconn, connections, leak, idle]
+  impact: routine
   idempotent: true
   proof: proven
   services: [haproxy]
@@ -48,6 +49,7 @@ parameters:
 
 diagnose:
   - name: clients_wait_to_be_accepted
+    measures: true
     ripens: true
     type: command
     argv: [ss, -H, -l, -t, -n, -p]

@@ -7,6 +7,7 @@ metadata:
     script; haproxy.service failed with result exit-code, its health check gets "connection refused". Sets that one file
     aside, and starts HAProxy with the certificates that are there.
   tags: [haproxy, tls, certificate, directory, csr, crt, start]
+  impact: change
   idempotent: true
   proof: proven
   services: [haproxy]

@@ -7,6 +7,7 @@ metadata:
     configuration file", haproxy.service failed with result exit-code, its health check gets "connection refused". Ends that
     line, if the file was not cut off, tests the configuration and starts HAProxy.
   tags: [haproxy, configuration, newline, template, deploy, start]
+  impact: change
   idempotent: true
   proof: proven
   services: [haproxy]

@@ -8,6 +8,7 @@ metadata:
     reason, so a person is asked; then the configured servers are set ready through the runtime
     socket.
   tags: [haproxy, backend, server, maint, drain, ready, "503"]
+  impact: change
   idempotent: true
   services: [haproxy]
   not_when:
@@ -121,6 +122,7 @@ pre_execution_checks:
 
 steps:
   - name: first_server_is_ready
+    reverses: a server was put into maintenance
     type: command
     when: params.first_server != 'none'
     argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.first_server} state ready!!STDOUT", "UNIX-CONNECT:${params.socket}"]
@@ -135,6 +137,7 @@ steps:
     timeout_seconds: 5
     fail_action: escalate
   - name: second_server_is_ready
+    reverses: a server was put into maintenance
     type: command
     when: params.second_server != 'none'
     argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.second_server} state ready!!STDOUT", "UNIX-CONNECT:${params.socket}"]
@@ -148,6 +151,7 @@ steps:
     timeout_seconds: 5
     fail_action: escalate
   - name: third_server_is_ready
+    reverses: a server was put into maintenance
     type: command
     when: params.third_server != 'none'
     argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.third_server} state ready!!STDOUT", "UNIX-CONNECT:${params.socket}"]
@@ -161,6 +165,7 @@ steps:
     timeout_seconds: 5
     fail_action: escalate
   - name: fourth_server_is_ready
+    reverses: a server was put into maintenance
     type: command
     when: params.fourth_server != 'none'
     argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.fourth_server} state ready!!STDOUT", "UNIX-CONNECT:${params.socket}"]

@@ -6,6 +6,7 @@ metadata:
     listen queue and its health check gets no answer, while the servers behind have room. Finds the limit that is
     reached, raises it in the configuration within a bound, keeps a copy, and reloads HAProxy gracefully.
   tags: [haproxy, maxconn, sessions, connections, limit, capacity]
+  impact: change
   idempotent: true
   services: [haproxy]
   signature:

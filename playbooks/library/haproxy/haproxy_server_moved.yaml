@@ -8,6 +8,7 @@ metadata:
     servers only when it starts. Tells it the new address through the runtime socket, without a reload; its health
     checks decide as before whether the server is used.
   tags: [haproxy, backend, server, name, address, moved, dns, "503"]
+  impact: change
   idempotent: true
   proof: proven
   services: [haproxy]
@@ -66,6 +67,7 @@ parameters:
 
 diagnose:
   - name: servers_that_have_a_name_are_out_of_reach
+    measures: true
     type: command
     argv: [socat, -t2, "EXEC:echo show servers state!!STDOUT", "UNIX-CONNECT:${params.socket}"]
     expect: >-

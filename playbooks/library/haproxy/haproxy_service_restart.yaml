@@ -7,6 +7,7 @@ metadata:
     socket does not react. The configuration on disk is valid. Ends a worker that no longer reacts,
     restarts HAProxy and watches until its frontends answer again.
   tags: [haproxy, restart, down, hang, load balancer]
+  impact: routine
   idempotent: true
   proof: proven
   services: [haproxy]
@@ -54,6 +55,7 @@ parameters:
 
 diagnose:
   - name: it_is_gone_or_hangs
+    measures: true
     type: command
     when: has(service.health_url)
     argv: [curl, -s, -o, /dev/null, -m, "${params.patience == '0.5' ? '0.5' : '1'}", "${service.health_url}"]
@@ -217,6 +219,7 @@ pre_execution_checks:
 
 steps:
   - name: make_its_runtime_directory
+    impact: change
     type: command
     when: checks.?its_runtime_directory.?exit.orValue(0) == 1
     argv: [systemd-tmpfiles, --create, --prefix=/run/haproxy]

@@ -8,6 +8,7 @@ metadata:
     bounded number, keeps a copy, tests it, and reloads HAProxy, which keeps the sessions it has;
     checks that new clients are served at once.
   tags: [haproxy, maxconn, sessions, limit, capacity]
+  impact: change
   idempotent: true
   proof: proven
   services: [haproxy]
@@ -71,6 +72,7 @@ parameters:
 
 diagnose:
   - name: probe_the_frontend_is_full
+    measures: true
     type: command
     argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
     expect: result.stdout.matches('(?m)^' + params.frontend + ',FRONTEND,,,' + string(params.usual) + ',[0-9]*,' + string(params.usual) + ',')

@@ -6,6 +6,7 @@ metadata:
     urandom read", TLS handshakes, key generation, sshd or a JVM block for minutes after a start,
     entropy available is below 200. Starts the host's entropy daemon (rngd or haveged).
   tags: [kernel, entropy, random, rng]
+  impact: change
   idempotent: true
   services: []
   signature:

@@ -7,6 +7,7 @@ metadata:
     agreed, the CPUs are set to the power-saving governor, so that the host stays up until somebody
     looks at cooling and dust.
   tags: [hardware, temperature, thermal, cpu]
+  impact: change
   idempotent: true
   services: []
   signature:

@@ -7,6 +7,7 @@ metadata:
     /run/nologin was left behind by the boot, or made anew by systemd-tmpfiles --boot. Removes that
     file, as the end of the boot does; one that an administrator wrote stays.
   tags: [login, ssh, nologin, pam, boot]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -30,6 +31,7 @@ metadata:
 
 diagnose:
   - name: the_boot_has_closed_logins
+    measures: true
     type: command
     argv: [grep, -s, "System is booting up", /run/nologin]
     expect_exit: [0, 1, 2]

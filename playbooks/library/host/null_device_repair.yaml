@@ -8,6 +8,7 @@ metadata:
     a file over it or changed its mode. Makes the device again, as it is on every host; nothing is
     restarted.
   tags: [device, "/dev/null", permissions, mknod]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -28,6 +29,7 @@ metadata:
 diagnose:
   # Through init's root, since this node's unit may have a /dev of its own.
   - name: it_is_not_the_device
+    measures: true
     type: command
     argv: [stat, "--format=%F %t:%T %a", /proc/1/root/dev/null]
     expect_exit: [0, 1]

@@ -8,6 +8,7 @@ metadata:
     file could not be parsed or opened". A power cut or a full disk tore a list, and `apt-get update` takes
     it for current. Deletes the lists, which are copies of the mirror's, and fetches them anew.
   tags: [apt, packages, lists, corrupt, update]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -43,6 +44,7 @@ parameters:
 
 diagnose:
   - name: a_list_can_not_be_read
+    measures: true
     type: command
     argv: [apt-cache, -o, "Dir::Cache::pkgcache=", -o, "Dir::Cache::srcpkgcache=", stats]
     expect_exit: [0, 100]

@@ -7,6 +7,7 @@ metadata:
     further update, packages are unpacked or half configured. Lets dpkg finish what it began; changed
     configuration files stay as they are.
   tags: [apt, dpkg, packages, upgrade, interrupted]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -30,6 +31,7 @@ metadata:
 
 diagnose:
   - name: some_are_not_configured
+    measures: true
     type: command
     argv: [dpkg, --audit]
     expect_exit: [0, 1]

@@ -6,6 +6,7 @@ metadata:
     on: "Unmet dependencies. Try 'apt --fix-broken install'", "dependency problems - leaving unconfigured",
     after somebody installed it with dpkg alone. Installs what is missing; nothing is removed or upgraded.
   tags: [apt, dpkg, packages, dependencies, broken]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -30,6 +31,7 @@ metadata:
 
 diagnose:
   - name: a_dependency_is_missing
+    measures: true
     type: command
     argv: [apt-get, -o, "Debug::NoLocking=1", check]
     expect_exit: [0, 100]

@@ -7,6 +7,7 @@ metadata:
     failed logins in minutes, sshd is busy and "beginning MaxStartups throttling" keeps others out.
     After a person agreed, the address is dropped by nftables for a day.
   tags: [ssh, security, firewall, bruteforce]
+  impact: change
   idempotent: true
   services: [sshd, ssh]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     synchronized: no", NTP service inactive. Starts the time service again and waits until it answers;
     the clock itself is not stepped.
   tags: [time, ntp, chrony, timesyncd, clock]
+  impact: routine
   idempotent: true
   proof: proven
   services: [chrony, chronyd, ntp, ntpd, systemd-timesyncd, ntpsec]
@@ -51,6 +52,7 @@ diagnose:
     reason: On a host that keeps its time in another way it is always down, whatever else is wrong. With settings that
       it refuses, or a PID file that names another process, it would fall again.
   - name: it_is_down
+    measures: true
     type: systemd_unit
     unit: ${params.unit}
     expect: result.active_state in ['failed', 'inactive']

@@ -6,6 +6,7 @@ metadata:
     time source", an empty list of sources, the host's clock is not synchronised. Somebody or a script
     deleted them while it ran. Restarts chronyd, which reads them again, and waits until it follows one.
   tags: [time, ntp, chrony, sources, clock]
+  impact: routine
   idempotent: true
   proof: proven
   services: [chrony]
@@ -23,6 +24,7 @@ metadata:
 
 diagnose:
   - name: it_has_no_source_at_all
+    measures: true
     type: command
     argv: [chronyc, -n, activity]
     expect: result.stdout.contains('0 sources online') && !result.stdout.matches('(?m)^[1-9][0-9]* sources')

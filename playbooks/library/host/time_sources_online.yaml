@@ -7,6 +7,7 @@ metadata:
     runs free, since a link went down and nobody told chrony that it is back. Has chrony look which of
     its sources can be reached and use them again; the clock is not stepped.
   tags: [time, ntp, chrony, offline, sources]
+  impact: change
   idempotent: true
   proof: proven
   services: [chrony, chronyd]
@@ -29,6 +30,7 @@ metadata:
 
 diagnose:
   - name: all_sources_are_offline
+    measures: true
     type: command
     weight: decisive
     argv: [chronyc, -n, activity]
@@ -70,6 +72,7 @@ steps:
     fail_action: warn
     reason: Sources with `iburst` are measured four times or more else, and count as online only some seconds later.
   - name: use_those_that_can_be_reached
+    reverses: the time sources were set offline
     type: command
     argv: [chronyc, -n, onoffline]
     timeout_seconds: 20

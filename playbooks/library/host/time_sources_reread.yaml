@@ -7,6 +7,7 @@ metadata:
     since somebody or DHCP changed them, and nobody told chrony. Has chrony read these files again, which keeps
     the sources that did not change, and waits until one answers; the clock is not stepped.
   tags: [time, ntp, chrony, sources, reload]
+  impact: change
   idempotent: true
   proof: proven
   services: [chrony, chronyd]

@@ -7,6 +7,7 @@ metadata:
     replication complains about clock skew. Lets chrony take new measurements and step the clock
     at once instead of slewing it for hours.
   tags: [time, ntp, chrony, clock]
+  impact: change
   idempotent: true
   services: [chrony, ntp]
   not_when:

@@ -9,6 +9,7 @@ metadata:
     /dev/shm to everybody again, and lets everybody pass through /, /etc, /usr and /var, as on every host;
     nothing is deleted and nothing is restarted.
   tags: [permissions, tmp, temporary, mode, chmod]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -46,6 +47,7 @@ parameters:
 diagnose:
   # Through init's root, since this node's unit may have a /tmp of its own.
   - name: one_is_not_open_to_all
+    measures: true
     type: command
     argv: [find, "${params.closed}", -print]
     expect: result.stdout != ''

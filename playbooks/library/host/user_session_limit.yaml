@@ -6,6 +6,7 @@ metadata:
     reached, refusing further sessions", abandoned ssh sessions pile up in `loginctl` and new logins
     are refused. After a person agreed, the named user's sessions are ended.
   tags: [login, session, user, limit]
+  impact: change
   idempotent: true
   services: []
   not_when:

@@ -7,6 +7,7 @@ metadata:
     after full collections, requests time out. Writes a class histogram for the developers, restarts
     the service, and watches until it answers and its heap has room.
   tags: [java, jvm, heap, OutOfMemoryError, gc, restart]
+  impact: routine
   idempotent: true
   services: [java, jvm, tomcat, jetty, wildfly, jboss]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     times out or refuses connections. Writes a thread dump for the developers, restarts Tomcat, and
     watches until its application answers.
   tags: [tomcat, java, threads, hang, restart]
+  impact: routine
   idempotent: true
   services: [tomcat]
   aliases: [jetty, jboss, wildfly]

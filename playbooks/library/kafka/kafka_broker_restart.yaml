@@ -7,6 +7,7 @@ metadata:
     kafka_brokers falls and partitions are led elsewhere. Starts the broker again by its unit or
     command and waits until it answers and no partition is without a leader.
   tags: [kafka, broker, restart, down]
+  impact: routine
   idempotent: true
   services: [kafka]
   not_when:

@@ -8,6 +8,7 @@ metadata:
     as many as are allowed, and watches that the group stays stable. Offsets are not moved and
     no record is skipped.
   tags: [kafka, consumer, lag, scale]
+  impact: change
   idempotent: true
   services: [kafka]
   not_when:

@@ -8,6 +8,7 @@ metadata:
     minimum of in-sync replicas or without a leader, and waits until every replica is in sync
     again.
   tags: [kafka, replication, isr, under-replicated]
+  impact: change
   idempotent: true
   services: [kafka]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     CoreDNSErrorsHigh fires, its pods hang although the upstream resolvers work. Restarts the CoreDNS
     deployment pod by pod and resolves a name of the cluster through it.
   tags: [kubernetes, coredns, dns]
+  impact: routine
   idempotent: true
   services: [coredns, kubernetes]
   aliases: [k3s]

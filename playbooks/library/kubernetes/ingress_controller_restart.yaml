@@ -7,6 +7,7 @@ metadata:
     configuration it serves is out of step with the ingresses, while the pods behind the services are
     ready. Restarts the controller's pods one by one.
   tags: [kubernetes, ingress, proxy, http]
+  impact: routine
   idempotent: true
   services: [kubernetes, ingress-nginx, traefik]
   aliases: [openshift, k3s]

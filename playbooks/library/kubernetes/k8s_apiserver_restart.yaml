@@ -8,6 +8,7 @@ metadata:
     kube-apiserver container, so that the kubelet starts its static pod anew, and waits until it is
     ready.
   tags: [kubernetes, apiserver, control-plane]
+  impact: routine
   idempotent: true
   services: [kubernetes, kube-apiserver]
   aliases: [openshift]

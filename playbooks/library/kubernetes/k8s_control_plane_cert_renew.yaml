@@ -7,6 +7,7 @@ metadata:
     be logged in to the server (Unauthorized)" or the API server refuses etcd. Renews all
     certificates that kubeadm manages on this node and restarts the static pods that use them.
   tags: [kubernetes, certificate, tls, kubeadm, control-plane]
+  impact: change
   idempotent: true
   services: [kubernetes]
   not_when:

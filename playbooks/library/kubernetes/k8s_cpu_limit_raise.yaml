@@ -7,6 +7,7 @@ metadata:
     although the node has idle cores. Raises the CPU limit of the container in its workload by one
     size and follows the rollout.
   tags: [kubernetes, cpu, throttling, limit]
+  impact: change
   idempotent: false
   services: [kubernetes]
   aliases: [openshift, k3s]

@@ -7,6 +7,7 @@ metadata:
     replica count", and the pods behind it stay busier than their target. Raises maxReplicas by a
     few within a fixed cap and waits until the new replicas are ready.
   tags: [kubernetes, hpa, autoscaling, capacity]
+  impact: change
   idempotent: false
   services: [kubernetes]
   aliases: [openshift, k3s]

@@ -7,6 +7,7 @@ metadata:
     kubelet now waits minutes for its next try. Tries whether the image can be pulled on this node and
     then deletes the pod, so that its controller starts it afresh.
   tags: [kubernetes, image, registry, pull]
+  impact: change
   idempotent: true
   services: [kubernetes, containerd]
   aliases: [openshift, k3s]

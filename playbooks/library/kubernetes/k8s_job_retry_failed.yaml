@@ -7,6 +7,7 @@ metadata:
     run is far away. Starts the job once more from its cron job's template and waits for its end. A
     failed job is retried one single time.
   tags: [kubernetes, job, cronjob, batch, retry]
+  impact: routine
   idempotent: true
   services: [kubernetes]
   aliases: [openshift, k3s]

@@ -7,6 +7,7 @@ metadata:
     NotReady or its pods are neither started nor ended, while the container runtime answers. Restarts
     the kubelet; running containers are not touched.
   tags: [kubernetes, kubelet, node]
+  impact: routine
   idempotent: true
   services: [kubelet, kubernetes]
   aliases: [k3s]

@@ -7,6 +7,7 @@ metadata:
     Terminating or answer no more while other nodes are fine. Cordons the node and drains it, so that
     its workloads start elsewhere.
   tags: [kubernetes, node, notready, drain]
+  impact: change
   idempotent: true
   services: [kubernetes]
   aliases: [openshift, k3s]

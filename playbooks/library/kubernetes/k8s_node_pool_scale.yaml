@@ -7,6 +7,7 @@ metadata:
     alert fires, and every node is healthy and full. Adds a node to the machine deployment of Cluster
     API, or by the configured command of the provider, within a fixed cap.
   tags: [kubernetes, nodes, capacity, scheduling]
+  impact: change
   idempotent: false
   services: [kubernetes]
   aliases: [openshift, k3s]

@@ -7,6 +7,7 @@ metadata:
     resource". Cordons the node, moves the pods that are marked as movable to other nodes, takes away
     the remains of evicted ones, and opens the node again once the pressure has passed.
   tags: [kubernetes, node, pressure, eviction]
+  impact: change
   idempotent: true
   services: [kubernetes]
   aliases: [openshift, k3s]

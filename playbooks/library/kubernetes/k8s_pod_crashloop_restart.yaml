@@ -8,6 +8,7 @@ metadata:
     so that its controller makes a fresh one at once without the back-off, and watches whether it
     stays ready.
   tags: [kubernetes, pod, crashloop, backoff]
+  impact: routine
   idempotent: true
   services: [kubernetes]
   aliases: [openshift, k3s]

@@ -7,6 +7,7 @@ metadata:
     OOMKilled while the node itself has memory to spare. Raises the memory limit of the container
     in its workload by one size and follows the rollout.
   tags: [kubernetes, memory, oom, limit]
+  impact: change
   idempotent: false
   services: [kubernetes]
   aliases: [openshift, k3s]

@@ -8,6 +8,7 @@ metadata:
     claim, where its storage class allows expansion, and waits until volume and file system have
     grown.
   tags: [kubernetes, pvc, volume, storage, capacity]
+  impact: change
   idempotent: true
   services: [kubernetes]
   aliases: [openshift, k3s]

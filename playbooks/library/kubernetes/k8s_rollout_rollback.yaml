@@ -7,6 +7,7 @@ metadata:
     revision never become available and error rates rose with the release. Rolls the deployment
     back to its previous revision and waits until all its replicas are available.
   tags: [kubernetes, deployment, rollout, release, rollback]
+  impact: change
   idempotent: false
   services: [kubernetes]
   aliases: [openshift, k3s]

@@ -8,6 +8,7 @@ metadata:
     out of service, so that its pods are removed and its volumes detached, and waits until the volume
     is attached where it is needed.
   tags: [kubernetes, volume, attach, node, storage]
+  impact: change
   idempotent: true
   services: [kubernetes]
   aliases: [openshift, k3s]

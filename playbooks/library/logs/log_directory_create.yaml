@@ -7,6 +7,7 @@ metadata:
     the whole directory instead of old files, or /var/log is new. Makes the directory again for the
     user that the service runs as, and starts it.
   tags: [logs, directory, start, missing]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -52,6 +53,7 @@ parameters:
 
 diagnose:
   - name: its_log_directory_is_gone
+    measures: true
     type: command
     argv: [test, -e, "${params.directory}"]
     expect_exit: [0, 1]

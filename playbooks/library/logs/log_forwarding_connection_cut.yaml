@@ -8,6 +8,7 @@ metadata:
     Makes sure that the collector takes new connections, and cuts the dead one, so that the daemon
     connects again and keeps what waits in its queue.
   tags: [logs, rsyslog, shipper, forwarding, connection, firewall]
+  impact: change
   idempotent: true
   proof: proven
   services: [rsyslog, syslog-ng, fluent-bit, fluentd, filebeat, promtail, vector, logstash]
@@ -43,6 +44,7 @@ parameters:
 
 diagnose:
   - name: it_sends_into_a_dead_connection
+    measures: true
     type: command
     ripens: true
     when: has(service.unit)

@@ -7,6 +7,7 @@ metadata:
     Makes sure that the receiver accepts new connections, and cuts the stuck one, so that the daemon connects again and
     keeps what waits in its queue.
   tags: [logs, rsyslog, shipper, forwarding, connection, relay]
+  impact: change
   idempotent: true
   proof: proven
   services: [rsyslog, syslog-ng, fluent-bit, fluentd, filebeat, promtail, vector, logstash]
@@ -44,6 +45,7 @@ parameters:
 
 diagnose:
   - name: what_it_sent_lies_unread
+    measures: true
     type: command
     ripens: true
     argv: [ss, --tcp, --numeric, --cgroup, --no-header, state, established, dst, 127.0.0.0/8]

@@ -7,6 +7,7 @@ metadata:
     to open the new one, as its rotation has no postrotate or that could not reach it. Reloads the service, which then opens its logs anew and
     cuts no connection.
   tags: [logs, logrotate, postrotate, access log, empty, reopen, reload]
+  impact: routine
   idempotent: true
   proof: proven
   services: []
@@ -42,6 +43,7 @@ parameters:
 
 diagnose:
   - name: it_writes_a_log_that_was_turned
+    measures: true
     type: command
     when: params.unit != ''
     argv: [find, "${params.writes_turned_logs}", -execdir, grep, -qsF, -e, "/${params.unit}", ../cgroup, ";", -printf, "%l\\n"]

@@ -7,6 +7,7 @@ metadata:
     "found error in file nginx.old, skipping". Somebody saved the file before an edit or an upgrade. Sets the copy aside, which logrotate
     passes over anyway, and runs it once.
   tags: [logs, logrotate, rotation, duplicate, copy, backup]
+  impact: change
   idempotent: true
   proof: proven
   services: [logrotate]
@@ -57,6 +58,7 @@ parameters:
 
 diagnose:
   - name: a_log_is_named_twice
+    measures: true
     type: command
     argv: [logrotate, --debug, --state, /dev/null, "${params.config}"]
     expect_exit: [0, 1]

@@ -8,6 +8,7 @@ metadata:
     old logs are moved, or the software whose log is meant is gone, perhaps with its user, and its file in logrotate.d was left. Makes that directory again,
     lets logrotate pass over a log that does not exist, or puts the file of what is gone aside, and runs it once.
   tags: [logs, logrotate, rotation, olddir, missingok, missing]
+  impact: change
   idempotent: true
   proof: proven
   services: [logrotate]
@@ -61,6 +62,7 @@ parameters:
 
 diagnose:
   - name: it_misses_a_path
+    measures: true
     type: command
     argv: [logrotate, --debug, --state, /dev/null, "${params.config}"]
     expect_exit: [0, 1]

@@ -9,6 +9,7 @@ metadata:
     to write in a log directory from everybody but its owner, runs logrotate with its configuration and
     checks that it ends well.
   tags: [logs, logrotate, rotation, state, lock]
+  impact: change
   idempotent: true
   proof: proven
   services: [logrotate]
@@ -92,6 +93,7 @@ diagnose:
     timeout: 3500ms
     reason: A log that it only skips, since its directory is open to all, is no mistake of the configuration.
   - name: it_skips_a_log
+    measures: true
     type: command
     argv: [find, "${params.logs}", -maxdepth, "3", -type, d, "!", -perm, "-1000", "(", -perm, "-002", -o, -perm, "-020", "!", -group, root, ")", -print, -quit]
     expect: "result.stdout != '' ? true : null"

@@ -7,6 +7,7 @@ metadata:
     unexpected end", "error decoding registry: EOF", a truncated offset, cursor, bookmark or checkpoint file after
     a power loss or a full disk. Puts that file aside, which is kept, and starts the shipper, which begins a new one.
   tags: [logs, shipper, positions, registry, offset, corrupt, truncated]
+  impact: change
   idempotent: true
   proof: proven
   services: []

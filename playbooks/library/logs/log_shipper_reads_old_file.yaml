@@ -7,6 +7,7 @@ metadata:
     new, and the shipper is alive without an error. Makes sure that it has read the old file to its end and
     that a new one of that name is written, and restarts the shipper, which then opens the new one.
   tags: [logs, shipper, forwarder, logrotate, rotation]
+  impact: routine
   idempotent: true
   proof: proven
   services: []
@@ -44,6 +45,7 @@ diagnose:
     condition: params.is_shipper && has(service.unit)
     reason: Another might lose what it is at.
   - name: a_turned_log_is_read
+    measures: true
     type: command
     when: has(service.unit)
     argv: [find, /proc, -mindepth, "3", -maxdepth, "3", -path, "/proc/[0-9]*/fd/*", "!", -perm, "-200", "(",

@@ -8,6 +8,7 @@ metadata:
     "lost messages"; or somebody deleted or moved its file, and it goes on writing into the deleted one.
     Checks its configuration, restarts it and proves with a test message that logs arrive again.
   tags: [logs, rsyslog, shipper, restart]
+  impact: routine
   idempotent: true
   proof: proven
   services: [rsyslog, syslog-ng, fluent-bit, fluentd, filebeat, promtail, vector, logstash]
@@ -65,6 +66,7 @@ parameters:
 
 diagnose:
   - name: none_is_at_work_or_its_file_is_gone
+    measures: true
     type: command
     argv: [find, /proc, -mindepth, "2", -maxdepth, "3", "!", -path, "/proc/[0-9]*", -prune, -o,
       -path, "/proc/[0-9]*/stat", -exec, grep, -shoF, -e, "(${params.process}) R", -e, "(${params.process}) S", -e, "(${params.process}) D", -e, "(${params.process}) I", -e, "(${params.process}) T", "{}", +, -o,

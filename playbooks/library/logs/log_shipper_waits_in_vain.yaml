@@ -9,6 +9,7 @@ metadata:
     the collector takes new connections, restarts the shipper, which goes on where it was, and waits
     until the check that told of it is content.
   tags: [logs, shipper, forwarder, lag, hang, connection]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

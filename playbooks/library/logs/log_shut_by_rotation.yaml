@@ -8,6 +8,7 @@ metadata:
     the mode of its predecessor, or those that its rotation is configured to give it, and starts the shipper if it
     has failed.
   tags: [logs, shipper, logrotate, permissions, mode]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -6,6 +6,7 @@ metadata:
     directory", "Unix syslog delivery error", log messages do not arrive although the log daemon runs.
     Puts the link to the journal's socket back.
   tags: [log, syslog, socket, logger]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -26,6 +27,7 @@ parameters: {}
 
 diagnose:
   - name: nobody_finds_where_to_log
+    measures: true
     type: command
     argv: [nsenter, --target, "1", --mount, --, find, /dev/log, /run/systemd/journal/dev-log, -maxdepth, "0"]
     expect_exit: [0, 1]

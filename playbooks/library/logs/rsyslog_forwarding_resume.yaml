@@ -7,6 +7,7 @@ metadata:
     It suspended the forwarding while the server was away, and tries again only after a longer and
     longer time. Makes sure that the server takes connections, and restarts rsyslog, which tries at once.
   tags: [logs, rsyslog, syslog, forwarding, omfwd, suspended]
+  impact: routine
   idempotent: true
   proof: proven
   services: [rsyslog]

@@ -6,6 +6,7 @@ metadata:
     error, "logger: socket: No such file or directory", and no log line is forwarded or arrives any more. Restarts
     rsyslog, which makes its sockets only as it starts.
   tags: [log, syslog, rsyslog, socket, imuxsock]
+  impact: routine
   idempotent: true
   proof: proven
   services: [rsyslog]
@@ -45,6 +46,7 @@ parameters:
 
 diagnose:
   - name: a_socket_of_it_has_no_file
+    measures: true
     type: command
     argv: [find, "${params.sockets_and_settings}", -exec, awk, "${params.lost}", "{}", +]
     expect_exit: [0, 1]

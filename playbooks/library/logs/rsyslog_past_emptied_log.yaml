@@ -7,6 +7,7 @@ metadata:
     file, beyond the new end, and a restart has it wait there again. Stops it, puts aside what it noted of that file,
     and starts it, so that it reads the file from its beginning.
   tags: [logs, rsyslog, imfile, logrotate, copytruncate]
+  impact: change
   idempotent: true
   proof: proven
   services: [rsyslog]
@@ -36,6 +37,7 @@ diagnose:
     expect: "result.stdout != '' && has(service.unit) ? null : false"
     timeout: 3500ms
   - name: it_is_past_the_end_of_a_file
+    measures: true
     type: command
     argv:
       - find

@@ -8,6 +8,7 @@ metadata:
     with .qi, was written only in part, and it can't read what waits in the queue. Stops it, writes the index anew
     from the files of the queue, and starts it, so that what waited is sent as well.
   tags: [logs, rsyslog, queue, spool, crash, qi]
+  impact: change
   idempotent: true
   proof: proven
   services: [rsyslog]
@@ -53,6 +54,7 @@ parameters:
 
 diagnose:
   - name: an_index_is_torn
+    measures: true
     type: command
     argv: [find, /var/spool/rsyslog, /var/lib/rsyslog, -maxdepth, "1", -type, f, -name, "*.qi", -exec, awk, "${params.torn}", "{}", ";"]
     expect_exit: [0, 1]

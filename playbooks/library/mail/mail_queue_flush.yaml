@@ -7,6 +7,7 @@ metadata:
     alerts, and the next attempts are hours off. Checks that the relay can be reached again, has
     Postfix try the queue now, and watches that it drains. Nothing in the queue is deleted.
   tags: [mail, smtp, postfix, queue, deferred]
+  impact: routine
   idempotent: true
   services: [postfix]
   aliases: [exim, sendmail]

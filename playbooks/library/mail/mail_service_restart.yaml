@@ -7,6 +7,7 @@ metadata:
     connection refused". The configuration passes its check. Restarts Postfix and checks that it
     greets again; the queue on disk is kept.
   tags: [mail, smtp, postfix, restart, down]
+  impact: routine
   idempotent: true
   services: [postfix]
   aliases: [exim, sendmail]

@@ -8,6 +8,7 @@ metadata:
     kernel, so that living clients connect anew and the cache keeps what it holds; restarts
     memcached only where that is not possible.
   tags: [memcached, cache, connections, leak]
+  impact: change
   idempotent: true
   services: [memcached]
   not_when:
@@ -50,6 +51,7 @@ parameters:
 
 diagnose:
   - name: new_clients_are_refused
+    measures: true
     ripens: true
     type: command
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(memcache)') || service.?port.orValue(0) == 11211"

@@ -6,6 +6,7 @@ metadata:
     rise, the hit ratio falls, or "SERVER_ERROR out of memory storing object" is answered. Gives the running server a
     larger cache, within what the host and its unit can spare. It keeps its items; its next start uses the configured size.
   tags: [memcached, cache, evictions, memory, hit ratio]
+  impact: change
   idempotent: true
   services: [memcached]
   signature:

@@ -7,6 +7,7 @@ metadata:
     to its database. Lets a stopped process go on, restarts memcached if that did not help, and
     checks that it answers. It comes back empty; the cache fills again by itself.
   tags: [memcached, cache, restart, down]
+  impact: routine
   idempotent: true
   services: [memcached]
   not_when:
@@ -57,6 +58,7 @@ parameters:
 
 diagnose:
   - name: it_does_not_answer
+    measures: true
     type: command
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(memcache)') || service.?port.orValue(0) == 11211"
     argv: [curl, -s, -m, "${params.patience == '0.5' ? '0.5' : '1'}", "gopher://${params.host}:${params.port}/_version%0d%0aquit%0d%0a"]

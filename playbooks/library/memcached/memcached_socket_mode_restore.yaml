@@ -7,6 +7,7 @@ metadata:
     though memcached runs. Somebody changed the mode of the socket, and its own setting `-a` says another one. Gives
     the socket the mode that memcached was started with, and would give it at its next start; what is cached stays.
   tags: [memcached, socket, permissions, mode, hardening]
+  impact: change
   idempotent: true
   services: []
   not_when:
@@ -44,6 +45,7 @@ diagnose:
     type: condition
     condition: incident.events.exists(e, e.message.matches('(?i)(memcache.*[.]sock.*permission denied|permission denied.*memcache.*[.]sock)'))
   - name: its_socket_is_shut_though_it_was_told_to_open_it
+    measures: true
     type: command
     argv: [find, /, -maxdepth, "0", -exec, ps, -ww, -C, memcached, -o, "args=", ";",
       -exec, find, /run, -xdev, -maxdepth, "3", -type, s, -path, "*memcache*", -printf, "mode %m\\n", ";"]

@@ -7,6 +7,7 @@ metadata:
     usage above limit", "RSS CRITICAL". Restarts the service gracefully before it is killed; the leak
     itself is for its owners.
   tags: [memory, leak, rss, restart]
+  impact: routine
   idempotent: true
   services: []
   not_when:

@@ -7,6 +7,7 @@ metadata:
     batch job, a backup, an indexer, holds most of it. Caps that unit softly with MemoryHigh, so that
     the kernel takes from it first, and leaves it running.
   tags: [memory, pressure, psi, cgroup]
+  impact: change
   idempotent: true
   services: []
   not_when:

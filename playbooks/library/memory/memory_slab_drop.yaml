@@ -7,6 +7,7 @@ metadata:
     rise, and available memory is low although no process holds it. Writes dirty pages back and
     lets the kernel drop clean page, dentry and inode caches.
   tags: [memory, cache, slab, pressure]
+  impact: change
   idempotent: true
   services: []
   not_when:

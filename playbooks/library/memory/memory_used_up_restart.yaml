@@ -7,6 +7,7 @@ metadata:
     the OOM killer may soon choose a victim. Restarts the service that holds the memory, where it is one that
     may be restarted.
   tags: [memory, swap, leak, restart]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -46,6 +47,7 @@ parameters:
 
 diagnose:
   - name: memory_is_short
+    measures: true
     type: metric_check
     ripens: true
     series: system.memory_percent

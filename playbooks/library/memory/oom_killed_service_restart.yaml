@@ -8,6 +8,7 @@ metadata:
     down and memory is free again. Checks that memory suffices now, clears the failure and starts the
     service.
   tags: [memory, oom, killed, restart]
+  impact: routine
   idempotent: true
   proof: proven
   services: []
@@ -48,6 +49,7 @@ parameters:
 
 diagnose:
   - name: its_unit_was_killed
+    measures: true
     type: systemd_unit
     unit: ${params.unit}
     expect: >-

@@ -7,6 +7,7 @@ metadata:
     earlier runs crashed and left their semaphores behind until the kernel had none to give. Removes the private
     semaphores of a user of whom no process runs any more, and starts the service.
   tags: [semaphores, ipc, semget, leftover, start]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -45,6 +46,7 @@ parameters:
 
 diagnose:
   - name: the_kernel_has_none_to_give
+    measures: true
     type: command
     argv: [awk, "${params.used_up}", /proc/sys/kernel/sem, /proc/sysvipc/sem]
     expect_exit: [0, 1, 2]

@@ -8,6 +8,7 @@ metadata:
     made for itself and large files of zeros that no process has open or mapped any more; what is in use,
     databases' own segments and semaphores stay.
   tags: [shared-memory, shm, tmpfs, leftover, disk]
+  impact: change
   idempotent: true
   services: []
   not_when:

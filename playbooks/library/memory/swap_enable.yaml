@@ -6,6 +6,7 @@ metadata:
     device, "Failed to activate swap", "SWAP CRITICAL - Swap is either disabled, not present, or of
     zero size", memory is short and the OOM killer near. Turns the configured swap on.
   tags: [memory, swap, fstab]
+  impact: change
   idempotent: true
   services: []
   not_when:
@@ -91,6 +92,7 @@ pre_execution_checks:
 
 steps:
   - name: turn_it_on
+    reverses: swap was turned off
     type: command
     argv: [swapon, --all]
     timeout_seconds: 60

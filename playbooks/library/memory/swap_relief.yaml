@@ -6,6 +6,7 @@ metadata:
     plenty of free memory again, and requests are slow because their pages come back from disk one
     by one. Moves the swapped pages back into memory by turning swap off and on.
   tags: [memory, swap]
+  impact: change
   idempotent: true
   services: []
   not_when:

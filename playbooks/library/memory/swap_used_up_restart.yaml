@@ -6,6 +6,7 @@ metadata:
     leaks was swapped out and holds most of the swap, and the next peak would find neither swap nor memory.
     Restarts the service that holds the swap, where it is one that may be restarted.
   tags: [memory, swap, leak, restart]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -40,6 +41,7 @@ parameters:
 
 diagnose:
   - name: swap_is_nearly_full
+    measures: true
     type: metric_check
     ripens: true
     series: system.swap_percent

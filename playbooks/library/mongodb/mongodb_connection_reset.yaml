@@ -8,6 +8,7 @@ metadata:
     drivers open the few they need, and checks that new ones are accepted. Nothing is closed
     while slots are left.
   tags: [mongodb, connections, leak, pool]
+  impact: change
   idempotent: true
   services: [mongodb]
   not_when:

@@ -8,6 +8,7 @@ metadata:
     member's data directory and starts it, so that it copies everything anew from the set. The
     other members are checked first.
   tags: [mongodb, replication, stale, resync]
+  impact: change
   idempotent: false
   services: [mongodb]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     timeout", mongodb_up is 0. Starts mongod again by its unit or command and waits until it
     answers a ping and, in a replica set, is PRIMARY or SECONDARY again.
   tags: [mongodb, restart, crash, down]
+  impact: routine
   idempotent: true
   services: [mongodb]
   not_when:

@@ -8,6 +8,7 @@ metadata:
     work has locked one. Whoever ends it has
     no backup; a person decides whether the service waits for it, and has it made without a lock the next time.
   tags: [locks, database, dependency, backup, dump, global read lock]
+  impact: change
   idempotent: true
   services: []
   not_when:

@@ -8,6 +8,7 @@ metadata:
     waits behind it, and all others behind that. Ends the sessions that sleep in the way, so
     that the queue dissolves, and checks that the service answers again.
   tags: [locks, database, dependency, transaction, ddl]
+  impact: change
   idempotent: true
   services: []
   not_when:
@@ -111,6 +112,7 @@ parameters:
 diagnose:
   # Who waits for a transaction of his own is helped by a restart, and who does not answer at all may hold what others wait for.
   - name: a_forgotten_transaction_of_another_keeps_it_waiting
+    measures: true
     type: command
     argv: [env, mysql, "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist w LEFT JOIN information_schema.innodb_trx v ON v.trx_mysql_thread_id = w.id WHERE (w.state LIKE 'Waiting for%metadata lock' OR v.trx_state = 'LOCK WAIT') AND (${params.answers_with_an_error ? 1 : 0} = 1 OR w.user = '${params.client}') AND EXISTS (SELECT 1 FROM ${params.sleepers} AND p.user NOT RLIKE '${params.spare_users}' AND p.time >= 1 AND p.user <> w.user)"]
     expect_exit: [0, 1, 127]

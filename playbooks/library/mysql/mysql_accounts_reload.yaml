@@ -7,6 +7,7 @@ metadata:
     nobody told the server to read them. Reads the accounts and their rights anew with FLUSH PRIVILEGES, which ends no
     session, if the refused one is among those that wait to be read and nobody who may come in now would be shut out.
   tags: [mysql, mariadb, access, privileges, restore]
+  impact: change
   idempotent: true
   proof: linted
   services: [mysql, mariadb]

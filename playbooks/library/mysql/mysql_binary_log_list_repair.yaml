@@ -7,6 +7,7 @@ metadata:
     open log file", "Can't init tc log", "Aborting". Their list, mysql-bin.index, still names them. Takes out of the list
     what is gone, keeps the numbers going on, and starts the server. Tables are not touched.
   tags: [mysql, mariadb, binlog, index, deleted]
+  impact: change
   idempotent: true
   services: [mysql, mariadb]
   aliases: [percona]

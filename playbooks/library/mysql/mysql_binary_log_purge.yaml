@@ -8,6 +8,7 @@ metadata:
     limit with PURGE BINARY LOGS, never a file by hand; replicas that are connected keep what they
     still need.
   tags: [mysql, mariadb, disk, binlog]
+  impact: change
   idempotent: true
   services: [mysql, mariadb]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     leaves them "Waiting for table level lock", or an ALTER TABLE queues behind it. Ends that statement with KILL QUERY if
     its transaction has changed nothing; never dumps or backups.
   tags: [mysql, mariadb, locks, report, blocking]
+  impact: change
   idempotent: true
   proof: proven
   services: [mysql, mariadb]
@@ -81,6 +82,7 @@ parameters:
 diagnose:
   # Who gave up waiting is gone from the list until he tries again, so beside a long read it looks three times.
   - name: others_wait_for_a_running_read
+    measures: true
     type: command
     argv: [env, "${service.?mysql_client.orValue('mysql')}", "${params.connect}", --batch, --skip-column-names]
     stdin: |

@@ -7,6 +7,7 @@ metadata:
     data directory or log file it may not write, then "Aborting". Each further start ends the same
     way; a person has to correct or take back the change.
   tags: [mysql, mariadb, configuration, crash]
+  impact: change
   idempotent: true
   services: [mysql, mariadb]
   not_when:

@@ -8,6 +8,7 @@ metadata:
     outside any transaction for too long, never one at work, and checks that new clients are
     served.
   tags: [mysql, mariadb, connections, pool, idle, leak]
+  impact: routine
   idempotent: true
   proof: proven
   services: [mysql, mariadb]
@@ -87,6 +88,7 @@ parameters:
 
 diagnose:
   - name: connections_are_short_and_most_sleep
+    measures: true
     type: command
     when: "!params.of_one_user"
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COALESCE(COUNT(*) * 10 >= @@max_connections * 7 AND SUM(command = 'Sleep') * 2 > COUNT(*), 0) FROM information_schema.processlist WHERE id <> CONNECTION_ID()"]
@@ -97,6 +99,7 @@ diagnose:
     ripens: true
 
   - name: most_sessions_of_a_full_user_sleep
+    measures: true
     type: command
     when: params.of_one_user
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COALESCE(SUM(command = 'Sleep') * 2 > COUNT(*), 0) FROM information_schema.processlist WHERE user IN (${params.full_users})"]

@@ -7,6 +7,7 @@ metadata:
     queries, none of them asleep. There is nothing idle to end; less load, a pooler, an index or a
     larger max_connections has to be chosen by a person.
   tags: [mysql, mariadb, connections, load, capacity]
+  impact: change
   idempotent: true
   services: [mysql, mariadb]
   not_when:

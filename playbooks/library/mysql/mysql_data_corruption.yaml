@@ -8,6 +8,7 @@ metadata:
     recovery can make the loss greater: the server is left as it is, and a person decides about a
     copy, a replica or a restore.
   tags: [mysql, mariadb, innodb, corruption, data-loss]
+  impact: change
   idempotent: true
   services: [mysql, mariadb]
   signature:

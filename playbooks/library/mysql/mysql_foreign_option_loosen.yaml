@@ -8,6 +8,7 @@ metadata:
     server that doesn't know them passes over them, and starts it. Options that say where data are, who may
     come in or how it replicates are left to a person.
   tags: [mysql, mariadb, configuration, tuning, upgrade, migration]
+  impact: change
   idempotent: true
   services: [mysql, mariadb]
   aliases: [percona]

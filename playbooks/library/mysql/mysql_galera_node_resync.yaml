@@ -8,6 +8,7 @@ metadata:
     Synced, cluster size dropped by one. After a person agreed it restarts this node alone, so
     that it joins and catches up by a state transfer, and waits until it is Synced.
   tags: [mysql, mariadb, galera, cluster, wsrep]
+  impact: change
   idempotent: true
   services: [mysql, mariadb, galera]
   aliases: [percona]

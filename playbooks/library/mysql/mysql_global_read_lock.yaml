@@ -8,6 +8,7 @@ metadata:
     say whose session it is among those that sleep, so none is ended; a person finds the backup's session in the
     process list and ends it, or lets the backup finish.
   tags: [mysql, mariadb, backup, snapshot, global read lock]
+  impact: change
   idempotent: true
   services: [mysql, mariadb]
   aliases: [percona]

@@ -8,6 +8,7 @@ metadata:
     interrupted handshakes in a row. Empties the host cache, which lets the host in again, and
     checks that clients are served.
   tags: [mysql, mariadb, connections, blocked, host]
+  impact: change
   idempotent: true
   proof: proven
   services: [mysql, mariadb]
@@ -59,6 +60,7 @@ diagnose:
     condition: incident.events.exists(e, e.message.matches('(?i)is blocked because of many connection errors'))
     reason: Many a check fails while the server is alive; only this complaint tells a blocked host.
   - name: a_client_is_blocked
+    measures: true
     type: command
     when: has(service.mysql_client_connect)
     argv: ["${service.?mysql_admin.orValue('mysqladmin')}", "${params.client}", ping]

@@ -8,6 +8,7 @@ metadata:
     sessions that sleep in a transaction with row locks for too long; InnoDB rolls back what they
     left open.
   tags: [mysql, mariadb, transactions, locks, idle]
+  impact: change
   idempotent: true
   proof: proven
   services: [mysql, mariadb]
@@ -82,6 +83,7 @@ parameters:
 
 diagnose:
   - name: a_session_sleeps_on_row_locks
+    measures: true
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE (p.command = 'Sleep' OR p.state = 'User sleep' AND p.info RLIKE '^[[:space:]]*(SELECT|DO)[[:space:]]+SLEEP[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})') AND (p.user NOT RLIKE '${params.spare_users}' OR p.user = 'root' AND p.host = 'localhost' AND ${params.superusers_too && params.in_the_way != '' ? '1' : '0'} = 1) AND (t.trx_rows_locked > 0 OR t.trx_rows_modified > 0) AND p.time >= 2) AS sleepers"]
     expect: result.stdout.startsWith('1')

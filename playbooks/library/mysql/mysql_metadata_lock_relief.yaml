@@ -8,6 +8,7 @@ metadata:
     follow. Ends sessions that sleep in an open transaction and stand in the way, so that the
     schema change gets its turn and the queue dissolves.
   tags: [mysql, mariadb, locks, metadata, ddl]
+  impact: change
   idempotent: true
   proof: proven
   services: [mysql, mariadb]
@@ -84,6 +85,7 @@ parameters:
 
 diagnose:
   - name: statements_wait_for_a_metadata_lock
+    measures: true
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock' AND time >= 2"]
     expect: result.stdout.startsWith('1')

@@ -7,6 +7,7 @@ metadata:
     query.log or HOST.log in the server's directory, grows by gigabytes. Switches it off again and cuts
     it to its last megabytes. One that the configuration asks for is left alone.
   tags: [mysql, mariadb, disk, general-log, query-log]
+  impact: change
   idempotent: true
   proof: proven
   services: [mysql, mariadb]
@@ -46,6 +47,7 @@ parameters:
 
 diagnose:
   - name: all_queries_are_logged
+    measures: true
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "${params.where_it_writes}"]
     expect_exit: [0, 1]

@@ -8,6 +8,7 @@ metadata:
     restart, gets two truths. Nothing is changed; a person finds out who the primary is and points the applications
     there.
   tags: [mysql, mariadb, read-only, failover, primary]
+  impact: change
   idempotent: true
   services: [mysql, mariadb]
   aliases: [percona, aurora]

@@ -7,6 +7,7 @@ metadata:
     checksum verification failed while reading from a log file". The source still has all of it: lets the
     replica fetch anew what it has not applied yet, from the place that it had reached.
   tags: [mysql, mariadb, replication, replica, relay-log, crash]
+  impact: change
   idempotent: true
   proof: linted
   services: [mysql, mariadb]

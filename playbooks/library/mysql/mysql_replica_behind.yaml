@@ -7,6 +7,7 @@ metadata:
     Seconds_Behind_Master, grows for a while and then shrinks by itself. A restart, or fetching the data anew, would
     only make it longer. A person may send the readers to the primary until the replica has caught up.
   tags: [mysql, mariadb, replication, lag, bulk load]
+  impact: change
   idempotent: true
   services: [mysql, mariadb]
   aliases: [percona]

@@ -8,6 +8,7 @@ metadata:
     Skipping the event would let the two differ silently; a person has to compare or rebuild the
     replica.
   tags: [mysql, mariadb, replication, replica, data-loss]
+  impact: change
   idempotent: true
   services: [mysql, mariadb]
   not_when:

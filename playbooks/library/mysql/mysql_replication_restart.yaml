@@ -1,6 +1,6 @@
 metadata:
   name: mysql_replication_restart
-  version: "1.3.0"
+  version: "1.4.0"
   description: >
     A MySQL or MariaDB replica has stopped replicating: Slave_IO_Running or Slave_SQL_Running
     (Replica_IO_Running, Replica_SQL_Running) is No, Seconds_Behind_Master is NULL or grows, its
@@ -8,6 +8,7 @@ metadata:
     (1213) or a lock wait timeout (1205). Starts the replica's threads again and checks that both
     run and that it catches up. Errors about the data itself are handed over.
   tags: [mysql, mariadb, replication, replica, lag]
+  impact: change
   idempotent: true
   proof: proven
   services: [mysql, mariadb]
@@ -47,6 +48,7 @@ parameters:
 
 diagnose:
   - name: a_thread_does_not_run
+    measures: true
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", "SHOW REPLICA STATUS\\G"]
     expect_exit: [0, 1]
@@ -134,6 +136,16 @@ pre_execution_checks:
     reason: Nothing here brings a source back that is down on another host, and a replica goes on by itself once it is there.
 
 steps:
+  - name: start_threads_that_were_stopped
+    type: command
+    reverses: replication was stopped
+    when: >-
+      ['IO', 'SQL'].exists(t, checks.a_thread_is_still_down.stdout.matches('(Slave|Replica)_' + t + '_Running:[ ]*No') &&
+      checks.a_thread_is_still_down.stdout.matches('Last_' + t + '_Errno:[ ]*0'))
+    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", "START REPLICA"]
+    timeout_seconds: 30
+    fail_action: escalate
+    reason: A thread that is down without an error was stopped on request.
   - name: start_its_threads
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "START REPLICA"]

@@ -1,6 +1,6 @@
 metadata:
   name: mysql_service_restart
-  version: "1.6.0"
+  version: "1.7.0"
   description: >
     MySQL or MariaDB is down or hangs: mysqld was killed, crashed or is stopped, "Can't connect to
     local server through socket", "Can't connect to MySQL server", "Lost connection to server",
@@ -8,6 +8,7 @@ metadata:
     starts it again by its unit or the configured command, and watches until it answers once InnoDB
     has recovered.
   tags: [mysql, mariadb, restart, crash, down]
+  impact: routine
   idempotent: true
   proof: proven
   services: [mysql, mariadb]
@@ -61,6 +62,7 @@ parameters:
 # Asked for its help, the server makes a file in its data directory to see whether case matters there: it is shown another.
 diagnose:
   - name: nothing_answers
+    measures: true
     type: command
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(mysql|mariadb|percona|galera|aurora|tidb)') || service.?port.orValue(0) == 3306 || has(service.mysql_connect)"
     argv: ["${service.?mysql_admin.orValue('mysqladmin')}", "${params.connect}", --connect-timeout=1, ping]
@@ -216,6 +218,12 @@ pre_execution_checks:
     timeout_seconds: 20
     fail_action: escalate
     reason: Its files are being copied, and a server that writes to them would tear the copy.
+  - name: socket_directory_is_unusable
+    type: command
+    when: has(service.unit)
+    argv: [find, /run, -maxdepth, "0", "!", -exec, runuser, -u, mysql, --, test, -w, /run/mysqld, ";", -print]
+    timeout_seconds: 10
+    fail_action: warn
 
 steps:
   - name: let_a_stopped_server_go_on
@@ -246,8 +254,9 @@ steps:
     timeout_seconds: 30
     fail_action: warn
   - name: make_the_directory_of_its_socket
+    impact: change
     type: command
-    when: has(service.unit) && steps.look_again.exit != 0
+    when: checks.?socket_directory_is_unusable.?stdout.orValue('') != '' && steps.look_again.exit != 0
     argv: [systemd-tmpfiles, --create, "--prefix=/run/mysqld"]
     timeout_seconds: 20
     fail_action: warn

@@ -8,6 +8,7 @@ metadata:
     work. A dump of all databases of an older server was restored, or an upgrade broke off. Runs mariadb-upgrade for the
     system's tables, as each upgrade does; nobody else's tables are touched, and the server runs on.
   tags: [mysql, mariadb, upgrade, system-tables, procedures]
+  impact: change
   idempotent: true
   proof: linted
   services: [mysql, mariadb]

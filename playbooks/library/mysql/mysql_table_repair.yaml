@@ -7,6 +7,7 @@ metadata:
     for table", "Index for table './shop/log.MYI' is corrupt; try to repair it". Builds the torn index of
     the tables that are told anew, from rows that are whole. Where rows are damaged, a person decides.
   tags: [mysql, mariadb, repair, myisam, aria]
+  impact: change
   idempotent: true
   proof: proven
   services: [mysql, mariadb]
@@ -58,6 +59,7 @@ parameters:
 
 diagnose:
   - name: a_table_is_marked_as_crashed
+    measures: true
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", --batch, --skip-column-names, -e,
       "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_COMMENT REGEXP 'crashed|corrupt|repair' AND COALESCE(TABLE_ROWS, 0) >= 0"]

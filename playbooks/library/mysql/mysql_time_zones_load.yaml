@@ -7,6 +7,7 @@ metadata:
     zones are empty since the server was set up anew, moved to another host, or its own database was restored. Fills them from the
     host's own zoneinfo. A table that has zones already is left as it is.
   tags: [mysql, mariadb, time-zone, tzinfo]
+  impact: change
   idempotent: true
   proof: proven
   services: [mysql, mariadb]

@@ -7,6 +7,7 @@ metadata:
     "No such file or directory")". A clean-up removed it while the server runs. Makes the directory
     again for the server's user and checks that such a query succeeds. The server is not restarted.
   tags: [mysql, mariadb, tmpdir, temporary, directory]
+  impact: change
   idempotent: true
   proof: proven
   services: [mysql, mariadb]
@@ -50,6 +51,7 @@ parameters:
 
 diagnose:
   - name: it_can_make_no_temporary_file
+    measures: true
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", --batch, --skip-column-names, -e, "${params.large_query}"]
     expect_exit: [0, 1]

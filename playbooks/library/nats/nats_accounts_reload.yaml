@@ -7,6 +7,7 @@ metadata:
     added the user or changed a password there, and nobody told the server. Reloads the configuration, which ends no connection of
     others, if nats-server accepts it and it names who is refused.
   tags: [nats, authorization, users, reload]
+  impact: change
   idempotent: true
   services: [nats]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     "Parse error on line", "unknown field". The file as it was before lies beside it (.bak, .orig, ~), differs in that
     one line, and nats-server accepts it. Sets the changed file aside, puts the former one in its place and starts NATS.
   tags: [nats, configuration, typo, rollback]
+  impact: change
   idempotent: true
   services: [nats]
   not_when:

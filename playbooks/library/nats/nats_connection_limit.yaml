@@ -8,6 +8,7 @@ metadata:
     clients connect anew and leaked ones are gone; restarts the server only where that is not
     possible.
   tags: [nats, connections, leak, limit]
+  impact: change
   idempotent: true
   services: [nats]
   not_when:
@@ -47,6 +48,7 @@ parameters:
 
 diagnose:
   - name: new_clients_are_turned_away
+    measures: true
     type: command
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(nats)') || service.?port.orValue(0) == 4222"
     argv: [curl, -s, -m, "1", "telnet://${params.host}:${params.port}"]

@@ -7,6 +7,7 @@ metadata:
     connection" and reconnect in vain. Lets a stopped process go on, restarts the server if that
     did not help, and checks that it greets clients with its INFO line.
   tags: [nats, jetstream, restart, crash, down]
+  impact: routine
   idempotent: true
   services: [nats]
   not_when:
@@ -61,6 +62,7 @@ parameters:
 
 diagnose:
   - name: it_greets_nobody
+    measures: true
     type: command
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(nats)') || service.?port.orValue(0) == 4222"
     argv: [curl, -s, -m, "1", "telnet://${params.host}:${params.port}"]

@@ -7,6 +7,7 @@ metadata:
     and does not read its connection. Restarts the configured consumer by its unit or command
     and checks that no further one is detected. The server itself is not touched.
   tags: [nats, consumer, subscriber, slow]
+  impact: routine
   idempotent: true
   services: [nats]
   not_when:
@@ -45,6 +46,7 @@ parameters:
 
 diagnose:
   - name: it_has_detected_slow_consumers
+    measures: true
     type: http_check
     when: "!has(service.monitoring_url) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(nats)') || service.?port.orValue(0) == 4222"
     url: ${params.monitoring_url}/varz

@@ -7,6 +7,7 @@ metadata:
     of its store was full for a while. Restarts the server if there is room on that disk again, and checks that
     JetStream answers.
   tags: [nats, jetstream, stream, hang, disk full, restart]
+  impact: routine
   idempotent: true
   services: [nats]
   not_when:
@@ -53,6 +54,7 @@ diagnose:
     expect: result.stdout.contains('INFO {')
     timeout_seconds: 2
   - name: its_streams_do_not_answer
+    measures: true
     type: command
     argv: [curl, -s, -m, "1", -o, /dev/null, -w, "%{http_code} %{time_connect} ", "http://127.0.0.1:${params.monitoring_port}/varz", --next, -s, -m, "1", -o, /dev/null, -w, "%{http_code}", "http://127.0.0.1:${params.monitoring_port}/jsz"]
     expect_exit: [0, 7, 28, 52, 56]

@@ -7,6 +7,7 @@ metadata:
     available" from ping, the number of ARP or NDP entries is at gc_thresh3. Raises the thresholds of
     its garbage collection until the next boot.
   tags: [network, arp, neighbour, ndp, table]
+  impact: change
   idempotent: true
   services: []
   signature:

@@ -8,6 +8,7 @@ metadata:
     connections fail or hang, also to services that are well, while established ones go on. Doubles the table until the next boot, as far as memory allows, or
     empties it where it can't grow and is full of connections that ended long ago.
   tags: [network, conntrack, netfilter, table]
+  impact: change
   idempotent: true
   services: []
   not_when:
@@ -47,6 +48,7 @@ parameters:
 
 diagnose:
   - name: the_table_is_full
+    measures: true
     type: command
     argv: [awk, "NR == 1 { n = $1 } NR == 2 { exit n * 100 < $1 * 90 }", /proc/sys/net/netfilter/nf_conntrack_count, /proc/sys/net/netfilter/nf_conntrack_max]
   - name: the_table_may_grow

@@ -7,6 +7,7 @@ metadata:
     thousands of sockets in TIME_WAIT to one backend, ip_local_port_range is narrow. Widens the range
     of local ports and lets TIME_WAIT sockets be reused for outgoing connections.
   tags: [network, tcp, ports, time-wait]
+  impact: change
   idempotent: true
   services: []
   not_when:
@@ -47,6 +48,7 @@ diagnose:
       a.metric.contains('sockstat'))
     reason: The usual range is narrow too, and most hosts never need more.
   - name: most_local_ports_are_taken
+    measures: true
     type: command
     argv:
       - awk

@@ -9,6 +9,7 @@ metadata:
     slowly, though both sides run. Checks /etc/nftables.conf and loads it again in one transaction. What it
     opens or closes matters, so a person agrees first.
   tags: [network, firewall, nftables, ruleset]
+  impact: change
   idempotent: true
   services: []
   not_when:

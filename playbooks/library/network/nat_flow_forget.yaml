@@ -8,6 +8,7 @@ metadata:
     conntrack still translates the flow to the former address, for as long as the sender does not
     pause. Deletes the flows whose target no rule names any more, so that the next datagram follows the rules.
   tags: [network, conntrack, nat, udp, dnat]
+  impact: change
   idempotent: true
   proof: proven
   services: []

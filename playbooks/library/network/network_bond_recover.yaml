@@ -7,6 +7,7 @@ metadata:
     active fewer than configured, a member was released. Sets the member up and puts it back into the
     bond.
   tags: [network, bond, bonding, redundancy]
+  impact: change
   idempotent: true
   services: []
   not_when:

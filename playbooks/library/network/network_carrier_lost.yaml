@@ -7,6 +7,7 @@ metadata:
     up and down. Services can't reach other machines any more: "No route to host", "timed out". Software
     can't plug it in; a person checks cable, transceiver and switch.
   tags: [network, link, carrier, hardware]
+  impact: change
   idempotent: true
   services: []
   signature:

@@ -8,6 +8,7 @@ metadata:
     itself is up. Lets the network manager (systemd-networkd,
     NetworkManager or ifupdown) apply its configuration to the interface again.
   tags: [network, route, address, networkd]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -72,6 +73,7 @@ parameters:
 
 diagnose:
   - name: a_route_is_missing
+    measures: true
     type: command
     argv: [find, -L, /sys/class/net, /proc/net/route, /etc/systemd/network, /run/systemd/network, -maxdepth, "2",
       "(", -name, operstate, -o, -name, route, -o, -name, "*.network", ")",

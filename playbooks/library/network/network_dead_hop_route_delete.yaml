@@ -6,6 +6,7 @@ metadata:
     a route that somebody typed, or that a VPN left behind, leads there over a next hop that is gone and answers no ARP. Without that route the
     packets would take the usual way. Deletes it, if no file of the network's configuration names it.
   tags: [network, route, gateway, next hop, vpn, leftover]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -45,6 +46,7 @@ parameters:
 
 diagnose:
   - name: a_route_leads_over_a_hop_that_is_gone
+    measures: true
     type: command
     argv: [awk, "${params.dead}", /proc/net/arp, /proc/net/route]
     expect: result.stdout != ''

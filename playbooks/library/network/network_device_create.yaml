@@ -6,6 +6,7 @@ metadata:
     br0", "Device does not exist", "Network is unreachable" for its address, although systemd-networkd has it in
     its files. Lets systemd-networkd make what is missing, with its addresses and routes.
   tags: [network, bridge, vlan, dummy, tunnel, networkd]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -37,6 +38,7 @@ parameters:
 
 diagnose:
   - name: a_device_of_its_files_is_gone
+    measures: true
     type: command
     argv: [find, /etc/systemd/network, /run/systemd/network, -maxdepth, "1", -name, "*.netdev", -exec, awk, "${params.missing}", "{}", +]
     expect_exit: [0, 1]
@@ -89,6 +91,7 @@ pre_execution_checks:
 
 steps:
   - name: make_what_is_missing
+    reverses: a network device was deleted
     type: command
     argv: [networkctl, reload]
     timeout_seconds: 30

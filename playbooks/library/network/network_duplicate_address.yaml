@@ -7,6 +7,7 @@ metadata:
     addresses, connections break now and then. Whoever is wrong has to give it up; a person finds the
     other machine and decides.
   tags: [network, address, conflict, arp]
+  impact: change
   idempotent: true
   services: []
   signature:

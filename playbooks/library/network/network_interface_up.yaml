@@ -7,6 +7,7 @@ metadata:
     traffic fell to nothing, although the cable has a link. Sets the interface up and lets the
     network manager put addresses and routes back.
   tags: [network, interface, link, down]
+  impact: change
   idempotent: true
   services: []
   not_when:
@@ -57,6 +58,7 @@ parameters:
 
 diagnose:
   - name: a_link_that_should_be_up_is_down
+    measures: true
     type: command
     weight: decisive
     when: params.interface == ''

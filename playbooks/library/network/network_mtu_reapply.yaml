@@ -7,6 +7,7 @@ metadata:
     another MTU than its configuration says, such as jumbo frames of 9000 that the switch does not pass. Sets the
     MTU that systemd-networkd is configured with; addresses and routes stay as they are.
   tags: [network, mtu, jumbo, packet, fragment]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -50,6 +51,7 @@ parameters:
 
 diagnose:
   - name: its_mtu_is_not_the_configured_one
+    measures: true
     type: command
     argv: [find, /etc/systemd/network, /run/systemd/network, -name, "*.network",
       -exec, awk, -v, "dev=${params.interface}", "${params.configured}", "/sys/class/net/${params.interface}/mtu", "{}", +]

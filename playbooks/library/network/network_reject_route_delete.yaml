@@ -7,6 +7,7 @@ metadata:
     type unreachable, blackhole or prohibit throws away what goes to that one address. A blocklist, fail2ban or
     somebody's hand left it. Asks whether that host is blocked on purpose, and deletes the route.
   tags: [network, route, unreachable, blackhole, blocklist]
+  impact: change
   idempotent: true
   proof: linted
   services: []
@@ -89,6 +90,7 @@ pre_execution_checks:
 
 steps:
   - name: delete_the_route
+    reverses: a route rejects the traffic
     type: command
     argv: [ip, -4, route, delete, "${checks.whom.stdout.trim()}/32"]
     timeout_seconds: 10

@@ -6,6 +6,7 @@ metadata:
     "Network is unreachable" or "No route to host" is told of hosts behind a gateway, although the link is up and has
     its address. Adds the routes again that the host had over this link a moment before.
   tags: [network, route, link, flap, gateway]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -27,6 +28,7 @@ metadata:
 
 diagnose:
   - name: routes_went_with_a_link
+    measures: true
     type: metric_check
     series: system.network_route_missed
     condition: value >= 0.0

@@ -7,6 +7,7 @@ metadata:
     link is fine, the second column of softnet_stat counts drops. Raises the largest receive buffer
     and the backlog of packets until the next boot.
   tags: [network, udp, buffer, drops]
+  impact: change
   idempotent: true
   services: []
   not_when:

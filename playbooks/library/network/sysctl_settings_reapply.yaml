@@ -12,6 +12,7 @@ metadata:
     connections after seconds, so that a firewall drops idle ones and a service that keeps one to its database hangs again and
     again: "health check fails: no answer within". Applies /etc/sysctl.d and /etc/sysctl.conf again.
   tags: [kernel, sysctl, routing, drift]
+  impact: change
   idempotent: true
   services: []
   not_when:
@@ -88,6 +89,7 @@ diagnose:
     expect_exit: [0, 2]
     expect: "result.stdout != '' ? true : null"
   - name: it_differs
+    measures: true
     type: command
     when: has(service.sysctl)
     argv: [sysctl, -n, "${params.key}"]

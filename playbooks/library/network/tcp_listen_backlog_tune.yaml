@@ -8,6 +8,7 @@ metadata:
     rise, Recv-Q of the listening socket equals its Send-Q. Raises net.core.somaxconn and the SYN
     backlog and restarts the service, since a queue is sized when it begins to listen.
   tags: [network, tcp, backlog, somaxconn, syn]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -47,6 +48,7 @@ diagnose:
     argv: [sysctl, -n, net.core.somaxconn]
     expect: int(result.stdout) < params.somaxconn
   - name: queues_overflowed
+    measures: true
     type: command
     argv: [nstat, -a, -s, -z, TcpExtListenOverflows]
     expect: result.stdout.matches('TcpExtListenOverflows +[1-9]')

@@ -6,6 +6,7 @@ metadata:
     orphaned sockets", connections are reset or stall with many sockets open although the host has
     memory. Doubles net.ipv4.tcp_mem's limit and allows more orphans until the next boot.
   tags: [network, tcp, memory, orphans]
+  impact: change
   idempotent: true
   services: []
   not_when:

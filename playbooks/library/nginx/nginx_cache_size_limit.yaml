@@ -8,6 +8,7 @@ metadata:
     a max_size below what it takes now and reloads nginx, which then drops what was asked for least
     lately.
   tags: [disk, nginx, cache, proxy_cache_path, max_size]
+  impact: change
   idempotent: true
   services: []
   not_when:

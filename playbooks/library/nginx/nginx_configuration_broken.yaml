@@ -7,6 +7,7 @@ metadata:
     is missing. Nothing is broken for users yet; a restart or reload would take the site down. A
     person has to correct the files or roll the change back before nginx is touched.
   tags: [nginx, configuration, deploy, reload, emerg]
+  impact: change
   idempotent: true
   services: [nginx]
   aliases: [openresty, tengine]

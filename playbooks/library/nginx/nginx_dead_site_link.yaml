@@ -7,6 +7,7 @@ metadata:
     "/etc/nginx/sites-enabled/example" failed (2: No such file or directory), configuration file test failed. Sets
     the links that lead nowhere aside, and starts nginx with the sites that are there.
   tags: [nginx, site, link, symlink, dangling, sites-enabled, start, missing]
+  impact: change
   idempotent: true
   services: [nginx]
   not_when:
@@ -60,6 +61,7 @@ diagnose:
       result.stderr.contains('failed (2: No such file')
     timeout: 3500ms
   - name: a_link_leads_nowhere
+    measures: true
     type: command
     argv: [find, -L, "${params.enabled}", -maxdepth, "1", -type, l, -print, -quit]
     expect_exit: [0, 1]

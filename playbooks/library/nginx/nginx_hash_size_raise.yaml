@@ -7,6 +7,7 @@ metadata:
     increase server_names_hash_bucket_size: 64, or the same of map_hash, types_hash or variables_hash. The names are right; the table in which nginx
     keeps them has too little room for one of them. Gives it more, as nginx asks for, tests the configuration and starts nginx.
   tags: [nginx, server_names_hash_bucket_size, map_hash_bucket_size, hash, domain, start]
+  impact: change
   idempotent: true
   services: [nginx]
   not_when:

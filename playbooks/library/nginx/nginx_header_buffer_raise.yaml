@@ -7,6 +7,7 @@ metadata:
     longer cookies, or a longer security policy, than the buffer for a header holds. Gives nginx larger buffers for what its
     upstreams answer, tests the configuration and reloads nginx, which cuts no connection.
   tags: [nginx, "502", header, cookies, proxy_buffer_size, fastcgi_buffer_size, upstream]
+  impact: change
   idempotent: true
   services: [nginx]
   aliases: [openresty, tengine, angie]

@@ -8,6 +8,7 @@ metadata:
     worker_rlimit_nofile in nginx.conf to a higher, bounded number, tests the configuration and
     reloads nginx, which cuts no connection; where its hard limit binds it, raises that of its unit and restarts it.
   tags: [nginx, files, descriptors, worker_rlimit_nofile, limit]
+  impact: change
   idempotent: true
   services: [nginx]
   aliases: [openresty, tengine]

@@ -6,6 +6,7 @@ metadata:
     open() "/etc/nginx/.htpasswd" failed (13: Permission denied). Root added or changed a user with a strict umask, and the workers of nginx may not read
     the file of passwords since. Lets the group of the workers, and nobody else, read that one file; nothing is restarted.
   tags: [nginx, "500", htpasswd, auth_basic, password, permissions, umask]
+  impact: change
   idempotent: true
   proof: proven
   services: [nginx]

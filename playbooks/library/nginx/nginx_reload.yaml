@@ -9,6 +9,7 @@ metadata:
     shutting down. Tests the configuration and reloads nginx gracefully: names are resolved anew,
     new workers start, old ones finish their requests.
   tags: [nginx, reload, workers, upstream, resolve, bad gateway]
+  impact: routine
   idempotent: true
   proof: proven
   services: [nginx]

@@ -7,6 +7,7 @@ metadata:
     result exit-code", its health check gets "connection refused". Writes the semicolon where nginx misses it, so that the
     edit holds as it was meant, and starts nginx if its own test then accepts all files.
   tags: [nginx, configuration, edit, typo, semicolon, emerg]
+  impact: change
   idempotent: true
   services: [nginx]
   not_when:

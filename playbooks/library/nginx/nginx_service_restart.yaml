@@ -7,6 +7,7 @@ metadata:
     time. The configuration on disk is valid. Ends workers that no longer react, restarts nginx by
     its unit or the configured command, and watches until pages are served again.
   tags: [nginx, restart, down, hang, workers]
+  impact: routine
   idempotent: true
   proof: proven
   services: [nginx]
@@ -229,6 +230,7 @@ steps:
     fail_action: escalate
     reason: Whoever listens there from within a container is not listed on the host.
   - name: remove_the_stale_socket
+    impact: change
     type: command
     when: steps.?nobody_answers_there.?exit.orValue(0) == 7
     argv: [find, "${steps.the_socket.stdout.trim()}", -maxdepth, "0", -type, s, -delete]

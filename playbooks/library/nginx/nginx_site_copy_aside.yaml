@@ -8,6 +8,7 @@ metadata:
     duplicate upstream, "duplicate listen options", a zone "is already bound". Somebody saved the file before an edit, or renamed a site to
     put it out of use. Sets such copies aside, and starts nginx with the sites themselves.
   tags: [nginx, site, copy, backup, duplicate, sites-enabled, start]
+  impact: change
   idempotent: true
   services: [nginx]
   not_when:

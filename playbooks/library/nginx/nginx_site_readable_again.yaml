@@ -7,6 +7,7 @@ metadata:
     Permission denied). A deployment with a strict umask, a copy or chmod closed the pages or their directory to
     the web server. Lets everybody on the host read again what the web server shows to everybody.
   tags: [nginx, "403", forbidden, permissions, umask, chmod, deployment]
+  impact: change
   idempotent: true
   services: [nginx]
   aliases: [openresty, tengine, angie]
@@ -53,6 +54,7 @@ parameters:
 
 diagnose:
   - name: it_answers_that_it_may_not
+    measures: true
     type: command
     when: has(service.health_url)
     argv: [curl, --silent, --output, /dev/null, --max-time, "2", --write-out, "%{http_code}", "${service.health_url}"]

@@ -8,6 +8,7 @@ metadata:
     A clean-up removed it, or somebody moved it away. Makes the directory again, lets nginx fill it, and starts nginx
     if it is down.
   tags: [nginx, temporary, cache, directory, upload, start, missing]
+  impact: change
   idempotent: true
   services: [nginx]
   aliases: [openresty, tengine, angie]

@@ -8,6 +8,7 @@ metadata:
     owner of these directories, by chown -R, a restore or a configuration run. Gives them back to the user of
     nginx's workers. Nothing is opened to others, deleted or restarted.
   tags: [nginx, upload, permissions, ownership, chown, temporary, "500"]
+  impact: change
   idempotent: true
   services: [nginx]
   aliases: [openresty, tengine, angie]
@@ -59,6 +60,7 @@ parameters:
 # workers, though not what is in them.
 diagnose:
   - name: its_directories_are_not_its_own
+    measures: true
     type: command
     argv: [find, "${params.directory}", -mindepth, "1", -xdev, -type, d, -regextype, posix-extended, -regex, "${params.names}",
       "(", -user, root, -o, -nouser, -o, "!", -perm, "-u=rwx", ")", -print, -quit]

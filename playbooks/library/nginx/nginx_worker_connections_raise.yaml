@@ -7,6 +7,7 @@ metadata:
     host are well. Sets worker_connections in nginx.conf to a higher, bounded number, keeps a copy
     of the file, tests the configuration and reloads nginx without cutting connections.
   tags: [nginx, worker_connections, connections, capacity, limit]
+  impact: change
   idempotent: true
   proof: proven
   services: [nginx]

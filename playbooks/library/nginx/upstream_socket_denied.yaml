@@ -7,6 +7,7 @@ metadata:
     upstream" is logged after somebody changed the socket's mode or owner. Finds the unit that
     listens there and restarts it, so that it makes its socket anew with the rights it should have.
   tags: [nginx, upstream, socket, permission, "502"]
+  impact: change
   idempotent: true
   services: [nginx]
   aliases: [openresty, tengine]

@@ -8,6 +8,7 @@ metadata:
     this host are well, and nothing that is restarted here helps: a person, or that host's own
     agent, has to bring the upstream back.
   tags: [nginx, haproxy, upstream, remote, bad gateway, gateway timeout, "502", "504"]
+  impact: change
   idempotent: true
   services: [nginx, haproxy]
   aliases: [apache, caddy, traefik, envoy, varnish]

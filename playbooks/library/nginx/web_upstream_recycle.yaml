@@ -8,6 +8,7 @@ metadata:
     connection", the upstream's unit has failed. The proxy itself is well and is left alone:
     restarts the upstream's unit and watches until the proxy serves pages again.
   tags: [nginx, haproxy, upstream, bad gateway, gateway timeout, "502", "504"]
+  impact: routine
   idempotent: true
   proof: proven
   services: [nginx, haproxy]
@@ -78,6 +79,7 @@ diagnose:
       a host at once, while a page of its upstream takes long. HAProxy keeps everybody waiting until its own checks have
       failed; whether it is its upstream that hangs tells the next look.
   - name: the_upstream_does_not_answer
+    measures: true
     type: command
     when: params.upstream_url != ''
     argv: [curl, -s, -o, /dev/null, -m, "1", "${params.upstream_url}"]

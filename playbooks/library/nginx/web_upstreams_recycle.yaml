@@ -7,6 +7,7 @@ metadata:
     server is DOWN for "Layer7 timeout", "upstream timed out", "no live upstreams". The proxy itself is well and is
     left alone: restarts those units behind it that take connections and answer none.
   tags: [haproxy, nginx, backend, instances, upstream, timeout, "503", "504"]
+  impact: routine
   idempotent: true
   proof: proven
   services: [haproxy, nginx]

@@ -7,6 +7,7 @@ metadata:
     grows, the web server before it logs "upstream timed out" or 504 while memory suffices. Sets
     pm.max_children of the pool to a bounded number, tests it, and reloads FPM gracefully.
   tags: [php-fpm, pool, children, max_children, capacity]
+  impact: change
   idempotent: true
   services: [php-fpm, php]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     disconnected", "dial tcp: connection refused" to the CI server although that answers again.
     Restarts the runner once it is idle and checks that it is connected.
   tags: [ci, runner, gitlab, github, jenkins]
+  impact: routine
   idempotent: true
   services: [gitlab-runner, github-runner, jenkins-agent, buildkite-agent]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     services of the host vanish from the catalogue while the Consul servers have a leader. Restarts
     the agent and waits until it is alive among the members.
   tags: [consul, agent, discovery]
+  impact: routine
   idempotent: true
   services: [consul]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     Ready: "ReconciliationFailed", "context deadline exceeded", "install retries exhausted". Ends a
     hanging operation and lets the controller fetch and apply once more.
   tags: [gitops, argocd, flux, deployment]
+  impact: change
   idempotent: true
   services: [argocd, flux]
   not_when:

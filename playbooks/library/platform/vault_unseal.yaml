@@ -7,6 +7,7 @@ metadata:
     token check: Vault is sealed". Gives the key shares that the operator has put on this host, or, with
     auto-unseal, restarts Vault so that it asks its key service again.
   tags: [vault, sealed, unseal, secrets]
+  impact: change
   idempotent: true
   services: [vault]
   aliases: [openbao]

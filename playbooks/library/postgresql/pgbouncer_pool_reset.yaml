@@ -8,6 +8,7 @@ metadata:
     is logged while PostgreSQL itself has free slots. Resumes the pool and lets PgBouncer replace
     its server connections one by one as they are released.
   tags: [postgresql, pgbouncer, pool, connections]
+  impact: change
   idempotent: true
   services: [pgbouncer]
   not_when:
@@ -72,6 +73,7 @@ pre_execution_checks:
 
 steps:
   - name: resume_paused_pools
+    reverses: the pools were paused
     type: command
     argv: [psql, "${params.console}", --no-psqlrc, -c, RESUME]
     expect_exit: [0, 1]

@@ -7,6 +7,7 @@ metadata:
     an administrator added the line, and nobody told the server. Reloads the configuration, which
     ends no session, if the rules are free of errors and nothing else waits to be read with them.
   tags: [postgresql, pg_hba, access, reload]
+  impact: change
   idempotent: true
   proof: proven
   services: [postgresql]
@@ -61,6 +62,7 @@ parameters:
 
 diagnose:
   - name: its_rules_were_changed_since_it_read_them
+    measures: true
     type: command
     argv: [runuser, -u, "${params.owner}", --, psql, --no-psqlrc, -qAt, "${params.connect}", -c, "${params.state}"]
     expect: result.stdout.trim() in ['outdated', 'fresh']

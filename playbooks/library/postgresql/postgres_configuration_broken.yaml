@@ -9,6 +9,7 @@ metadata:
     has wrong permissions or belongs to another major version. Starting it again fails each time; a
     person has to correct or take back the change.
   tags: [postgresql, configuration, crash]
+  impact: change
   idempotent: true
   services: [postgresql]
   not_when:

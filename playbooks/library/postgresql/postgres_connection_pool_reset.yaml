@@ -5,10 +5,11 @@ metadata:
     The PostgreSQL connection pool is exhausted because clients leak idle sessions: connections
     are close to or at max_connections, utilization is near 100 percent, most sessions are idle,
     no connection slots are left, and new clients are refused with "sorry, too many clients already" or "remaining connection
-    slots are reserved". Ends sessions that have been idle for too long, or most of which only sleep, never those at work, and
+    slots are reserved". Ends sessions that have been idle for too long, never those at work, and
     proves with a new connection, a write and the application's health check that clients are
     served again.
   tags: [postgresql, connections, pool, idle, leak]
+  impact: routine
   idempotent: true
   proof: proven
   services: [postgresql, pgbouncer]
@@ -65,6 +66,7 @@ parameters:
 
 diagnose:
   - name: slots_are_short
+    measures: true
     type: sql_query
     query: >
       SELECT count(*) >= 0.9 * (current_setting('max_connections')::int

@@ -1,12 +1,13 @@
 metadata:
   name: postgres_connections_all_active
-  version: "1.0.2"
+  version: "1.1.0"
   description: >
     PostgreSQL is saturated by genuine load: nearly all of its sessions are active and run queries,
     clients wait in the pooler's queue, and there are no idle sessions to end; or workers that LISTEN
     for notifications take the slots. More slots, more
     memory or less load has to be chosen by a person.
   tags: [postgresql, connections, load, capacity]
+  impact: change
   idempotent: true
   services: [postgresql, pgbouncer]
   not_when:
@@ -39,9 +40,6 @@ diagnose:
     query: >
       SELECT count(*) FILTER (WHERE state IN ('active', 'fastpath function call')
                                 AND wait_event_type IS DISTINCT FROM 'Lock'
-                                AND NOT (wait_event IS NOT DISTINCT FROM 'PgSleep' AND xact_start = query_start AND query ~*
-                                  '^[[:space:]]*SELECT[[:space:]]+pg_sleep[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})([.][0-9]*)?[[:space:]]*[)][[:space:]]*;?[[:space:]]*$'
-                                  AND (SELECT 2 * count(*) FILTER (WHERE s.wait_event = 'PgSleep') > count(*) FROM pg_stat_activity s WHERE s.backend_type = 'client backend'))
                                 OR state = 'idle' AND query ~* '(^|;|[*]/)[[:space:]]*LISTEN[[:space:]]') AS working,
              count(*) AS total
       FROM pg_stat_activity

@@ -8,6 +8,7 @@ metadata:
     make the loss greater: the server is left as it is, and a person decides about a copy, the
     standby or a restore.
   tags: [postgresql, corruption, checksum, panic, data-loss]
+  impact: change
   idempotent: true
   services: [postgresql]
   signature:

@@ -7,6 +7,7 @@ metadata:
     removing dead rows, and let the longest transaction grow without end. Ends the sessions that
     have been idle in transaction for too long; their open work is rolled back by the server.
   tags: [postgresql, transactions, locks, idle]
+  impact: routine
   idempotent: true
   proof: proven
   services: [postgresql]
@@ -64,6 +65,7 @@ parameters:
 
 diagnose:
   - name: a_transaction_is_forgotten
+    measures: true
     type: sql_query
     query: >
       WITH waiting AS (
@@ -92,6 +94,7 @@ diagnose:
       may hold the snapshot of a dump, only those count that others wait for.
     ripens: true
   - name: others_wait_for_it
+    measures: true
     type: sql_query
     query: >
       SELECT count(*) AS n FROM pg_stat_activity
@@ -308,6 +311,7 @@ pre_execution_checks:
 
 steps:
   - name: terminate_transactions_with_state
+    impact: change
     type: sql_query
     writes: true
     when: checks.due_transactions.rows[0].with_state > 0

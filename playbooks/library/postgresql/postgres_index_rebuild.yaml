@@ -7,6 +7,7 @@ metadata:
     table itself can be read. Builds that index anew beside the old one, while everybody goes on
     reading and writing.
   tags: [postgresql, index, reindex, power cut]
+  impact: change
   idempotent: true
   proof: proven
   services: [postgresql]

@@ -7,6 +7,7 @@ metadata:
     statement due to lock timeout" appear in the log. Finds the session at the head of the queue
     and cancels its statement if that only reads, or ends it where it is idle in transaction.
   tags: [postgresql, locks, deadlock, blocking]
+  impact: change
   idempotent: true
   proof: proven
   services: [postgresql]
@@ -70,6 +71,7 @@ parameters:
 
 diagnose:
   - name: statements_queue
+    measures: true
     type: sql_query
     query: >
       SELECT count(*) AS waiting FROM pg_stat_activity

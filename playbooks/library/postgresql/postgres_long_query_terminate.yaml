@@ -8,6 +8,7 @@ metadata:
     nothing, and ends the session only where cancelling did not help. Writers, dumps, backups and
     vacuum are left alone.
   tags: [postgresql, queries, slow, timeout]
+  impact: change
   idempotent: true
   proof: proven
   services: [postgresql]
@@ -67,6 +68,7 @@ parameters:
 
 diagnose:
   - name: a_query_runs_too_long
+    measures: true
     type: sql_query
     query: >
       SELECT count(*) AS runaways

@@ -8,6 +8,7 @@ metadata:
     postgresql.auto.conf has a unit or a zero too many. Takes that one setting back, so that the one of before
     holds, and starts the server.
   tags: [postgresql, memory, shared_buffers, alter-system, configuration]
+  impact: change
   idempotent: true
   services: [postgresql]
   aliases: [timescaledb, enterprisedb]

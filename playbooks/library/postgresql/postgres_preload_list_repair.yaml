@@ -7,6 +7,7 @@ metadata:
     stands in postgresql.auto.conf as a single quoted name, so that one file of that name is looked for. Takes the inner quotes away,
     so that it is the list that was meant, and starts the server.
   tags: [postgresql, shared_preload_libraries, extension, alter-system, configuration]
+  impact: change
   idempotent: true
   services: [postgresql]
   aliases: [timescaledb, enterprisedb]

@@ -8,6 +8,7 @@ metadata:
     transactions" is hinted. Names the oldest prepared transaction and rolls it back after a person
     agreed, for its other half may have been committed elsewhere.
   tags: [postgresql, transactions, locks, two-phase]
+  impact: change
   idempotent: true
   services: [postgresql]
   not_when:

@@ -8,6 +8,7 @@ metadata:
     see stale rows. Resumes replay with pg_wal_replay_resume() and checks that the standby catches
     up.
   tags: [postgresql, replication, standby, lag, replay]
+  impact: change
   idempotent: true
   proof: proven
   services: [postgresql]
@@ -47,6 +48,7 @@ parameters:
 
 diagnose:
   - name: replay_is_paused
+    measures: true
     type: sql_query
     query: >
       SELECT CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() ELSE false END AS paused
@@ -163,6 +165,7 @@ pre_execution_checks:
 
 steps:
   - name: resume_replay
+    reverses: WAL replay was paused
     type: sql_query
     when: "checks.server.rows[0].may"
     query: SELECT pg_wal_replay_resume()::text AS resumed
@@ -170,6 +173,7 @@ steps:
     timeout_seconds: 10
     fail_action: escalate
   - name: resume_as_its_own_user
+    reverses: WAL replay was paused
     type: command
     when: "!checks.server.rows[0].may"
     argv: [runuser, -u, "${params.user}", --, env, "PGDATABASE=postgres", "PGOPTIONS=-c search_path=pg_catalog -c role=none",

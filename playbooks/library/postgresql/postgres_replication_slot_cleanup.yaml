@@ -7,6 +7,7 @@ metadata:
     usage of the database volume rise although archiving works. Drops inactive slots that hold
     back more than a limit, after a person agreed: their consumer has to be set up anew.
   tags: [postgresql, wal, replication, slot, disk]
+  impact: change
   idempotent: true
   services: [postgresql]
   not_when:

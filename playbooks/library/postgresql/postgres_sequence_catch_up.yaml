@@ -8,6 +8,7 @@ metadata:
     number is taken to the highest number of its column. No row is touched, and no sequence is ever
     set back.
   tags: [postgresql, sequence, import, duplicate-key]
+  impact: change
   idempotent: true
   proof: proven
   services: [postgresql]
@@ -79,6 +80,7 @@ parameters:
 
 diagnose:
   - name: the_next_number_is_taken
+    measures: true
     type: command
     argv: [runuser, -u, "${params.owner}", --, psql, --no-psqlrc, -qAt, "${params.connect}", -v, "query=${params.behind}"]
     env: { PGOPTIONS: "-c statement_timeout=3s -c search_path=pg_catalog" }

@@ -8,6 +8,7 @@ metadata:
     Lets a stopped postmaster go on, else starts the server again by its unit or the configured
     command, and watches until it accepts connections once its crash recovery is done.
   tags: [postgresql, restart, crash, down]
+  impact: routine
   idempotent: true
   proof: proven
   services: [postgresql]
@@ -70,6 +71,7 @@ parameters:
 
 diagnose:
   - name: nothing_answers
+    measures: true
     type: command
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(postgres|pgsql|patroni|timescale|enterprisedb)') || service.?port.orValue(0) == 5432 || has(service.postgres_connect)"
     argv: [setpriv, "${params.as_its_user}", pg_isready, --username=postgres, -t, "1", "${params.connect}"]
@@ -462,6 +464,7 @@ steps:
     fail_action: escalate
     reason: Every process of a server works in the directory of its data. Two servers there would destroy it.
   - name: put_its_old_pid_file_aside
+    impact: change
     type: command
     when: steps.?who_works_in_its_directory.?exit.orValue(2) <= 1
     argv: [mv, --no-target-directory, "${service.data_dir}/postmaster.pid", "${service.data_dir}/postmaster.pid.old"]

@@ -9,6 +9,7 @@ metadata:
     by root, or closed by chmod. Gives what it can't read back to the user postgres, and starts it. What
     they say stays.
   tags: [postgresql, permissions, ownership, configuration, tls, key, certificate, renewal, chown, chmod]
+  impact: change
   idempotent: true
   services: [postgresql]
   aliases: [timescaledb, enterprisedb]

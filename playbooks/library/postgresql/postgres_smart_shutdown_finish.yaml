@@ -6,6 +6,7 @@ metadata:
     began a smart shutdown ("received smart shutdown request"), which waits for idle sessions of a pool that never leave,
     while systemd takes the unit for running. Restarts the unit once no session is at work or in a transaction.
   tags: [postgresql, smart shutdown, restart]
+  impact: change
   idempotent: true
   proof: proven
   services: [postgresql]
@@ -97,6 +98,7 @@ pre_execution_checks:
 
 steps:
   - name: restart_it
+    reverses: a shutdown was requested
     type: systemd_unit
     unit: ${service.unit}
     operation: restart

@@ -8,6 +8,7 @@ metadata:
     because max_standby_streaming_delay is unlimited or long. Cancels what has been in the way for
     too long on the standby, so that replay goes on and readers see fresh rows.
   tags: [postgresql, replication, standby, lag, conflict]
+  impact: change
   idempotent: true
   proof: proven
   services: [postgresql]
@@ -52,6 +53,7 @@ parameters:
 
 diagnose:
   - name: replay_waits_for_a_session
+    measures: true
     type: sql_query
     query: >
       SELECT pg_is_in_recovery() AND EXISTS (

@@ -7,6 +7,7 @@ metadata:
     planner's statistics are those from before, since autovacuum did not come to the table or is switched off for it, and
     it chooses a nested loop over what it takes for a few rows. Analyzes the tables that changed since, and no others.
   tags: [postgresql, analyze, statistics, planner, slow, import]
+  impact: change
   idempotent: true
   proof: proven
   services: [postgresql]

@@ -7,6 +7,7 @@ metadata:
     replication due to user request". It waits by design, so that nothing is confirmed that exists only once. Nothing
     is ended, restarted or set; a person brings the standby back, or decides to go on without a second copy.
   tags: [postgresql, replication, synchronous, commit, standby]
+  impact: change
   idempotent: true
   services: [postgresql]
   signature:

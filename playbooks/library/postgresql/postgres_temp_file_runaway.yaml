@@ -8,6 +8,7 @@ metadata:
     exceeds temp_file_limit" is logged. Cancels the statement of the session whose temporary files
     are the largest, beyond a limit, so that its space is free again at once.
   tags: [postgresql, disk, temporary, queries]
+  impact: change
   idempotent: true
   proof: proven
   services: [postgresql]
@@ -47,6 +48,7 @@ parameters:
 
 diagnose:
   - name: a_session_writes_huge_temporary_files
+    measures: true
     type: sql_query
     query: >
       WITH files AS (

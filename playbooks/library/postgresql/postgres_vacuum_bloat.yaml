@@ -8,6 +8,7 @@ metadata:
     xmin is far in the past" is logged. Vacuums and analyzes the tables with the plain VACUUM
     that runs beside readers and writers.
   tags: [postgresql, vacuum, bloat, wraparound, maintenance]
+  impact: change
   idempotent: true
   proof: proven
   services: [postgresql]

@@ -8,6 +8,7 @@ metadata:
     back, lets the archiver try again at once, and checks that segments are archived and can be
     recycled. Never deletes a WAL file.
   tags: [postgresql, wal, archive, backup, disk]
+  impact: change
   idempotent: true
   proof: proven
   services: [postgresql]
@@ -54,6 +55,7 @@ parameters:
 
 diagnose:
   - name: archiving_fails
+    measures: true
     type: sql_query
     query: >
       SELECT current_setting('archive_mode') <> 'off' AND last_failed_time IS NOT NULL

@@ -6,6 +6,7 @@ metadata:
     with no error in the log: the walreceiver, a walsender or the archiver is frozen by
     SIGSTOP while the rest of the server answers. Lets that process go on.
   tags: [postgresql, replication, standby, lag, frozen]
+  impact: routine
   idempotent: true
   proof: proven
   services: [postgresql]
@@ -29,6 +30,7 @@ metadata:
 
 diagnose:
   - name: a_process_that_moves_wal_is_stopped
+    measures: true
     type: process
     operation: count
     match: { cmdline: "^postgres: ([^ ]+: )?(walreceiver|walsender|archiver)( |$)", state: T, limit: 20 }

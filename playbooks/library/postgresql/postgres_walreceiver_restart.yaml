@@ -8,6 +8,7 @@ metadata:
     grows. Lets a stopped walreceiver go on, else ends it so that the standby connects anew, reads
     its configuration again, and checks that it streams.
   tags: [postgresql, replication, standby, lag, walreceiver]
+  impact: change
   idempotent: true
   proof: proven
   services: [postgresql]

@@ -7,6 +7,7 @@ metadata:
     is active. Where it has nothing to show for it, no data read or written, no memory taken, nothing logged and
     nobody served, the service is restarted, and the check has to be content.
   tags: [process, cpu, loop, restart]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

@@ -6,6 +6,7 @@ metadata:
     and health checks time out while the host's CPU is idle, "CPU throttling high". Widens CPUQuota of
     the unit until the next boot, as long as the host has CPU to give.
   tags: [cpu, cgroup, quota, throttling]
+  impact: change
   idempotent: true
   services: []
   not_when:

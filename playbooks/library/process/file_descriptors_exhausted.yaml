@@ -6,6 +6,7 @@ metadata:
     accept and open fail with EMFILE, and new clients hang. Restarting it frees what it leaked; the
     leak itself and a higher nofile limit are for its owners.
   tags: [process, files, descriptors, leak]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

@@ -7,6 +7,7 @@ metadata:
     Raises fs.file-max until the next boot, so that everything works while the one who holds them is
     looked for.
   tags: [kernel, files, file-max, limit]
+  impact: change
   idempotent: true
   services: []
   not_when:

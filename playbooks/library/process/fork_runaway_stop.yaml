@@ -6,6 +6,7 @@ metadata:
     temporarily unavailable", "cannot fork", the process table or the user's limit is nearly used up
     and load rises. Stops all of that name first, so that none forks anew, then ends them.
   tags: [process, fork, runaway, limit]
+  impact: change
   idempotent: true
   services: []
   not_when:

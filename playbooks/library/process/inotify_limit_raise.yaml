@@ -7,6 +7,7 @@ metadata:
     of inotify watches reached", `tail: inotify cannot be used`. Raises fs.inotify.max_user_watches
     and max_user_instances until the next boot.
   tags: [kernel, inotify, watches, limit]
+  impact: change
   idempotent: true
   services: []
   not_when:

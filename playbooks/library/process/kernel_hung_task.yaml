@@ -7,6 +7,7 @@ metadata:
     the CPU idles. Storage, NFS or a driver does not answer. Signals can't help and a restart of the
     service would hang as well; a person looks at the device or the mount behind it.
   tags: [kernel, hung, uninterruptible, storage]
+  impact: change
   idempotent: true
   services: []
   signature:

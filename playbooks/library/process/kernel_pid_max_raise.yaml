@@ -7,6 +7,7 @@ metadata:
     number of processes and threads is close to kernel.pid_max or threads-max. Raises both until the
     next boot.
   tags: [kernel, pid, threads, limit]
+  impact: change
   idempotent: true
   services: []
   not_when:

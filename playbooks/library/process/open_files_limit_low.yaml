@@ -7,6 +7,7 @@ metadata:
     restart they would use it up again. Raises the limit of the running process, so that nobody is cut off, and keeps
     it until the next boot; what its unit should say is for its owners.
   tags: [process, files, descriptors, nofile, limit, systemd]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -7,6 +7,7 @@ metadata:
     slow. Lowers the process's priority so that everything else comes first, and leaves it running
     for whoever looks into it.
   tags: [process, cpu, runaway, nice]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -6,6 +6,7 @@ metadata:
     pause, moves no data and serves nobody, while the service still answers. Lowers the priority of its process until
     it is next started, so that everything else comes first; nothing is ended, and no work is lost.
   tags: [process, cpu, runaway, loop, thread, nice]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -7,6 +7,7 @@ metadata:
     SIGSTOP or SIGTSTP was sent by a debugger, a terminal or a backup script; the kernel accepts
     connections and nobody answers. Sends SIGCONT; nothing is restarted, no work is lost.
   tags: [process, stopped, signal, hang]
+  impact: routine
   idempotent: true
   services: []
   not_when:
@@ -34,6 +35,7 @@ metadata:
 
 diagnose:
   - name: a_process_of_the_unit_is_stopped
+    measures: true
     type: command
     when: has(service.unit)
     argv: [ps, -e, -o, "stat=,unit:80="]

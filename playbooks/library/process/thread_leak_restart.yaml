@@ -8,6 +8,7 @@ metadata:
     while memory and descriptors are free. Restarts the service, which frees them; the leak itself is
     for its owners.
   tags: [process, threads, leak, restart]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

@@ -8,6 +8,7 @@ metadata:
     parent so that init adopts and reaps them; a parent that is a service itself is left to its
     owners.
   tags: [process, zombie, defunct]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -52,6 +53,7 @@ parameters:
 
 diagnose:
   - name: there_are_many_zombies
+    measures: true
     type: process
     ripens: true
     match: { cmdline: "^$", state: Z, limit: 1000 }

@@ -7,6 +7,7 @@ metadata:
     AlertmanagerDown fires. Puts the last good configuration back where amtool rejects the present
     one, and starts or reloads Alertmanager.
   tags: [alertmanager, alerts, configuration, restart]
+  impact: routine
   idempotent: true
   services: [alertmanager]
   not_when:
@@ -131,12 +132,14 @@ pre_execution_checks:
 
 steps:
   - name: set_the_broken_one_aside
+    impact: change
     type: command
     when: checks.whether_its_configuration_loads.exit != 0
     argv: [cp, --archive, --no-target-directory, "${params.configuration}", "${params.configuration}.${incident.id}"]
     timeout_seconds: 10
     reason: For whoever made the change.
   - name: put_the_last_good_one_in_place
+    impact: change
     type: command
     when: checks.whether_its_configuration_loads.exit != 0
     argv: [cp, --no-target-directory, "${params.last_good}", "${params.configuration}"]
@@ -197,6 +200,7 @@ steps:
     timeout_seconds: 5
     fail_action: warn
   - name: set_its_torn_notification_log_aside
+    impact: change
     type: command
     when: >-
       (steps.?what_its_journal_says.?stdout.orValue('') + steps.?what_its_log_says.?stdout.orValue(''))

@@ -7,6 +7,7 @@ metadata:
     process is gone, while what it measures is fine. Restarts the exporter and waits until /metrics
     has samples again.
   tags: [prometheus, exporter, metrics, scrape]
+  impact: routine
   idempotent: true
   services: [exporter, node-exporter, node_exporter, blackbox-exporter, process-exporter, statsd-exporter]
   not_when:
@@ -50,6 +51,7 @@ parameters:
 
 diagnose:
   - name: it_gives_no_metrics
+    measures: true
     type: command
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(exporter)') || has(service.metrics_url)"
     argv: [curl, --silent, --insecure, --output, /dev/null, --max-time, "1", --write-out, "%{http_code}", "${params.metrics_url}"]

@@ -7,6 +7,7 @@ metadata:
     the grafana-server process is gone. Restarts Grafana and waits until it and its database are
     healthy.
   tags: [grafana, dashboards, restart]
+  impact: routine
   idempotent: true
   services: [grafana]
   not_when:

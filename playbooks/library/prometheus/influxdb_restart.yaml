@@ -7,6 +7,7 @@ metadata:
     was killed for its memory. Restarts InfluxDB, which writes its cache out, and waits until it
     answers.
   tags: [influxdb, timeseries, restart]
+  impact: routine
   idempotent: true
   services: [influxdb]
   not_when:
@@ -53,6 +54,7 @@ parameters:
 
 diagnose:
   - name: it_does_not_answer
+    measures: true
     type: command
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(influx)')"
     argv: [curl, --silent, --insecure, --output, /dev/null, --max-time, "1", --write-out, "%{http_code}", "${params.url}/ping"]

@@ -7,6 +7,7 @@ metadata:
     and metrics of the host stop arriving although the backend takes them. Validates the
     collector's configuration and restarts it.
   tags: [opentelemetry, collector, traces, metrics]
+  impact: routine
   idempotent: true
   services: [otel-collector, otelcol, otelcol-contrib, opentelemetry-collector]
   not_when:

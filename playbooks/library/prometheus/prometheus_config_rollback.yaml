@@ -7,6 +7,7 @@ metadata:
     was not successful, so that it runs on with an old state or does not start. Sets the broken file
     aside, puts the last good copy in its place where promtool accepts that one, and reloads.
   tags: [prometheus, configuration, reload, rollback]
+  impact: change
   idempotent: true
   services: [prometheus]
   not_when:
@@ -58,6 +59,7 @@ parameters:
 
 diagnose:
   - name: its_configuration_is_broken
+    measures: true
     type: command
     argv: [promtool, check, config, "${params.configuration}"]
     expect_exit: 1

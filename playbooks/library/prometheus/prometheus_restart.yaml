@@ -7,6 +7,7 @@ metadata:
     or was killed, while its configuration is valid. Restarts Prometheus and waits until it has
     replayed its write-ahead log and answers queries.
   tags: [prometheus, monitoring, restart]
+  impact: routine
   idempotent: true
   services: [prometheus]
   aliases: [victoriametrics, thanos]
@@ -55,6 +56,7 @@ parameters:
 
 diagnose:
   - name: it_does_not_answer
+    measures: true
     type: command
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(prometheus|victoria|thanos)')"
     argv: [curl, --silent, --insecure, --output, /dev/null, --max-time, "1", --write-out, "%{http_code}", "${params.url}/-/healthy"]

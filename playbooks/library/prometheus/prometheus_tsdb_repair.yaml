@@ -8,6 +8,7 @@ metadata:
     blocks, head chunks or the write-ahead log, never deletes it, starts Prometheus again and checks
     that it scrapes; samples of the hours that were set aside are missing.
   tags: [prometheus, tsdb, storage, wal]
+  impact: change
   idempotent: true
   services: [prometheus]
   aliases: [thanos]

@@ -8,6 +8,7 @@ metadata:
     which lets running jobs end or puts them back, and checks that it stays up. No job is
     deleted.
   tags: [jobs, worker, restart, queue]
+  impact: routine
   idempotent: true
   services: [sidekiq, celery, resque]
   not_when:

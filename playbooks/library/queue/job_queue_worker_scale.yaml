@@ -7,6 +7,7 @@ metadata:
     usual, jobs start minutes late. Starts more workers with the configured command, at most as
     many as are allowed, and checks that the host bears them. No job is deleted or skipped.
   tags: [jobs, worker, scale, latency]
+  impact: change
   idempotent: true
   services: [sidekiq, celery, resque]
   not_when:

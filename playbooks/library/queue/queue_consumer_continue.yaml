@@ -6,6 +6,7 @@ metadata:
     signal: it stays connected, state T in ps, keeps its messages unacknowledged and takes no more, so that
     messages wait in the queue. Lets it go on with SIGCONT; nothing is restarted, and no message is touched.
   tags: [queue, consumer, worker, backlog, stopped, signal]
+  impact: routine
   idempotent: true
   proof: proven
   services: [rabbitmq, nats, redis]

@@ -7,6 +7,7 @@ metadata:
     subscription (AMQP or STOMP) in a reload, or its channel was closed. Restarts the worker, which subscribes as it starts, and waits until
     the check is content. The broker and the messages are not touched.
   tags: [queue, consumer, worker, backlog, rabbitmq, subscription]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

@@ -8,6 +8,7 @@ metadata:
     that the other service takes new connections, restarts the consumer, to which the broker hands its message again,
     and waits until the check that told of it is content.
   tags: [queue, consumer, worker, backlog, rabbitmq, hang, timeout]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

@@ -8,6 +8,7 @@ metadata:
     subscription; or it lost its connection to the broker and never connected again. Restarts the worker, which subscribes as it starts, and waits until the check that told of it is
     content. The broker and its other clients are not touched.
   tags: [subscription, subscriber, responder, consumer, worker, broker, nats, redis, mqtt, reconnect]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

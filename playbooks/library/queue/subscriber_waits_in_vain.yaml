@@ -8,6 +8,7 @@ metadata:
     came. Makes sure that it has been so for minutes and that the other service takes new connections, restarts the
     worker, and waits until the check that told of it is content.
   tags: [subscriber, worker, nats, request, reply, hang, timeout]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

@@ -7,6 +7,7 @@ metadata:
     queue fails, no error is logged. It is deadlocked: each of its threads waits for a lock
     that none gives back. Restarts its unit and checks that it is deadlocked no more.
   tags: [worker, daemon, deadlock, spool, queue, backlog]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

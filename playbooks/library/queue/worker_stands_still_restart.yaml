@@ -6,6 +6,7 @@ metadata:
     files pile up in its queue, spool or backlog, and the check of the queue fails. It computes, reads and writes nothing
     and waits for no other service. Watches it for half a minute, and restarts its unit.
   tags: [worker, consumer, stuck, queue, spool, backlog]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

@@ -8,6 +8,7 @@ metadata:
     connections of the user that leaks them where one is configured, else those of the virtual
     host; living clients connect anew and unacknowledged messages are delivered again.
   tags: [rabbitmq, connections, leak, limit]
+  impact: change
   idempotent: true
   services: [rabbitmq]
   not_when:
@@ -49,6 +50,7 @@ parameters:
 
 diagnose:
   - name: many_connections_without_a_channel
+    measures: true
     type: command
     argv: [rabbitmqctl, -q, list_connections, user, channels, --no-table-headers]
     expect: "result.stdout.matches('(?:[^\\n]*\\t0(?:\\n|$)){5}')"

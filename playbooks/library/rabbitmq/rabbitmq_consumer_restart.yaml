@@ -8,6 +8,7 @@ metadata:
     unacknowledged, and takes no more. Restarts the configured consumer by its unit or command
     and checks that the queue is consumed again. Messages are neither purged nor moved.
   tags: [rabbitmq, queue, consumer, worker, backlog]
+  impact: routine
   idempotent: true
   services: [rabbitmq]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     time with set_disk_free_limit, and mistyped it. Sets the limit again that the configuration says, and that the next
     start of the node would take, so that messages flow.
   tags: [rabbitmq, disk, alarm, limit, blocked]
+  impact: change
   idempotent: true
   services: [rabbitmq]
   not_when:

@@ -9,6 +9,7 @@ metadata:
     free memory, so that messages flow again. The next start of the node uses the configured
     watermark.
   tags: [rabbitmq, memory, alarm, watermark, blocked]
+  impact: change
   idempotent: true
   services: [rabbitmq]
   not_when:
@@ -52,6 +53,7 @@ parameters:
 
 diagnose:
   - name: its_memory_alarm_is_set
+    measures: true
     type: command
     argv: [rabbitmq-diagnostics, -q, alarms]
     expect: result.stdout.contains('Memory alarm')

@@ -8,6 +8,7 @@ metadata:
     restarts the node by its unit or command, and waits until it has booted, listens and raises
     no alarm of its own.
   tags: [rabbitmq, restart, crash, node, down]
+  impact: routine
   idempotent: true
   services: [rabbitmq]
   not_when:
@@ -54,6 +55,7 @@ parameters:
 
 diagnose:
   - name: nothing_listens
+    measures: true
     type: command
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(rabbit)') || service.?port.orValue(0) == 5672"
     argv: [curl, -s, -o, /dev/null, -m, "1", "telnet://${params.host}:${params.port}"]
@@ -269,6 +271,7 @@ pre_execution_checks:
 
 steps:
   - name: close_its_cookie
+    impact: change
     type: command
     when: checks.?whose_cookie_others_may_read.?stdout.orValue('') != ''
     argv: [runuser, -u, "${checks.whose_cookie_others_may_read.stdout}", --, chmod, "go=", "${service.?data_dir.orValue('/var/lib/rabbitmq')}/.erlang.cookie"]
@@ -294,6 +297,7 @@ steps:
     timeout_seconds: 30
     reason: Each question to its own tools costs seconds, and the runtime may just have answered one.
   - name: start_the_application
+    reverses: the RabbitMQ application was stopped
     type: command
     when: steps.?is_its_runtime_up.?exit.orValue(69) == 0
     argv: [rabbitmqctl, -q, start_app]
@@ -303,6 +307,7 @@ steps:
     fail_action: escalate
     reason: The runtime is up; what was stopped is only the broker in it.
   - name: give_its_data_back
+    impact: change
     type: command
     when: checks.?what_of_its_data_is_not_its_own.?stdout.orValue('') != '' && steps.?is_its_runtime_up.?exit.orValue(69) != 0
     argv: [find, "${service.?data_dir.orValue('/var/lib/rabbitmq')}", -xdev, "(", -type, d, -o, -type, f, -links, "1", ")", -user, root, -execdir, chown, --no-dereference, "${checks.user_of_the_unit.stdout.trim()}:", "{}", +]
@@ -310,6 +315,7 @@ steps:
     fail_action: escalate
     reason: Somebody restored it or ran the node as root, and it does not start while its data is not its own.
   - name: give_its_logs_back
+    impact: change
     type: command
     when: checks.?what_of_its_logs_is_not_its_own.?stdout.orValue('') != '' && steps.?is_its_runtime_up.?exit.orValue(69) != 0
     argv: [find, "${service.?log_dir.orValue('/var/log/rabbitmq')}", -maxdepth, "1", -user, root, "(", -type, d, -name, "*rabbitmq*", -o, -type, f, -links, "1", -name, "rabbit@*", ")", -execdir, chown, --no-dereference, "${checks.user_of_the_unit.stdout.trim()}", "{}", +]

@@ -7,6 +7,7 @@ metadata:
     Nothing is broken and nothing may be purged; a person may watch it or add consumers if it
     does not shrink.
   tags: [rabbitmq, queue, backlog, batch]
+  impact: change
   idempotent: true
   services: [rabbitmq]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     the node towards its alarms. After a person has agreed, purges that one queue. Messages that
     are ready are gone for good; the queue itself, its bindings and all other queues stay.
   tags: [rabbitmq, queue, purge, backlog]
+  impact: change
   idempotent: true
   services: [rabbitmq]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     supervisor has crashed, and its queues can't be reached. Starts the virtual hosts that are down
     on this node again; the others and their connections are left alone, and messages are kept.
   tags: [rabbitmq, vhost, virtual-host, down, restart]
+  impact: routine
   idempotent: true
   services: [rabbitmq]
   not_when:

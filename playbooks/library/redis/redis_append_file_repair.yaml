@@ -9,6 +9,7 @@ metadata:
     good one, keeps a copy of that, cuts it off and starts Redis with all of its data. A file that is
     damaged further up is left to a person.
   tags: [redis, aof, append-only, corrupt, power cut]
+  impact: change
   idempotent: true
   services: [redis, valkey]
   aliases: [keydb]

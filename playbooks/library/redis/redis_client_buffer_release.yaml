@@ -7,6 +7,7 @@ metadata:
     used memory reaches maxmemory and writes fail with "OOM command not allowed". Closes the connections of
     the clients that take nothing any more; no key is touched.
   tags: [redis, memory, client, output-buffer, monitor]
+  impact: change
   idempotent: true
   proof: proven
   services: [redis, valkey]
@@ -53,6 +54,7 @@ parameters:
 
 diagnose:
   - name: answers_that_nobody_fetches_fill_it
+    measures: true
     ripens: true
     type: command
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey|keydb|dragonfly)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"

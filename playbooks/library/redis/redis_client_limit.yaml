@@ -9,6 +9,7 @@ metadata:
     until its next start. Only where every slot is taken for so long that
     not even redis-cli gets in, all its connections are closed, and living clients connect anew.
   tags: [redis, clients, connections, leak]
+  impact: change
   idempotent: true
   services: [redis, valkey]
   aliases: [keydb, dragonfly]

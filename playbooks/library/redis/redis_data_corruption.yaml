@@ -8,6 +8,7 @@ metadata:
     first bad place, and a start with an empty data set would overwrite what is left: the files are left as they are,
     and a person decides about a copy, a replica or a repair.
   tags: [redis, corruption, aof, rdb, data-loss]
+  impact: change
   idempotent: true
   services: [redis, valkey]
   aliases: [keydb]

@@ -7,6 +7,7 @@ metadata:
     It comes back by itself; restarting it would only begin the loading anew. A person may watch how
     far it is.
   tags: [redis, loading, startup]
+  impact: change
   idempotent: true
   services: [redis, valkey]
   aliases: [keydb, dragonfly]

@@ -7,6 +7,7 @@ metadata:
     when used memory > 'maxmemory'". It is a store, not a cache: nothing may be deleted, and a
     person has to give it more memory or move data away.
   tags: [redis, memory, capacity, noeviction]
+  impact: change
   idempotent: true
   services: [redis, valkey]
   aliases: [keydb, dragonfly]

@@ -7,6 +7,7 @@ metadata:
     'maxmemory'". Returns unused pages of the allocator to the system, expires stale keys faster
     for a while, and, where it is allowed to, lets Redis evict.
   tags: [redis, memory, fragmentation, eviction]
+  impact: change
   idempotent: true
   services: [redis, valkey]
   aliases: [keydb, dragonfly]

@@ -6,6 +6,7 @@ metadata:
     master_last_io_seconds_ago and the replication lag grow, since a firewall or NAT has forgotten the connection.
     The master answers new ones. Closes the dead link, so that the replica connects anew and fetches what it missed.
   tags: [redis, replication, replica, lag, link]
+  impact: change
   idempotent: true
   services: [redis, valkey]
   signature:

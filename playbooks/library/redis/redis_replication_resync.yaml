@@ -8,6 +8,7 @@ metadata:
     with REPLICAOF and waits until the link is up and the copy is complete. A server that is a
     master itself is never touched.
   tags: [redis, replication, replica, sync]
+  impact: change
   idempotent: true
   services: [redis, valkey]
   aliases: [keydb, dragonfly]
@@ -64,6 +65,7 @@ parameters:
 
 diagnose:
   - name: a_replica_without_its_master
+    measures: true
     ripens: true
     type: command
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey|keydb|dragonfly)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"

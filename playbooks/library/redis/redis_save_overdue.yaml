@@ -6,6 +6,7 @@ metadata:
     while it takes writes as usual. Saves or rewrites in the background, where memory and disk have room for it.
     Its save schedule is left as it is.
   tags: [redis, persistence, snapshot, bgsave, aof, stale]
+  impact: change
   idempotent: true
   services: [redis, valkey]
   signature:

@@ -8,6 +8,7 @@ metadata:
     and waits until it has loaded its data and answers. A Redis that runs and is merely busy or
     loading is left alone.
   tags: [redis, restart, crash, down]
+  impact: routine
   idempotent: true
   services: [redis, valkey]
   aliases: [keydb, dragonfly]
@@ -57,6 +58,7 @@ parameters:
 
 diagnose:
   - name: it_does_not_answer
+    measures: true
     type: command
     when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey|keydb|dragonfly)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"
     argv: [timeout, "1", redis-cli, "${params.connect}", --raw, PING]

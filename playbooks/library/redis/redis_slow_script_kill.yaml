@@ -8,6 +8,7 @@ metadata:
     Redis only allows while it has written nothing, and checks that commands are served again. One
     that has written is left to a person.
   tags: [redis, lua, script, blocked, busy]
+  impact: change
   idempotent: true
   services: [redis, valkey]
   aliases: [keydb, dragonfly]
@@ -41,6 +42,7 @@ parameters:
 
 diagnose:
   - name: it_is_busy_with_a_script
+    measures: true
     ripens: true
     type: command
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey|keydb|dragonfly)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"

@@ -8,6 +8,7 @@ metadata:
     directory back to the server's user, removes unfinished temp rdb files that dead saves left
     behind, saves anew and checks that it succeeded. Snapshots themselves are never removed.
   tags: [redis, persistence, rdb, bgsave, snapshot]
+  impact: change
   idempotent: true
   services: [redis, valkey]
   aliases: [keydb]
@@ -67,6 +68,7 @@ parameters:
 
 diagnose:
   - name: its_last_save_failed
+    measures: true
     type: command
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey|keydb|dragonfly)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"
     argv: [timeout, "1", redis-cli, "${params.connect}", --raw, INFO, persistence]

@@ -7,6 +7,7 @@ metadata:
     gone, and forgot to end it. master_link_status is down and "Error condition on socket for SYNC: Connection refused"
     is logged. Makes it the master again that its configuration describes, with the data that it has.
   tags: [redis, readonly, replica, replicaof, test]
+  impact: change
   idempotent: true
   services: [redis, valkey]
   not_when:
@@ -131,6 +132,7 @@ pre_execution_checks:
 
 steps:
   - name: end_the_replication
+    reverses: the server was made a replica
     type: command
     argv: [timeout, "5", redis-cli, "${params.connect}", --raw, REPLICAOF, "NO", ONE]
     expect: result.stdout.contains('OK')

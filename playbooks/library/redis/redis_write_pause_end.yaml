@@ -7,6 +7,7 @@ metadata:
     CLIENT PAUSE, as a script that switches over to another server does first, and leaves behind if it dies. Asks
     whether the switch-over is over, and lets the writes go on.
   tags: [redis, pause, write, timeout, failover]
+  impact: change
   idempotent: true
   services: [redis, valkey]
   not_when:
@@ -77,6 +78,7 @@ pre_execution_checks:
 
 steps:
   - name: let_writes_go_on
+    reverses: writes were paused
     type: command
     argv: [timeout, "5", redis-cli, "${params.connect}", --raw, CLIENT, UNPAUSE]
     expect: result.stdout.contains('OK')

@@ -6,6 +6,7 @@ metadata:
     server: a failover or a switch-over made that one the master, and an application still writes here. Whoever
     makes this one writable again gets two truths. A person leads the application to the new master.
   tags: [redis, readonly, replica, failover, sentinel]
+  impact: change
   idempotent: true
   services: [redis, valkey]
   signature:

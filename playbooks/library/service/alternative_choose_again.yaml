@@ -7,6 +7,7 @@ metadata:
     Somebody deleted an old version of Java, Node.js or another runtime by hand, and the link of update-alternatives in /etc/alternatives
     still points to it though a newer version is installed. Lets update-alternatives choose among those that are there, and starts the service.
   tags: [alternatives, java, runtime, link, dangling, upgrade]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -50,6 +51,7 @@ parameters:
 
 diagnose:
   - name: an_alternative_leads_nowhere
+    measures: true
     type: command
     argv: [find, /etc/alternatives, -maxdepth, "1", -xtype, l, "!", -lname, "/usr/share/*", "!", -lname, "*/man/*", -print]
     expect: result.stdout != ''

@@ -8,6 +8,7 @@ metadata:
     that was made before the edit lies beside the file. Sets the edited file aside, puts the copy in its place where the
     software's own test accepts it, and starts the service.
   tags: [configuration, edit, typo, backup, rollback, proxy, web server]
+  impact: change
   idempotent: true
   services: []
   not_when:

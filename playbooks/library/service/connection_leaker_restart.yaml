@@ -6,6 +6,7 @@ metadata:
     goes on leaking them and holds most of them once more, maximum connections exceeded, too many connections.
     Restarts that client, and leaves the server alone.
   tags: [connections, leak, client]
+  impact: change
   idempotent: true
   services: []
   not_when:
@@ -56,6 +57,7 @@ diagnose:
       params.port != 0 &&
       incident.tags.?tried_in_vain.orValue('').matches('_(connection_limit|client_limit|connection_pool_reset|connection_leak_close)( |$)')
   - name: one_service_holds_them_again
+    measures: true
     type: command
     when: params.port != 0 && incident.tags.?tried_in_vain.orValue('') != ''
     argv: [awk, "${params.leaker}", "${params.port}"]

@@ -8,6 +8,7 @@ metadata:
     a wrong permission after a change. Restarting does
     not help; a person has to correct or roll back the change.
   tags: [service, crash, configuration, deploy]
+  impact: change
   idempotent: true
   services: []
   signature:

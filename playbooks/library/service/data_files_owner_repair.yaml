@@ -9,6 +9,7 @@ metadata:
     used chown -R or chmod -R. Gives files of root back to the user that the unit runs as, closes what
     must be closed to others, and starts it. Contents are not touched.
   tags: [permissions, ownership, data-directory, chown, chmod]
+  impact: change
   idempotent: true
   services: []
   not_when:

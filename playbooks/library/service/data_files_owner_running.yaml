@@ -7,6 +7,7 @@ metadata:
     were restored or copied as root. Gives files of root in its own data directory back to the user that the unit runs
     as; it is restarted only if it does not get well by itself. Contents are not touched.
   tags: [permissions, ownership, data-directory, chown, sqlite]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -43,6 +44,7 @@ parameters:
 
 diagnose:
   - name: some_of_its_data_are_roots
+    measures: true
     type: command
     argv: [find, -H, "${params.directory}", -xdev, "(", -type, d, -o, -type, f, ")", "!", -name, "lost+found", -user, root, "!", -perm, /002, "(", "!", -perm, /020, -o, -group, root, ")", -print, -quit]
     expect_exit: [0, 1]

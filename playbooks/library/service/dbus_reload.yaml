@@ -8,6 +8,7 @@ metadata:
     policy was installed. Lets dbus read its configuration again; the bus is never restarted, since
     everything on the host hangs on it.
   tags: [dbus, bus, limits]
+  impact: routine
   idempotent: true
   services: [dbus, dbus-daemon, dbus-broker]
   signature:

@@ -7,6 +7,7 @@ metadata:
     message", "Failed to write entry, ignoring", "systemd-journald.service: Watchdog timeout",
     /run/systemd/journal/socket is full. Restarts systemd-journald; services keep their log streams.
   tags: [systemd, journald, journal, logging]
+  impact: routine
   idempotent: true
   proof: proven
   services: [systemd-journald, journald, journal]
@@ -36,6 +37,7 @@ diagnose:
     expect: "result.exit == 1 ? false : null"
     reason: Where the link to it is gone, it has to be put back, and nothing restarted.
   - name: journald_is_stopped_or_gone
+    measures: true
     type: command
     argv: [ps, -C, systemd-journal, -o, "stat="]
     expect_exit: [0, 1]

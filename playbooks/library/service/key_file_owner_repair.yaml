@@ -9,6 +9,7 @@ metadata:
     file to the user that the unit runs as, or lets its group read it, and starts the service. Its
     contents stay.
   tags: [permissions, ownership, tls, key, certificate, configuration, renewal]
+  impact: change
   idempotent: true
   services: []
   not_when:

@@ -7,6 +7,7 @@ metadata:
     activate service 'org.freedesktop.login1': timed out", `loginctl` hangs. Restarts systemd-logind;
     open sessions stay.
   tags: [systemd, logind, login, dbus, session]
+  impact: routine
   idempotent: true
   proof: proven
   services: [systemd-logind, logind]
@@ -31,6 +32,7 @@ metadata:
 
 diagnose:
   - name: logind_is_stopped_or_gone
+    measures: true
     type: command
     argv: [ps, -C, systemd-logind, -o, "stat="]
     expect_exit: [0, 1]

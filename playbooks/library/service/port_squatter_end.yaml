@@ -7,6 +7,7 @@ metadata:
     nginx.service failed: result exit-code", and a forgotten `nc -l`, `socat` or `python3 -m http.server`
     listens there. Ends that program, if it serves nobody, and starts the service.
   tags: [service, port, bind, address already in use]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -7,6 +7,7 @@ metadata:
     the script is there, exit status 203 or 127. Each line of it ends with a carriage return. Takes those away, keeps the file as it
     was beside it, and starts the unit.
   tags: [script, carriage return, crlf, windows, interpreter, deploy]
+  impact: change
   idempotent: true
   proof: proven
   services: []

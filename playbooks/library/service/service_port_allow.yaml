@@ -8,6 +8,7 @@ metadata:
     A new release lost what setcap had given to the old one. Lets the unit use such ports until the next boot, and
     starts it; what its unit should say (AmbientCapabilities) is for its owners.
   tags: [port, bind, privileged, capability, setcap, deploy, permission denied]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -8,6 +8,7 @@ metadata:
     pipeline or an upload left the file with mode 644. Lets those who may read the program also run
     it, and starts the unit.
   tags: [systemd, deploy, permissions, execute, chmod]
+  impact: change
   idempotent: true
   proof: proven
   services: []

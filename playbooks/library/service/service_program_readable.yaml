@@ -8,6 +8,7 @@ metadata:
     program has its execute bit. Root unpacked the release with a strict umask (077, 027). Lets the
     group of the service read what is closed there, and starts it; nobody else gets in.
   tags: [systemd, deploy, permissions, umask, chmod, read]
+  impact: change
   idempotent: true
   proof: proven
   services: []

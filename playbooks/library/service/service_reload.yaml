@@ -7,6 +7,7 @@ metadata:
     its changed configuration. Reloads the service without dropping connections, by its systemd
     unit or the configured reload command.
   tags: [service, reload, configuration, certificate, logrotate]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

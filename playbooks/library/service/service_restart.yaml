@@ -1,12 +1,13 @@
 metadata:
   name: service_restart
-  version: "1.26.0"
+  version: "1.27.0"
   description: >
     A service hangs, has crashed or does not answer: its health check fails or times out, the
     process is gone, stopped or deadlocked, connection refused or 502 and 503 come back, and
     nothing else on the host is wrong. Restarts the service by its systemd unit or the configured
     restart command and watches until its health check holds.
   tags: [service, restart, health, hang, crash]
+  impact: routine
   idempotent: true
   proof: proven
   services: []
@@ -438,6 +439,17 @@ pre_execution_checks:
     timeout_seconds: 5
     fail_action: escalate
     reason: It is alive and blames something else; a restart would change nothing and lose what it holds.
+  - name: databases_of_the_host
+    type: metric_check
+    when: checks.?how_it_answers.?stderr.orValue('').matches('5[0-9][0-9]$')
+    series: database.connections_refused
+    condition: "true"
+    fail_action: warn
+  - name: no_database_refuses_connections
+    type: condition
+    condition: "!checks.?databases_of_the_host.?series.orValue([]).exists(s, s.value > 0.0)"
+    fail_action: escalate
+    reason: The service is running and answers with errors while a database refuses connections. A restart would not help.
   - name: its_clients_are_not_turned_away_before_it
     type: condition
     condition: >-
@@ -831,6 +843,7 @@ pre_execution_checks:
 
 steps:
   - name: give_its_log_back
+    impact: change
     type: command
     when: >-
       checks.?who_may_not_write_its_log.?stdout.orValue('').trim().matches('^[a-z_][a-z0-9_-]*$') &&
@@ -842,6 +855,7 @@ steps:
     fail_action: warn
     reason: Only where that user may put another file in its place anyway.
   - name: make_its_runtime_directory
+    impact: change
     type: command
     when: checks.?runtime_directory_that_it_misses.?stdout.orValue('').startsWith('/run/')
     argv: [systemd-tmpfiles, --create, "--prefix=${checks.runtime_directory_that_it_misses.stdout.trim()}"]
@@ -856,6 +870,7 @@ steps:
     timeout_seconds: 5
     fail_action: warn
   - name: make_it_where_nothing_declares_it
+    impact: change
     type: command
     when: steps.?whose_it_would_be.?exit.orValue(1) == 0
     argv: [mkdir, --mode=755, "${checks.runtime_directory_that_it_misses.stdout.trim()}"]
@@ -864,6 +879,7 @@ steps:
     fail_action: warn
     reason: Nobody but root can have put anything there, and each boot empties it.
   - name: give_it_to_its_user
+    impact: change
     type: command
     when: >-
       steps.?make_it_where_nothing_declares_it.?exit.orValue(1) == 0 &&
@@ -920,6 +936,7 @@ steps:
     timeout_seconds: 90
     fail_action: escalate
   - name: delete_its_old_lock
+    impact: change
     type: file
     when: checks.?who_has_its_lock_open.?exit.orValue(0) == 1 && service.lock_file.matches('^/[A-Za-z0-9_./@-]+[.](lock|lck|pid)$')
     path: ${service.lock_file}

@@ -7,6 +7,7 @@ metadata:
     connection refused. A clean-up of accounts deleted it. Makes the system user again, with the number, the group and the home that
     the last copy of the list of users has for it, so that its files are its own again, and starts the service.
   tags: [systemd, user, account, userdel, start]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -57,6 +58,7 @@ parameters:
 
 diagnose:
   - name: its_user_is_unknown
+    measures: true
     type: command
     argv: [systemctl, show, "--property=ExecMainStatus", --value, --, "${params.unit}"]
     expect: result.stdout == '217'

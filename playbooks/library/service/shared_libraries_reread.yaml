@@ -8,6 +8,7 @@ metadata:
     its place, or its directory named below /etc/ld.so.conf.d, and nobody ran ldconfig. Reads
     the directories of libraries anew, and starts the unit.
   tags: [library, shared object, ldconfig, linker, deploy, start]
+  impact: change
   idempotent: true
   proof: proven
   services: []

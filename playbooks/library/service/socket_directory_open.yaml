@@ -8,6 +8,7 @@ metadata:
     directory of the socket, or the socket itself, with chmod or chown. Gives the directory the owner and mode that
     systemd declares for it, and that each boot would give it. Nothing is restarted.
   tags: [permissions, socket, run, directory, hardening, mysql, postgresql, redis]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -7,6 +7,7 @@ metadata:
     use", though no process listens on it; its unit failed with result exit-code, and the web server before it answers 502. Deletes that file, if
     it belongs to the service's user and nobody has it open, and starts the service.
   tags: [socket, unix, stale, address already in use, crash]
+  impact: change
   idempotent: true
   proof: proven
   services: []

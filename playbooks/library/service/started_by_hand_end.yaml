@@ -7,6 +7,7 @@ metadata:
     while its health check gets errors from that copy, which lacks the settings of the unit. Ends the copy, whose
     session is over, and starts the service as its unit says.
   tags: [service, port, bind, address already in use, started by hand, orphan]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -8,6 +8,7 @@ metadata:
     failed: result exit-code, exit status 203", "status=203/EXEC", "Failed at step EXEC". Lets systemd read its units anew and
     starts the failed one.
   tags: [systemd, unit, deploy, daemon-reload]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -8,6 +8,7 @@ metadata:
     passed. Resets the failed state and its counter
     and starts the unit again.
   tags: [systemd, unit, failed, start-limit]
+  impact: routine
   idempotent: true
   proof: proven
   services: []
@@ -72,6 +73,7 @@ parameters:
 
 diagnose:
   - name: systemd_has_given_up
+    measures: true
     type: systemd_unit
     unit: ${params.unit}
     expect: >-
@@ -229,6 +231,7 @@ pre_execution_checks:
 
 steps:
   - name: make_its_runtime_directory
+    impact: change
     type: command
     when: checks.?runtime_directory_that_it_misses.?stdout.orValue('').startsWith('/run/')
     argv: [systemd-tmpfiles, --create, "--prefix=${checks.runtime_directory_that_it_misses.stdout.trim()}"]

@@ -7,6 +7,7 @@ metadata:
     ever took, and its timer waits for it to end. It waits for an answer that never comes. Ends the hung run and
     runs the job anew.
   tags: [systemd, timer, job, hang, stale, overdue]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

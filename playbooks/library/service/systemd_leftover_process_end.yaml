@@ -8,6 +8,7 @@ metadata:
     in use" and "systemd unit shop.service failed: result exit-code". Ends the leftovers within the unit's own control group, and only
     those, and starts the unit.
   tags: [systemd, leftover, orphan, port]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -8,6 +8,7 @@ metadata:
     "Changing to the requested working directory failed", "Failed to load environment files". A file was closed to it and is
     open again: "Permission denied". Its port was taken and is free: "Address already in use". Starts it once more.
   tags: [systemd, start-limit, deployment, start]
+  impact: routine
   idempotent: true
   proof: proven
   services: []

@@ -8,6 +8,7 @@ metadata:
     'service-start-limit-hit'". Clears the failed state of the service behind it and of the socket,
     and lets systemd listen again.
   tags: [systemd, socket, activation, failed]
+  impact: routine
   idempotent: true
   proof: proven
   services: []
@@ -37,6 +38,7 @@ parameters:
 
 diagnose:
   - name: the_socket_failed
+    measures: true
     type: systemd_unit
     unit: ${params.socket}
     expect: result.active_state == 'failed'

@@ -7,6 +7,7 @@ metadata:
     its data as it starts, has more of it than before, and TimeoutStartSec is over before it is ready. Gives
     it more time until the next boot, and starts it; what its unit should say is for its owners.
   tags: [systemd, start, timeout, slow, loading, recovery]
+  impact: change
   idempotent: true
   proof: proven
   services: []

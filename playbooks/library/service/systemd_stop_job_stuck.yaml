@@ -7,6 +7,7 @@ metadata:
     connection refused or no answer. Ends what is left of the unit with SIGKILL after it had its
     time, so that systemd can finish the job, and starts the service again.
   tags: [systemd, stop, timeout, hang, restart]
+  impact: change
   idempotent: true
   services: []
   not_when:
@@ -38,6 +39,7 @@ parameters:
 
 diagnose:
   - name: it_hangs_while_it_stops
+    measures: true
     type: systemd_unit
     when: has(service.unit)
     unit: ${service.unit}

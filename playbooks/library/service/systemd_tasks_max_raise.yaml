@@ -7,6 +7,7 @@ metadata:
     although the host has room, TasksCurrent equals TasksMax. Raises TasksMax of the unit until the
     next boot, so that it can fork again while its owners decide.
   tags: [systemd, cgroup, pids, tasks, limit]
+  impact: change
   idempotent: true
   services: []
   not_when:

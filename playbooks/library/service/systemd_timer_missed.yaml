@@ -7,6 +7,7 @@ metadata:
     hourly job is overdue and its result is stale. Starts the timer so that it is scheduled again
     and, if the job is overdue, runs its service once.
   tags: [systemd, timer, schedule, overdue]
+  impact: routine
   idempotent: true
   services: []
   not_when:
@@ -54,6 +55,7 @@ parameters:
 
 diagnose:
   - name: the_timer_does_not_tick
+    measures: true
     type: command
     argv: [systemctl, show, --property=ActiveState, --value, "${params.timer}"]
     expect: result.stdout in ['inactive', 'failed']

@@ -6,6 +6,7 @@ metadata:
     is masked", the unit links to /dev/null, is disabled or was stopped by hand before a piece of
     work. Nothing is started; a person confirms whether it is meant to be down and unmasks it.
   tags: [systemd, unit, masked, intent]
+  impact: change
   idempotent: true
   services: []
   signature:

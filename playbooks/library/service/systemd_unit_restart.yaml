@@ -8,6 +8,7 @@ metadata:
     users get connection refused. Looks into its journal and, unless that speaks of configuration,
     clears the failed state and starts the unit again, once.
   tags: [systemd, unit, failed, crash, restart]
+  impact: routine
   idempotent: true
   services: []
   not_when:

@@ -7,6 +7,7 @@ metadata:
     CPU, and `systemctl status` shows "(frozen)". A backup, snapshot or checkpoint that froze it did
     not thaw it again. Thaws the unit; nothing is restarted and no state is lost.
   tags: [systemd, cgroup, freezer, frozen, hang]
+  impact: routine
   idempotent: true
   services: []
   not_when:

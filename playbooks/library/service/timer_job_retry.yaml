@@ -7,6 +7,7 @@ metadata:
     each new start", and what it fetches or writes is old. Its unit says that it may be tried again. Resets the count and
     runs the job once more.
   tags: [systemd, timer, job, oneshot, retry, start-limit]
+  impact: routine
   idempotent: true
   proof: proven
   services: []
@@ -51,6 +52,7 @@ parameters:
 
 diagnose:
   - name: systemd_gave_up_on_a_job_that_may_be_tried_again
+    measures: true
     type: command
     argv: [systemctl, show, "--property=Type,ActiveState,Restart,TriggeredBy", --, "${params.unit}"]
     expect: >-

@@ -8,6 +8,7 @@ metadata:
     /run in memory. Lets systemd-tmpfiles make what tmpfiles.d declares, with owner and mode, and
     starts the service.
   tags: [systemd, tmpfiles, run, directory, socket]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -44,6 +45,7 @@ parameters:
 
 diagnose:
   - name: the_directory_is_gone
+    measures: true
     type: command
     argv: [test, -e, "${params.directory}"]
     expect_exit: 1

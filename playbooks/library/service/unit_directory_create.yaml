@@ -7,6 +7,7 @@ metadata:
     the requested working directory failed: No such file or directory", "Failed at step CHDIR", "status=200/CHDIR". A clean-up deleted its cache or its scratch directory with all that was in it. Makes the directory again for the user that
     the service runs as, and starts it. One that may have held data is left to a person.
   tags: [systemd, directory, cache, missing, start, sandbox]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -7,6 +7,7 @@ metadata:
     connection refused. The override lacks the empty ExecStart= line that takes the former command away. Puts that line in, so that
     the new command holds, and starts the service.
   tags: [systemd, override, drop-in, ExecStart, bad-setting]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -6,6 +6,7 @@ metadata:
     utilization of the OSDs is uneven. Once a person agrees, looks at what a reweight by utilization
     would do, lowers the weight of the fullest OSDs by small steps and checks that no OSD is full.
   tags: [ceph, osd, nearfull, capacity, rebalance]
+  impact: change
   idempotent: true
   services: [ceph]
   not_when:

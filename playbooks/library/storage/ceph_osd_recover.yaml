@@ -6,6 +6,7 @@ metadata:
     down", degraded placement groups, the ceph-osd daemon crashed or was killed. Keeps the cluster
     from moving data for the time being, starts the daemon again and checks that it is up and in.
   tags: [ceph, osd, down, restart]
+  impact: change
   idempotent: true
   services: [ceph]
   not_when:

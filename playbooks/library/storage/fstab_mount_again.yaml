@@ -9,6 +9,7 @@ metadata:
     says, unless something lies in the directory or somebody is at work, and checks that its service is
     well again.
   tags: [mount, fstab, disk, unmounted, data]
+  impact: change
   idempotent: true
   proof: proven
   services: []

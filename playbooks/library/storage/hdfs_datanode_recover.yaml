@@ -7,6 +7,7 @@ metadata:
     failed heartbeat. Starts the daemon again and checks that it registers and that no block is
     missing.
   tags: [hdfs, hadoop, datanode, dead, restart]
+  impact: routine
   idempotent: true
   services: [hdfs, hadoop]
   not_when:

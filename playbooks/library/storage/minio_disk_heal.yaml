@@ -7,6 +7,7 @@ metadata:
     Checks that the cluster has its write quorum and that drives are back, starts healing and checks
     that the health endpoint stays good.
   tags: [minio, drive, offline, heal, object-storage]
+  impact: change
   idempotent: true
   services: [minio]
   not_when:

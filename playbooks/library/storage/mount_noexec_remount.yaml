@@ -7,6 +7,7 @@ metadata:
     file has its execute bit. Somebody, or a script that hardens hosts, remounted it with noexec, which fstab does not ask
     for. Lets programs be run from it again, and starts the service.
   tags: [mount, noexec, remount, permission denied, execute]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -7,6 +7,7 @@ metadata:
     state D. Checks that the server answers, detaches the dead mount lazily, mounts it anew as fstab
     says and proves that it can be listed.
   tags: [nfs, mount, stale, network]
+  impact: change
   idempotent: true
   services: [nfs]
   not_when:

@@ -6,6 +6,7 @@ metadata:
     DegradedArray or Fail, /proc/mdstat shows [U_]. Once a person agrees and the member's device is
     sound, or a spare is named, puts it into the array again and checks that the rebuild goes on.
   tags: [raid, mdadm, md, degraded, rebuild]
+  impact: change
   idempotent: true
   services: [mdadm, raid]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     what is left of the mount, mounts it anew as fstab or its unit says and checks that it can be
     listed.
   tags: [fuse, mount, stale, sshfs, s3fs]
+  impact: change
   idempotent: true
   services: [sshfs, s3fs, gcsfuse, rclone, glusterfs]
   not_when:

@@ -7,6 +7,7 @@ metadata:
     response to IO failures". Once a person agrees, brings the device online, clears the error
     counters and checks that the pool resilvers without new errors.
   tags: [zfs, zpool, degraded, suspended, resilver]
+  impact: change
   idempotent: true
   services: [zfs]
   not_when:

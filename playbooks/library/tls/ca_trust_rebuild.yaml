@@ -10,6 +10,7 @@ metadata:
     /etc/ssl/certs/ca-certificates.crt", and no TLS client on the host works. Builds the bundle anew from what the
     host was told to trust.
   tags: [tls, ca, trust, bundle, certificate]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -43,6 +44,7 @@ parameters:
 
 diagnose:
   - name: one_that_is_to_be_trusted_is_not
+    measures: true
     type: command
     argv: [find, -L, /etc/ssl/certs/ca-certificates.crt, /usr/local/share/ca-certificates, -type, f, "(", -path, /etc/ssl/certs/ca-certificates.crt,
       -exec, awk, "${params.is_cut_off}", "{}", ";", -printf, "cut off %p\\n", -quit, ")", -o,

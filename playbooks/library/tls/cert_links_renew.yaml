@@ -8,6 +8,7 @@ metadata:
     files that somebody cleaned up, while the renewed certificate and its key lie in the archive. Lets the links
     lead to the newest complete pair, as certbot does after a renewal, and starts the server.
   tags: [tls, ssl, certificate, letsencrypt, certbot, symlink, dangling]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -45,6 +46,7 @@ parameters:
 
 diagnose:
   - name: links_to_a_certificate_lead_nowhere
+    measures: true
     type: command
     argv: [find, -L, /etc/letsencrypt/live, -mindepth, "2", -maxdepth, "2", -type, l, -name, "*.pem", -print, -quit]
     expect_exit: [0, 1]

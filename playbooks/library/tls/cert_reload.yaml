@@ -8,6 +8,7 @@ metadata:
     Compares what is shown with what is on disk, or finds one that was put there since the server
     last read its files, reloads the server, and checks that new connections get the new certificate.
   tags: [tls, ssl, certificate, expired, reload, renewed]
+  impact: routine
   idempotent: true
   proof: proven
   services: []
@@ -455,6 +456,7 @@ pre_execution_checks:
 
 steps:
   - name: write_its_pid_file_anew
+    impact: change
     type: command
     when: checks.?its_main_process.?main_pid.orValue(0) > 0
     argv: [awk, "BEGIN { print ARGV[2] > ARGV[1] }", "${checks.where_its_pid_is_kept.stdout.trim()}", "${checks.its_main_process.main_pid}"]

@@ -8,6 +8,7 @@ metadata:
     certificate is for the same name and good for long, has the server read it, and checks what new
     connections get.
   tags: [tls, ssl, certificate, expiry, renewal, certbot, acme]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -72,6 +73,7 @@ parameters:
 
 diagnose:
   - name: probe_the_certificate_on_disk_is_about_to_expire
+    measures: true
     type: command
     when: params.certificate != 'none'
     argv: [openssl, x509, -noout, -checkend, "${params.min_days * 86400}", -in, "${params.certificate}"]

@@ -7,6 +7,7 @@ metadata:
     authority. What made it fail may have passed, so that the job is run once more; its client renews only
     what is due.
   tags: [tls, certificate, renewal, certbot, acme, timer]
+  impact: routine
   idempotent: true
   proof: proven
   services: []
@@ -47,6 +48,7 @@ diagnose:
       params.unit.matches('(?i)(^|[^a-z])(certbot|acme([.]sh|-client)?|lego|dehydrated|letsencrypt|getssl|simp_le)([^a-z]|$)') ||
       params.unit.matches('(?i)(renew[^.]*(cert|tls|ssl)|(cert|tls|ssl)[^.]*renew)')
   - name: a_job_has_failed
+    measures: true
     type: command
     argv: [systemctl, show, "--property=Type,ActiveState,Transient", --, "${params.unit}"]
     expect: result.stdout.contains('Type=oneshot') && result.stdout.contains('ActiveState=failed') && result.stdout.contains('Transient=no')

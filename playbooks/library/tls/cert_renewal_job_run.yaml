@@ -6,6 +6,7 @@ metadata:
     that renews certificates which did not run: its timer was stopped, or the host was off at that hour.
     Runs the job once, lets the server read the new certificate, and starts the timer again.
   tags: [tls, certificate, expired, renewal, timer, overdue]
+  impact: change
   idempotent: true
   proof: proven
   services: []

@@ -6,6 +6,7 @@ metadata:
     and neither an authority nor a renewal job stands behind it that could send a new one. Signs it again with its own
     key, for the same names, has nginx or Apache read it, and watches until the check that told is content.
   tags: [tls, ssl, certificate, self-signed, expired, renewal]
+  impact: change
   idempotent: true
   proof: proven
   services: []
@@ -74,6 +75,7 @@ parameters:
 
 diagnose:
   - name: an_expired_one_was_signed_by_itself
+    measures: true
     type: command
     when: params.places != []
     argv: [find, "${params.places}", -maxdepth, "3", "(", -type, d, "(", "!", -user, root, -o, -perm, /022, ")", -prune, ")", -o, "!", -path, "/etc/ssl/certs/*", "${params.expired_and_self_signed}", -quit]

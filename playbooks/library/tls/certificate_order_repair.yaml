@@ -8,6 +8,7 @@ metadata:
     health check gets "connection refused". The new certificate and those of its authority were put into one file in the
     wrong order, or without the end of a line between them. Sets them in order, tests the configuration and starts the server.
   tags: [tls, certificate, chain, bundle, order, intermediate, renewal]
+  impact: change
   idempotent: true
   proof: proven
   services: [nginx, haproxy]

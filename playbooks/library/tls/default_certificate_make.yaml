@@ -8,6 +8,7 @@ metadata:
     or the host was made from an image without them. Makes both anew with make-ssl-cert and starts the service. It is
     self-signed and was never one that clients check.
   tags: [tls, ssl, certificate, snakeoil, missing, postgresql]
+  impact: change
   idempotent: true
   proof: proven
   services: []

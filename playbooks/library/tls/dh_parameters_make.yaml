@@ -7,6 +7,7 @@ metadata:
     result exit-code, and its health check gets "connection refused". The site was moved or restored without it, or somebody
     cleaned up. They are no secret and belong to no certificate: writes those of RFC 7919 into that file, and starts the server.
   tags: [tls, ssl, dhparam, diffie-hellman, missing, nginx, haproxy]
+  impact: change
   idempotent: true
   proof: proven
   services: [nginx, haproxy]

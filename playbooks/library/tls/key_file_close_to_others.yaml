@@ -7,6 +7,7 @@ metadata:
     open", "permissions on the keyfile are too open". A renewal or a copy left the new key with the
     usual mode. Closes this one file to all but its owner and starts the service.
   tags: [tls, ssl, key, permissions, chmod]
+  impact: change
   idempotent: true
   proof: proven
   services: [postgresql, mongodb, ssh, sshd]

@@ -8,6 +8,7 @@ metadata:
     open", "This private key will be ignored". The file was copied or restored with another mode, and the client ignores
     it since. Closes this one file to all but its owner and runs the job again.
   tags: [postgresql, mariadb, ssh, password, pgpass, my.cnf, permissions, chmod, backup, dump]
+  impact: change
   idempotent: true
   proof: proven
   services: []

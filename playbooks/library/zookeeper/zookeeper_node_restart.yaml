@@ -7,6 +7,7 @@ metadata:
     one member less. Starts this server again by its unit or command and waits until it is
     leader, follower or standalone and serves requests.
   tags: [zookeeper, ensemble, restart, down]
+  impact: routine
   idempotent: true
   services: [zookeeper]
   not_when:

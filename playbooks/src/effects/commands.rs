@@ -108,9 +108,10 @@ fn of_program(path: &str, arguments: &[&str]) -> Vec<Effect> {
             let verbs = arguments.iter();
             verbs.filter_map(|v| on(v, Target::Service)).collect()
         }
-        ("docker" | "podman" | "crictl", _) => {
+        ("docker" | "podman" | "crictl", [.., name]) => {
+            let target = Target::Container(path.to_owned(), (*name).to_owned());
             let verbs = arguments.iter().take(2);
-            verbs.filter_map(|v| on(v, Target::Unknown)).collect()
+            verbs.filter_map(|v| on(v, target.clone())).collect()
         }
         ("kill" | "pkill" | "killall" | "fuser", _) => kill(program, arguments),
         ("ifup", [.., name])
