@@ -271,6 +271,9 @@ impl Inner {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             host: self.host.clone(),
             environment: self.config.node.environment.clone(),
+            mode: self.config.decision.mode(),
+            mode_note: (self.config.decision.predates_modes)
+                .then(|| crate::daemon::INHERITED_MODE.into()),
             node: self.key.node_id(),
             started_at: self.started_at,
             uptime_seconds: self.started.elapsed().as_secs(),

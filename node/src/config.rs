@@ -1,6 +1,7 @@
 //! A node's configuration: one TOML file, every field with a default, unknown fields refused.
 
 mod instances;
+mod safety;
 mod software;
 mod units;
 mod upstreams;
@@ -11,7 +12,7 @@ use hale_baseline::BaselineConfig;
 use hale_decision::autonomy::{Autonomy, Rule};
 use hale_executor::config::{DatabaseConfig, ExecutorConfig};
 use hale_model::ledger::MAX_SERVICES;
-use hale_model::{HostName, ServiceName};
+use hale_model::{HostName, NodeMode, ServiceName};
 use hale_telemetry::config::{
     DirectoryConfig, HealthConfig, LogConfig, ServiceConfig, TelemetryConfig,
 };
@@ -46,6 +47,10 @@ pub(crate) struct Config {
     pub(crate) secrets: BTreeMap<String, SecretSource>,
     /// Who is told.
     pub(crate) notify: NotifyConfig,
+    /// The limits on unattended runs.
+    pub(crate) breakers: safety::BreakersConfig,
+    /// What is redacted in addition to the built-in rules.
+    pub(crate) redaction: safety::RedactionConfig,
 }
 
 /// Who the node is and where it answers.
@@ -120,6 +125,11 @@ impl Default for ClusterConfig {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct DecisionConfig {
+    /// The ceiling on what the node does unattended, if the operator has set one.
+    pub(crate) mode: Option<NodeMode>,
+    /// Whether the data directory was written by 0.5.0 and has never had a mode.
+    #[serde(skip)]
+    pub(crate) predates_modes: bool,
     /// From this confidence on Hale acts alone.
     pub(crate) execute_at: f64,
     /// From this confidence on it asks a human.
@@ -137,6 +147,8 @@ pub(crate) struct DecisionConfig {
 impl Default for DecisionConfig {
     fn default() -> Self {
         Self {
+            mode: None,
+            predates_modes: false,
             execute_at: 0.90,
             ask_at: 0.70,
             learn_first: Span::secs(600),
@@ -148,6 +160,16 @@ impl Default for DecisionConfig {
 }
 
 impl DecisionConfig {
+    /// Returns the mode in effect.
+    pub(crate) fn mode(&self) -> NodeMode {
+        let default = if self.predates_modes {
+            NodeMode::Auto
+        } else {
+            NodeMode::Safe
+        };
+        self.mode.unwrap_or(default)
+    }
+
     fn check(&self) -> Result<(), ConfigError> {
         let are_sound = |execute_at: f64, ask_at: f64| {
             (0.0..=1.0).contains(&ask_at) && (ask_at..=1.0).contains(&execute_at)
@@ -341,6 +363,9 @@ impl Config {
         self.telemetry.validate().map_err(ConfigError::Telemetry)?;
         self.baseline.check().map_err(ConfigError::Baseline)?;
         self.decision.check()?;
+        self.breakers.check()?;
+        self.executor.max_hosts_percent = Some(self.breakers.hosts_percent);
+        self.redaction.compile()?;
         if !["error", "warn", "info", "debug", "trace"].contains(&self.node.log_level.as_str()) {
             return Err(field(
                 "node.log_level",
@@ -488,6 +513,12 @@ impl Config {
                 Some(_) => Err(field(at(fact), "it must be a text in quotes")),
             };
             text("software")?;
+            if facts.get("keep_running").is_some_and(|v| !v.is_boolean()) {
+                return Err(field(
+                    at("keep_running"),
+                    "write true or false, without quotes",
+                ));
+            }
             for command in ["restart_command", "reload_command"] {
                 let fine = |v: &Value| {
                     v.as_array()
@@ -628,5 +659,9 @@ mod tests {
         assert!(error("[decision]\nask_at = 0.95").contains("ask_at"));
         assert!(error("[services.shop]\nrestart_command = \"sh -c x\"").contains("write a list"));
         assert!(error("[secrets.db]\n").contains("env"));
+        assert!(error("[decision]\nmode = \"on\"").contains("`observe`"));
+        assert!(error("[services.shop]\nkeep_running = \"yes\"").contains("true or false"));
+        assert!(error("[breakers]\nhosts_percent = 0").contains("from 1 to 100"));
+        assert!(error("[redaction]\npatterns = [\"(\"]").contains("redaction.patterns"));
     }
 }

@@ -25,6 +25,10 @@ use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
+/// Why a node is in `auto` mode without being told to.
+pub(crate) const INHERITED_MODE: &str = "the data directory was written by 0.5.0, so the mode stays \
+    `auto` until `[decision] mode` or `--mode` sets one";
+
 /// What the command line says beyond the configuration.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Overrides {
@@ -33,6 +37,7 @@ pub(crate) struct Overrides {
     pub(crate) listen: Option<SocketAddr>,
     pub(crate) interval: Option<hale_telemetry::Span>,
     pub(crate) host: Option<String>,
+    pub(crate) mode: Option<hale_model::NodeMode>,
     pub(crate) bind: Option<SocketAddr>,
     pub(crate) advertise: Option<SocketAddr>,
     pub(crate) zone: Option<String>,
@@ -121,6 +126,7 @@ pub(crate) fn configured(overrides: Overrides) -> Result<Config, NodeError> {
     if let Some(interval) = overrides.interval {
         config.telemetry.interval = interval;
     }
+    config.decision.mode = overrides.mode.or(config.decision.mode);
     let cluster = &mut config.cluster;
     cluster.bind = overrides.bind.or(cluster.bind);
     cluster.advertise = overrides.advertise.or(cluster.advertise);
@@ -314,10 +320,17 @@ struct Node {
 }
 
 impl Node {
-    async fn start(config: Config, token: Option<JoinToken>) -> Result<Self, NodeError> {
+    async fn start(mut config: Config, token: Option<JoinToken>) -> Result<Self, NodeError> {
         let (data, data_dir, key, host) = prepared(&config)?;
         if data.has_left() {
             return Err(NodeError::Removed(data_dir));
+        }
+        config.redaction.compile()?.install();
+        config.decision.predates_modes = data.predates_modes() && config.decision.mode.is_none();
+        if config.decision.predates_modes {
+            tracing::warn!("{INHERITED_MODE}");
+        } else if let Err(error) = data.adopt_modes() {
+            tracing::warn!(%error, "the mode will be `auto` again if its setting is removed");
         }
         let ballast = Ballast::keep(&data_dir);
         let api_token = data.token()?;

@@ -14,6 +14,9 @@ use std::time::{Duration, Instant};
 /// moment between its fork and its exec; on a busy host that is no short one.
 const LOCK_PATIENCE: Duration = Duration::from_secs(1);
 
+/// An empty file that every data directory has, except one that 0.5.0 wrote.
+const SAFE_BY_DEFAULT: &str = "safe-by-default";
+
 /// Why the data directory can't be used.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum IdentityError {
@@ -78,7 +81,11 @@ impl DataDir {
             match lock.try_lock() {
                 Ok(()) => {
                     let path = path.to_owned();
-                    return Ok(Self { path, _lock: lock });
+                    let data = Self { path, _lock: lock };
+                    if !data.join("cluster.id").exists() {
+                        data.adopt_modes()?;
+                    }
+                    return Ok(data);
                 }
                 Err(fs::TryLockError::WouldBlock) if began.elapsed() < LOCK_PATIENCE => {
                     std::thread::park_timeout(Duration::from_millis(20));
@@ -88,6 +95,19 @@ impl DataDir {
                 }
                 Err(fs::TryLockError::Error(e)) => return Err(at(&lock_path)(e)),
             }
+        }
+    }
+
+    /// Returns whether 0.5.0 wrote the directory and no mode has been set since.
+    pub(crate) fn predates_modes(&self) -> bool {
+        !self.join(SAFE_BY_DEFAULT).exists()
+    }
+
+    /// Makes `safe` the directory's default mode.
+    pub(crate) fn adopt_modes(&self) -> Result<(), IdentityError> {
+        match self.predates_modes() {
+            true => write_private(&self.join(SAFE_BY_DEFAULT), b""),
+            false => Ok(()),
         }
     }
 

@@ -6,10 +6,12 @@ use crate::config::Config;
 use crate::library::Library;
 use hale_consensus::Ledger;
 use hale_consensus::ledger::RULES_WITH_LEVELS;
-use hale_decision::autonomy::{self, Level, Origin, Place};
+use hale_decision::autonomy::{self, Autonomy, Level, Origin, Place, Rule};
 use hale_decision::confidence::Policy;
+use hale_executor::actions::guards::Permit;
 use hale_model::ledger::{History, LEVEL_SCHEMA, LevelChange};
-use hale_model::{PlaybookName, ServiceName, Timestamp};
+use hale_model::{NodeMode, PlaybookName, ServiceName, Timestamp};
+use hale_playbooks::Impact;
 
 /// What levels follow from, as of one moment.
 #[derive(Clone, Copy)]
@@ -48,15 +50,14 @@ impl Levels<'_> {
         service: Option<&ServiceName>,
     ) -> (Level, Policy) {
         let decision = &self.config.decision;
-        let place = Place {
-            playbook: playbook.as_str(),
-            service: service.map(ServiceName::as_str),
-            environment: self.environment(),
-        };
-        let ruled = autonomy::ruled(&decision.rules, &place);
+        let ruled = autonomy::ruled(&decision.rules, &self.place(playbook, service));
         let (level, why) = match ruled.level {
             Some(level) => (level, "by the operator's rule".to_owned()),
-            None => self.in_force(playbook, service),
+            None => self.within_safe_mode(playbook, service),
+        };
+        let (level, why) = match decision.mode() {
+            NodeMode::Ask if level > Level::Ask => (Level::Ask, "the node is in `ask` mode".into()),
+            _ => (level, why),
         };
         let execute = ruled.execute_at.unwrap_or(decision.execute_at);
         let frozen = self.ledger.frozen();
@@ -68,9 +69,68 @@ impl Levels<'_> {
             root_cause_after: decision.autonomy.root_cause_after,
             learn_first_seconds: decision.learn_first.0.as_secs(),
             frozen: frozen.map(|f| format!("{}, by {}", f.reason, f.by)),
+            needs_measurement: self
+                .library
+                .get(playbook)
+                .is_none_or(|k| k.origin() != Origin::Own),
             ..Policy::default()
         };
         (level, policy)
+    }
+
+    /// Returns what the guards allow a playbook to do without approval.
+    pub(crate) fn permit(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> Permit {
+        let (decision, place) = (&self.config.decision, self.place(playbook, service));
+        let is_ruled = autonomy::ruled(&decision.rules, &place).level == Some(Level::Auto);
+        let names_it = |rule: &Rule| {
+            rule.fits(&place)
+                && rule.playbook.as_deref() == Some(playbook.as_str())
+                && rule.level == Some(Level::Auto)
+        };
+        Permit {
+            mode: decision.mode(),
+            // A `change` playbook reaches the guards unattended only with the level to run.
+            may_change: decision.mode() == NodeMode::Auto || is_ruled || self.is_change(playbook),
+            may_reverse: is_ruled && decision.rules.iter().any(names_it),
+        }
+    }
+
+    fn place<'a>(
+        &'a self,
+        playbook: &'a PlaybookName,
+        service: Option<&'a ServiceName>,
+    ) -> Place<'a> {
+        Place {
+            playbook: playbook.as_str(),
+            service: service.map(ServiceName::as_str),
+            environment: self.environment(),
+        }
+    }
+
+    fn is_change(&self, playbook: &PlaybookName) -> bool {
+        let known = self.library.get(playbook);
+        known.is_some_and(|k| k.playbook.effective_impact() == Impact::Change)
+    }
+
+    /// Below `auto` mode, a change runs unattended only after it has resolved incidents on the service.
+    fn within_safe_mode(
+        &self,
+        playbook: &PlaybookName,
+        service: Option<&ServiceName>,
+    ) -> (Level, String) {
+        let (level, why) = self.in_force(playbook, service);
+        if level < Level::Auto
+            || self.config.decision.mode() == NodeMode::Auto
+            || !self.is_change(playbook)
+        {
+            return (level, why);
+        }
+        let from_ask = Autonomy {
+            new: Level::Ask,
+            ..self.config.decision.autonomy
+        };
+        let (level, why) = autonomy::level(&from_ask, Origin::Own, self.history(playbook, service));
+        (level, format!("a change in `safe` mode, {why}"))
     }
 
     /// The promotions and demotions of a playbook that its evidence calls for, and that are not signed.

@@ -119,6 +119,7 @@ fn configured(args: NodeArgs, globals: &Globals) -> Result<config::Config, daemo
         listen: args.listen,
         interval: args.interval,
         host: args.host,
+        mode: args.mode,
         bind: args.bind,
         advertise: args.advertise,
         zone: args.zone,

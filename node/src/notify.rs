@@ -8,6 +8,7 @@ use crate::config::NotifyConfig;
 use hale_model::execution::OutcomeStatus;
 use hale_model::ledger::{Approval, EntryRef, Note};
 use hale_model::record::Record;
+use hale_model::{HostName, PlaybookName};
 use reqwest::{StatusCode, header};
 use serde_json::json;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -93,6 +94,17 @@ impl Notifier {
         self.tell(|| text_of_approval(approval));
     }
 
+    /// The circuit breaker on the share of a service's hosts delays a run.
+    pub(crate) fn tripped(&self, host: &HostName, playbook: &PlaybookName, limit: &str) {
+        self.tell(|| {
+            let (host, playbook) = (escaped(host.as_str()), escaped(playbook.as_str()));
+            cut(format!(
+                "⏸ *Circuit breaker tripped*: {playbook} on {host} waits for other hosts\nThe limit is {}. Next: `hale leases`",
+                escaped(limit)
+            ))
+        });
+    }
+
     /// A root-cause note was opened.
     pub(crate) fn noted(&self, note: &Note) {
         self.tell(|| text_of_note(note));
@@ -100,7 +112,11 @@ impl Notifier {
 
     /// A record is on the chain, or (without an entry) waits for the ledger.
     pub(crate) fn recorded(&self, record: &Record, entry: Option<&EntryRef>) {
-        if is_worth_telling(record.outcome.status) {
+        // A run that a guard stopped for approval is followed by the request, which notifies.
+        let is_followed = record.outcome.status == OutcomeStatus::Escalated
+            && record.decision.approval_required
+            && record.decision.execution_mode == "autonomous";
+        if is_worth_telling(record.outcome.status) && !is_followed {
             self.tell(|| text_of_record(record, entry));
         }
     }

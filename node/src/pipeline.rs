@@ -5,6 +5,8 @@ mod earning;
 mod news;
 mod notes;
 mod reload;
+mod resolving;
+mod safety;
 mod unrun;
 
 use crate::config::Config;
@@ -106,6 +108,8 @@ struct Line {
     secrets: Secrets,
     notifier: Notifier,
     unrun: Unrun,
+    resolving: resolving::Resolving,
+    safety: safety::Safety,
     untold: earning::Untold,
     /// When playbooks got the text that they have, if since the start. Held to replace the library and to
     /// hand on a decision, so that none runs another text than was decided on.
@@ -134,6 +138,8 @@ impl Pipeline {
             secrets,
             notifier: notifier.clone(),
             unrun: Unrun::default(),
+            resolving: resolving::Resolving::default(),
+            safety: safety::Safety::default(),
             untold: earning::Untold::default(),
             replaced: tokio::sync::Mutex::default(),
         });
@@ -219,6 +225,7 @@ impl Line {
 
     async fn take_batch(self: Arc<Self>, batch: Batch) {
         self.parts.memory.round(&batch, METRICS_SERIES);
+        self.safety.observe(&batch);
         let observe = |reply| hale_baseline::actor::Message::Observe(Box::new(batch), reply);
         if self.slots.baseline.ask(HAND_ON, observe).await.is_none() {
             tracing::warn!("a round was not taken by the baselines");
@@ -271,7 +278,11 @@ impl Line {
                         line.levels(|levels| levels.history(&playbook, service.as_ref()))
                     }),
                     policy: through(&line, |line, asked: PolicyAsked| async move {
-                        line.levels(|levels| levels.of(&asked.playbook, asked.service.as_ref()).1)
+                        let service = asked.service.as_ref();
+                        let mut policy = line.levels(|l| l.of(&asked.playbook, service).1);
+                        let checks = service.and_then(|service| line.safety.checks(service));
+                        policy.checks_pass = checks.is_some_and(|c| c.failing_at.is_none());
+                        policy
                     }),
                     diagnose: through(&line, Self::diagnose),
                     consumers: through(&line, Self::consumers),
@@ -313,7 +324,8 @@ impl Line {
                 tracing::info!(incident = %incident.id, "its signals are normal again");
                 self.parts.feed.tell(telling::resolved(&incident));
                 self.not_normal(&incident, incident.opened_at, incident.updated_at);
-                let seen = self.unrun.resolved(&incident.id);
+                let mut seen = self.unrun.resolved(&incident.id);
+                seen.extend(self.resolving.resolved(&incident.id, crate::answers::now()));
                 self.tell_seen(seen);
                 self.slots
                     .executor
@@ -360,6 +372,13 @@ impl Line {
             confidence = decision.confidence.total,
             "{}", decision.rationale
         );
+        let checks = incident
+            .service
+            .as_ref()
+            .and_then(|s| self.safety.checks(s));
+        if checks.is_some_and(|c| c.failing_at.is_some()) {
+            self.resolving.forget(&incident.id);
+        }
         self.note_unrun(&incident, &decision);
         self.open_note(&incident, &decision);
         let decided =
@@ -385,7 +404,12 @@ impl Line {
             return Vec::new();
         };
         let ask = |reply| hale_telemetry::Message::TopConsumers(query, reply);
-        self.slots.telemetry.ask(ASK, ask).await.unwrap_or_default()
+        let mut consumers = self.slots.telemetry.ask(ASK, ask).await.unwrap_or_default();
+        for consumer in &mut consumers {
+            hale_model::redact::in_place(&mut consumer.name);
+            hale_model::redact::in_place(&mut consumer.text);
+        }
+        consumers
     }
 
     // executor → audit
@@ -413,7 +437,8 @@ impl Line {
 
     fn executor_ports(self: &Arc<Self>) -> executor::Ports {
         executor::Ports {
-            ledger: through(self, Self::propose),
+            guards: self.guard_ports(),
+            ledger: through(self, Self::propose_for_run),
             journal: through(self, |line, write: JournalWrite| async move {
                 let put = write
                     .put
@@ -508,9 +533,10 @@ impl Line {
     }
 
     async fn take_finished(self: Arc<Self>, finished: Finished) -> Result<(), String> {
-        let seen = self.unrun.finished(&finished.report);
+        let seen = self.seen_in(&finished.report).await;
         let id = finished.report.incident.id.clone();
         match finished.report.outcome.status {
+            _ if finished.report.continues_as_approval() => {}
             OutcomeStatus::Success => {
                 let succeeded = hale_decision::actor::Message::Succeeded(id);
                 self.slots.decision.tell(succeeded);

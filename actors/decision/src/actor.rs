@@ -570,7 +570,8 @@ impl State {
             return;
         }
         let only_deviates = may_pass(&decided.incident);
-        let may_pass = only_deviates && confidence::is_a_guess(&decided.decision);
+        let may_pass = only_deviates && confidence::is_a_guess(&decided.decision)
+            || ripeness.is_contradicted && passing::is_only_logged(&decided.incident);
         let is_another_mended = self.is_another_mended(&decided);
         let fills = only_deviates || is_filling(&decided.incident);
         let is_declined = self.known.is_declined(&id);

@@ -38,6 +38,8 @@ pub struct Entry {
     pub ripening: Vec<String>,
     /// The names of its probes that find the fault itself.
     pub decisive: Vec<String>,
+    /// The names of its probes that measure the fault without reading log text.
+    pub measuring: Vec<String>,
     /// Whether its first step restarts the unit of the incident's service.
     pub begins_with_a_restart: bool,
     /// Whether it stands for "hand it to a person".
@@ -95,6 +97,7 @@ impl From<&Playbook> for Entry {
             has_probes: true,
             ripening: probes(p, |probe| probe.ripens),
             decisive: probes(p, |probe| probe.weight == Weight::Decisive),
+            measuring: probes(p, |probe| probe.measures),
             begins_with_a_restart: p.steps.first().is_some_and(restarts_its_service),
             is_person: false,
         }
@@ -132,6 +135,7 @@ impl Entry {
             has_probes: false,
             ripening: vec![],
             decisive: vec![],
+            measuring: vec![],
             begins_with_a_restart: false,
             is_person: false,
         }

@@ -61,6 +61,10 @@ pub struct Policy {
     pub learn_first_seconds: u64,
     /// Why the cluster is frozen, if it is.
     pub frozen: Option<String>,
+    /// Whether the playbook runs unattended only if the fault was measured, as built-in ones do.
+    pub needs_measurement: bool,
+    /// Whether the service has health checks and all of them pass.
+    pub checks_pass: bool,
 }
 
 impl Default for Policy {
@@ -74,6 +78,8 @@ impl Default for Policy {
             root_cause_after: 10,
             learn_first_seconds: 600,
             frozen: None,
+            needs_measurement: false,
+            checks_pass: false,
         }
     }
 }
@@ -261,6 +267,21 @@ pub fn hold_to(decision: &mut Decision, policy: &Policy) {
 pub fn asks_for_the_cause(decision: &Decision) -> bool {
     let mut held_back = decision.gates.iter().filter(|g| !g.passed);
     decision.route == Route::Ask && held_back.any(|g| g.name == gates::ROOT_CAUSE)
+}
+
+/// Returns whether log lines read like a known fault that nothing measured confirms, while the
+/// service's health checks pass. A client can cause that with the text of a request.
+pub fn is_contradicted(grounds: &Grounds<'_>) -> bool {
+    let is_imitated = grounds
+        .ranking
+        .playbooks
+        .iter()
+        .any(|c| c.evidence.logs > 0);
+    let policy = grounds.policy;
+    policy.needs_measurement
+        && policy.checks_pass
+        && is_imitated
+        && gates::measurement(grounds).is_none()
 }
 
 /// Whether no playbook fits, or the host does not bear out the one that would be asked for.

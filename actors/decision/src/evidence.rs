@@ -5,9 +5,10 @@
 use crate::catalogue::Entry;
 use crate::log_pattern::Lines;
 use crate::products;
-use crate::query::Query;
+use crate::query::{Moved, Query};
 use crate::words;
-use hale_model::{Finding, Severity};
+use hale_model::{Finding, SeriesKey, Severity};
+use hale_playbooks::SeriesPattern;
 
 /// Log-likelihood ratios: how many times likelier, as a power of e, an observation is when the
 /// playbook fits than when it does not. Set by judgement, on the careful side (a matched log line
@@ -52,6 +53,8 @@ pub struct Evidence {
     pub probes: f64,
     /// Whether one that all but settles it speaks against it.
     pub is_refuted: bool,
+    /// One of its series that is not derived from logs moved the right way.
+    pub has_measured_series: bool,
 }
 
 impl Evidence {
@@ -134,13 +137,15 @@ fn for_entry(query: &Query, lines: &Lines<'_>, entry: &Entry) -> Evidence {
     if !query.is_live || entry.is_person {
         return Evidence::default();
     }
-    let series = entry.series.iter().filter(|pattern| {
-        query.moved.iter().any(|m| {
-            m.severity >= Severity::Warning
-                && glob_match::glob_match(&pattern.metric, &m.metric)
-                && Entry::is_direction(pattern, m.direction)
-        })
-    });
+    let fits = |pattern: &SeriesPattern, m: &Moved| {
+        m.severity >= Severity::Warning
+            && glob_match::glob_match(&pattern.metric, &m.metric)
+            && Entry::is_direction(pattern, m.direction)
+    };
+    let series = entry.series.iter();
+    let series = series.filter(|pattern| query.moved.iter().any(|m| fits(pattern, m)));
+    let is_measured = |m: &&Moved| !SeriesKey::is_derived_from_logs(&m.metric);
+    let mut measured = query.moved.iter().filter(is_measured);
     let logs = entry.logs.iter().filter(|pattern| pattern.is_in(lines));
     let (series, logs) = (count(series), count(logs));
     // A service's name or a consumer is no evidence alone: it only confirms what was observed.
@@ -150,6 +155,8 @@ fn for_entry(query: &Query, lines: &Lines<'_>, entry: &Entry) -> Evidence {
         logs,
         service: is_observed && is_for_service(query, entry),
         consumer: is_observed && is_about_consumer(query, entry),
+        has_measured_series: series > 0
+            && measured.any(|m| entry.series.iter().any(|p| fits(p, m))),
         ..Evidence::default()
     }
 }

@@ -11,7 +11,7 @@ mod shared;
 
 use crate::config::ExecutorConfig;
 use crate::grants::Grants;
-use crate::journal::{Asked, Finished, JournalWrite};
+use crate::journal::{Asked, Finished, Intent, JournalWrite};
 use crate::run::{Event, Progress, Running, Setup};
 use driver::Handle;
 use hale_model::ledger::{Answer, Approval, Command, Lease, LedgerError, Refusal};
@@ -63,6 +63,8 @@ pub struct Ports {
     pub secrets: Port<String, Result<String, String>>,
     /// The host's tags as they are now.
     pub tags: Port<(), BTreeMap<String, String>>,
+    /// What the guards ask.
+    pub guards: crate::actions::guards::Ports,
 }
 
 /// What the actor is given.
@@ -109,8 +111,8 @@ pub enum Message {
     /// The ledger granted this node a lease.
     Granted(Box<Lease>),
     /// A run is over and handed over, and has closed its grant or knew of none: from the actor to
-    /// itself.
-    Ended(ExecutionId, bool),
+    /// itself. It carries the run's intent if a guard requires approval for it.
+    Ended(ExecutionId, bool, Option<Box<Intent>>),
     /// The ledger took a question, or did not: from the actor to itself.
     QuestionPut(ApprovalId, Result<(), Refusal>),
     /// An approved plan can be begun, or not any more: from the actor to itself.
@@ -227,11 +229,19 @@ impl Actor for Executor {
             Message::Reload(playbooks) => state.playbooks = Arc::new(by_name(playbooks)),
             Message::Recovered(recovered) => state.recovered(&myself, *recovered).await,
             Message::Granted(lease) => state.granted(*lease),
-            Message::Ended(id, has_closed) => {
+            Message::Ended(id, has_closed, unapproved) => {
                 state.running.remove(&id);
                 let left = state.grants.ended(&id, has_closed);
                 left.into_iter().for_each(|lease| state.close_orphan(lease));
                 state.start_waiting(&myself);
+                if let Some(Intent {
+                    incident,
+                    decision: Some(decision),
+                    ..
+                }) = unapproved.map(|i| *i)
+                {
+                    state.decided(&myself, Box::new(incident), Box::new(decision));
+                }
             }
         }
         Ok(())

@@ -37,6 +37,9 @@ pub struct ExecutorConfig {
     pub services: BTreeMap<ServiceName, BTreeMap<String, Value>>,
     /// Directories whose files are never touched, besides those of the system: the node's own.
     pub protected: Vec<PathBuf>,
+    /// The share of a service's hosts that unattended runs may change at once. The node sets it.
+    #[serde(skip)]
+    pub max_hosts_percent: Option<u8>,
 }
 
 /// A database that playbooks may query.
@@ -66,6 +69,7 @@ impl Default for ExecutorConfig {
             passwords: BTreeMap::new(),
             services: BTreeMap::new(),
             protected: Vec::new(),
+            max_hosts_percent: None,
         }
     }
 }

@@ -6,8 +6,7 @@ use hale_playbooks::{Env, Expr};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// What stands where a secret stood.
-pub const MASK: &str = "***";
+pub use hale_model::redact::MASK;
 
 /// The environment of a run before its first check: `incident`, `params`, `tags`, `service`, and
 /// `steps` and `checks` with nothing in them yet.

@@ -385,7 +385,7 @@ pub fn without_run(
         verification_passed: false,
         rollback_triggered: false,
         human_intervention_required: status != OutcomeStatus::SelfResolved,
-        reason,
+        reason: hale_model::redact::text(&reason).into_owned(),
     };
     let report = ExecutionReport {
         incident,

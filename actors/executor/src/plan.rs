@@ -2,12 +2,12 @@
 //! anything runs.
 
 use crate::error::Error;
-use hale_model::canonical;
 use hale_model::execution::Mode;
 use hale_model::ledger::{MAX_BODY_BYTES, Scope};
 use hale_model::{
     ApprovalId, Decision, Digest, ExecutionId, Incident, Plan, PlaybookName, Timestamp,
 };
+use hale_model::{canonical, redact};
 use hale_playbooks::language::Step;
 use hale_playbooks::{Playbook, ScopeKind};
 use serde::Serialize;
@@ -20,7 +20,7 @@ pub const MAX_PLAN_BYTES: usize = 64 << 10;
 /// The longest rationale put before a human, in bytes: the ledger's bound.
 const MAX_RATIONALE_BYTES: usize = 4096;
 
-/// What would be run. `params` are settled: typed, checked, complete.
+/// What would be run. `params` are settled: typed, checked, complete. The plan holds them redacted.
 pub fn of(
     incident: &Incident,
     playbook: &Playbook,
@@ -37,9 +37,14 @@ pub fn of(
         version: playbook.version.clone(),
         playbook_digest: playbook.digest,
         // The digest must be the same after the plan has been through the journal.
-        params: settled(params),
+        params: settled(params.into_iter().map(redacted).collect()),
         idempotent: playbook.idempotent,
     }
+}
+
+fn redacted((name, value): (String, Value)) -> (String, Value) {
+    let value = redact::field(&name, value);
+    (name, value)
 }
 
 /// What is leased for it.
@@ -72,8 +77,9 @@ pub fn intent(
     decision: Option<&Decision>,
     mode: &Mode,
     at: Timestamp,
+    max_hosts_percent: Option<u8>,
 ) -> Result<Vec<u8>, Error> {
-    let body = json!({
+    let mut body = json!({
         "schema": "hale.intent.v1",
         "at": at,
         "plan": plan,
@@ -83,6 +89,9 @@ pub fn intent(
         "rationale": decision.map(|d| &d.rationale),
         "steps": steps(&playbook.steps),
     });
+    if let Some(percent) = max_hosts_percent {
+        body["max_hosts_percent"] = percent.into();
+    }
     bytes(&plan.playbook, body, MAX_BODY_BYTES)
 }
 
@@ -151,7 +160,7 @@ pub fn rationale(decision: &Decision) -> String {
     let mut text = decision.rationale.clone();
     for gate in decision.gates.iter().filter(|g| !g.passed) {
         text.push_str(&format!(
-            "; {}: {} is there, {} is needed",
+            "; {}: {} (needed: {})",
             gate.name, gate.value, gate.needed
         ));
     }
@@ -240,7 +249,7 @@ fn steps(steps: &[Step]) -> Value {
         .map(|s| {
             json!({
                 "name": s.name,
-                "action": s.action,
+                "action": redact::value(json!(s.action)),
                 "reason": s.reason,
                 "fail_action": s.fail_action,
                 "undoes": s.undoes,
@@ -305,7 +314,7 @@ mod tests {
         fn an_intent_is_canonical_for_whoever_reads_it(n in any::<f64>(), text in ".{0,40}") {
             let plan = plan_with([("n".to_owned(), json!(n)), ("t".to_owned(), json!(text))].into());
             let mode = Mode::Autonomous;
-            let body = intent(&plan, &samples::playbook(), None, &mode, Timestamp::from_secs(1)).unwrap();
+            let body = intent(&plan, &samples::playbook(), None, &mode, Timestamp::from_secs(1), None).unwrap();
             let read: Value = serde_json::from_slice(&body).unwrap();
             prop_assert_eq!(canonical::to_bytes(&read).unwrap(), body);
         }

@@ -7,6 +7,7 @@
 
 mod acting;
 mod ending;
+mod guarding;
 mod holding;
 mod lease_holder;
 mod leasing;
@@ -25,7 +26,9 @@ use holding::Holding;
 use lease_holder::{LeaseHolder, News};
 use serde_json::Value;
 use std::time::Duration;
-pub use words::{ActionResult, Effect, Event, Limits, Perform, Progress, Running, Setup};
+pub use words::{
+    ActionResult, Effect, Event, Guard, Limits, Perform, Point, Progress, Running, Setup, Verdict,
+};
 
 /// Where a run stands in its playbook.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -49,6 +52,8 @@ struct Cursor {
     waited: Duration,
     /// How long was paused between its attempts, all pauses together.
     paused: Duration,
+    /// Whether the guards have cleared the step.
+    is_cleared: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -61,6 +66,13 @@ enum State {
     },
     /// The lease is asked for.
     Leasing {
+        since: Duration,
+    },
+    /// The guards examine the run.
+    Guarding {
+        ticket: u64,
+        cursor: Cursor,
+        point: Point,
         since: Duration,
     },
     /// An action runs.
@@ -213,6 +225,7 @@ impl Run {
                 self.heard(news);
             }
             Event::Performed { ticket, result } => self.performed(ticket, result),
+            Event::Guarded { ticket, verdict } => self.guarded(ticket, verdict),
             Event::IncidentResolved => {
                 self.is_resolved = true;
                 self.reconsider();
@@ -237,6 +250,7 @@ impl Run {
             State::Acting {
                 until, stopping, ..
             } => Some(acting::wake(*until, *stopping)),
+            State::Guarding { since, .. } => Some(*since + guarding::PATIENCE),
             State::Pausing { until, .. } => Some(*until),
             State::Regaining { since, .. } => Some(*since + self.setup.limits.regain_wait),
         };
@@ -293,6 +307,7 @@ impl Run {
                 ..
             } => ("runs", Some(cursor)),
             State::Acting { cursor, .. } => ("is being stopped", Some(cursor)),
+            State::Guarding { cursor, .. } => ("waits for the guards", Some(cursor)),
             State::Pausing { cursor, .. } => ("waits for the next attempt", Some(cursor)),
             State::Regaining { cursor, .. } => ("has lost its lease and asks again", Some(cursor)),
         };
@@ -403,6 +418,9 @@ impl Run {
                 self.mind_the_action(ticket, cursor, until, stopping);
             }
             State::Pausing { cursor, until } if self.now >= until => self.go(cursor),
+            State::Guarding { ticket, since, .. } if self.now >= since + guarding::PATIENCE => {
+                self.guarded(ticket, Verdict::Refused("the guards did not answer".into()));
+            }
             State::Leasing { since } => self.mind_the_queue(since),
             State::Regaining { since, .. } => self.mind_the_regaining(since),
             _ => {}
@@ -443,6 +461,7 @@ impl Run {
             holding: None,
             waited: self.now,
             paused: Duration::ZERO,
+            is_cleared: false,
         }
     }
 

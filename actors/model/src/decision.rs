@@ -185,4 +185,17 @@ impl Decision {
     pub fn chosen(&self) -> Option<&Match> {
         self.matches.first()
     }
+
+    /// Adds a gate that the host closed after the decision was made. The route becomes `ask`.
+    pub fn require_approval(&mut self, gate: Gate) {
+        self.rationale = match self.rationale.split_once("; every gate passed") {
+            Some((fit, _)) => format!(
+                "{fit}; held back by {}, so approval is requested.",
+                gate.name
+            ),
+            None => std::mem::take(&mut self.rationale),
+        };
+        self.route = self.route.min(Route::Ask);
+        self.gates.push(gate);
+    }
 }

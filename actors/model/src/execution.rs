@@ -113,6 +113,16 @@ pub struct LogLine {
     pub attempts: u32,
 }
 
+impl LogLine {
+    /// Returns the line without secrets and personal data.
+    #[must_use]
+    pub fn redacted(mut self) -> Self {
+        crate::redact::in_place(&mut self.message);
+        self.result = crate::redact::value(self.result);
+        self
+    }
+}
+
 /// How an execution, or an incident without one, ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -201,4 +211,15 @@ pub struct ExecutionReport {
     pub rollback_log: Vec<LogLine>,
     /// How it ended.
     pub outcome: Outcome,
+}
+
+impl ExecutionReport {
+    /// Returns whether a guard stopped an unattended run, so that an approval request follows.
+    pub fn continues_as_approval(&self) -> bool {
+        let is_amended = self.decision.iter().any(|d| d.route == crate::Route::Ask);
+        self.outcome.status == OutcomeStatus::Escalated
+            && self.mode == Mode::Autonomous
+            && self.fence.is_some()
+            && is_amended
+    }
 }

@@ -229,7 +229,15 @@ impl World {
             started_at,
             ..
         } = run.intent();
-        let body = plan::intent(plan, run.playbook(), decision.as_ref(), mode, *started_at).ok()?;
+        let body = plan::intent(
+            plan,
+            run.playbook(),
+            decision.as_ref(),
+            mode,
+            *started_at,
+            None,
+        )
+        .ok()?;
         Some(Acquire {
             scope: plan.scope.clone(),
             holder: host.key.node_id(),

@@ -6,7 +6,7 @@ use super::{Due, World};
 use crate::event::What;
 use hale_executor::journal::Intent;
 use hale_executor::plan;
-use hale_executor::run::{ActionResult, Effect, Event, Perform, Run};
+use hale_executor::run::{ActionResult, Effect, Event, Perform, Run, Verdict};
 use hale_model::execution::Mode;
 use hale_model::{Digest, ExecutionId, Incident, IncidentId, IncidentState, Severity, StepStatus};
 use hale_playbooks::language::Action;
@@ -108,6 +108,10 @@ impl World {
                 }
                 Effect::Acquire { ask } => self.ask_for_lease(host, execution, ask),
                 Effect::Renew { ask, fence } => self.ask_to_renew(host, execution, ask, fence),
+                Effect::Guard(guard) => {
+                    let (ticket, verdict) = (guard.ticket, Verdict::Clear);
+                    self.reply(1, host, boot, execution, Event::Guarded { ticket, verdict });
+                }
                 Effect::Perform(perform) => self.act(host, boot, execution, &perform),
                 Effect::Stop { ticket } => self.ended(host, boot, execution, ticket),
                 Effect::KillChildren | Effect::Progress(_) => {}

@@ -14,7 +14,7 @@ use hale_model::ledger::{Approval, ApprovalState, EntryKind, EntryRef, History};
 use hale_model::record::Record;
 use hale_model::{
     ApprovalId, Digest, ExecutionId, Fence, Happening, HostName, Incident, IncidentId,
-    IncidentState, NodeId, PlaybookName, ServiceName, Severity, Signature, Timestamp,
+    IncidentState, NodeId, NodeMode, PlaybookName, ServiceName, Severity, Signature, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -57,6 +57,12 @@ pub struct Status {
     pub host: HostName,
     /// The host's environment.
     pub environment: String,
+    /// The ceiling on what it does unattended. A 0.5.0 node does not report it and acts as `auto`.
+    #[serde(default = "mode_of_0_5")]
+    pub mode: NodeMode,
+    /// Why the mode is not the default although none is set.
+    #[serde(default)]
+    pub mode_note: Option<String>,
     /// The node's identity.
     pub node: NodeId,
     /// When it started.
@@ -89,6 +95,10 @@ pub struct Status {
     pub freeze: FreezeState,
     /// The ledger, as this node sees it.
     pub ledger: LedgerStatus,
+}
+
+const fn mode_of_0_5() -> NodeMode {
+    NodeMode::Auto
 }
 
 /// Whether execution is frozen.
@@ -301,6 +311,15 @@ pub struct PlaybookRow {
     pub idempotent: bool,
     /// The most it may do unattended.
     pub max_route: Route,
+    /// `routine` or `change`. A 0.5.0 node reports none.
+    #[serde(default)]
+    pub impact: String,
+    /// Whether it may run without approval on this node. Where that differs among services, the lowest.
+    #[serde(default)]
+    pub unattended: bool,
+    /// Its steps that need approval even then.
+    #[serde(default)]
+    pub steps_needing_approval: Vec<String>,
     /// How far it is proven: `linted` or `proven`.
     pub proof: String,
     /// What it may do on this node by rule or by what it has earned: `shadow`, `ask` or `auto`. Where

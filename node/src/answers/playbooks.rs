@@ -4,8 +4,10 @@ use super::Inner;
 use crate::levels::Levels;
 use crate::library::Known;
 use hale_api::{Consistency, PlaybookRow, PlaybookView, Problem, ServiceLevel};
-use hale_model::PlaybookName;
 use hale_model::ledger::History;
+use hale_model::{NodeMode, PlaybookName, Route};
+use hale_playbooks::effects::Effect;
+use hale_playbooks::{Env, Step};
 
 impl Inner {
     pub(crate) async fn playbooks(&self, fresh: Consistency) -> Result<Vec<PlaybookRow>, Problem> {
@@ -70,7 +72,19 @@ fn row(levels: Levels<'_>, known: &Known) -> PlaybookRow {
             history: levels.history(&p.name, service),
         }
     };
-    let lowest = on(lowest.copied().flatten());
+    let service = lowest.copied().flatten();
+    let (lowest, permit) = (on(service), levels.permit(&p.name, service));
+    let unattended = lowest.level == "auto"
+        && permit.mode >= NodeMode::Safe
+        && p.idempotent
+        && p.max_route == Route::Execute
+        && (permit.may_reverse || !p.always_reverses());
+    let needs_approval = |step: &&Step| {
+        let (env, is_reversal) = (Env::new(), |e: &Effect| matches!(e, Effect::Reverse(_)));
+        !permit.may_change && step.is_change(&env)
+            || !permit.may_reverse && step.effects(&env).iter().any(is_reversal)
+    };
+    let held = p.steps.iter().filter(|_| unattended).filter(needs_approval);
     let levels: Vec<ServiceLevel> = services.into_iter().map(on).collect();
     PlaybookRow {
         name: p.name.clone(),
@@ -80,6 +94,9 @@ fn row(levels: Levels<'_>, known: &Known) -> PlaybookRow {
         services: p.services.clone(),
         idempotent: p.idempotent,
         max_route: p.max_route,
+        impact: p.effective_impact().as_str().into(),
+        unattended,
+        steps_needing_approval: held.map(|step| step.name.clone()).collect(),
         proof: known.proof().as_str().into(),
         level: lowest.level,
         level_reason: lowest.reason,

@@ -232,6 +232,13 @@ pub(crate) struct NodeArgs {
     /// The host's name [default: the machine's own]
     #[arg(long, value_name = "NAME", env = "HALE_HOST")]
     pub(crate) host: Option<String>,
+    /// What runs unattended: observe, ask, safe or auto [default: safe]
+    ///
+    /// observe only records what it would do. ask requests approval for every run. safe runs routine
+    /// playbooks and requests approval for changes. auto runs every proven playbook. A data directory
+    /// from 0.5.0 stays at auto until a mode is set.
+    #[arg(long, value_name = "MODE")]
+    pub(crate) mode: Option<hale_model::NodeMode>,
     /// Where to listen for the other nodes, on UDP [default: 0.0.0.0:7118 in a cluster]
     #[arg(long, value_name = "ADDR", help_heading = "Cluster")]
     pub(crate) bind: Option<SocketAddr>,
@@ -254,6 +261,7 @@ impl NodeArgs {
             ("listen", listen),
             ("interval", interval),
             ("host", self.host.clone()),
+            ("mode", self.mode.map(|m| m.to_string())),
         ]
         .into_iter()
         .filter_map(|(name, value)| value.map(|v| format!(" --{name} {v}")))

@@ -26,7 +26,10 @@ pub(crate) enum PlaybookCommand {
         after_help = "\
 Examples:
   hale playbook ls
-  hale playbook ls --json | jq -r '.[] | select(.idempotent) | .name'"
+  hale playbook ls --json | jq -r '.[] | select(.unattended) | .name'
+
+UNATTENDED says whether a playbook may run without approval on this host. `partly` means that some
+of its steps need approval; `hale playbook show` names them. The guards apply in any case."
     )]
     Ls,
     /// One playbook as it is written
@@ -143,6 +146,8 @@ async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
         "VERSION",
         "PROOF",
         "MAY",
+        "IMPACT",
+        "UNATTENDED",
         ">OK",
         ">FAILED",
         "SOURCE",
@@ -173,6 +178,8 @@ async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
             plain(&p.version),
             plain(&p.proof),
             plain(at_most),
+            plain(&p.impact),
+            plain(unattended(p)),
             plain(p.history.succeeded),
             failed,
             plain(&p.source),
@@ -183,10 +190,18 @@ async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
+fn unattended(row: &PlaybookRow) -> &'static str {
+    match (row.unattended, row.steps_needing_approval.is_empty()) {
+        (false, _) => "no",
+        (true, true) => "yes",
+        (true, false) => "partly",
+    }
+}
+
 /// How it did since its text is what it is.
 fn lived(h: &History) -> String {
     format!(
-        "# ran {} times with success, {} without, {} stopped by a check before; {} incidents went away \
+        "# resolved {} incidents, failed {} times, {} stopped by a check before; {} incidents went away \
          without it; in shadow right {} times, wrong {} times",
         h.succeeded, h.failed, h.aborted, h.went_away, h.agreed, h.disagreed
     )
@@ -202,6 +217,15 @@ async fn show(name: &str, client: &Client, out: &Out) -> Result<ExitCode, CliErr
             row.name, row.version, row.source, row.digest
         ),
         format!("# {}; {}", row.proof, row.level_reason),
+        match row.steps_needing_approval.join(", ") {
+            steps if steps.is_empty() => {
+                format!("# impact: {}; unattended: {}", row.impact, unattended(row))
+            }
+            steps => format!(
+                "# impact: {}; unattended, except for the steps {steps}",
+                row.impact
+            ),
+        },
         lived(&row.history),
     ] {
         out.line(out.paint(Look::Dim, &about))?;

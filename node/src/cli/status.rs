@@ -4,7 +4,7 @@ use super::out::{Look, Out, ago, count, many, span};
 use super::{CliError, Client, ok_unless};
 use clap::Args;
 use hale_api::{Code, LedgerStatus, Seat, Status};
-use hale_model::NodeId;
+use hale_model::{NodeId, NodeMode};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -75,6 +75,16 @@ fn facts(s: &Status, out: &Out) -> Result<(), CliError> {
     out.fact(
         "node",
         &format!("{}, hale {}, up {up}", s.node.short(), s.version),
+    )?;
+    let meaning = s.mode_note.as_deref().unwrap_or(match s.mode {
+        NodeMode::Observe => "records what it would do",
+        NodeMode::Ask => "requests approval for every run",
+        NodeMode::Safe => "runs routine playbooks, requests approval for changes",
+        NodeMode::Auto => "runs every proven playbook",
+    });
+    out.fact(
+        "mode",
+        &format!("{}  {}", s.mode, out.paint(Look::Dim, meaning)),
     )?;
     let read = s.last_round_at.map_or_else(
         || "not read yet".into(),

@@ -4,19 +4,19 @@
 //! A node speaks when something has happened on it, never because the ledger differs: so two nodes with
 //! other texts or policies do not take turns.
 
-use super::Line;
 use super::news::TELL_AGAIN;
 use super::reload::Replaced;
 use super::unrun::Seen;
+use super::{ASK, Line};
 use crate::answers::now;
 use crate::levels::Levels;
 use hale_consensus::Ledger;
-use hale_consensus::ledger::{RULES_WITH_EDITIONS, RULES_WITH_LEVELS};
+use hale_consensus::ledger::{RULES_WITH_EDITIONS, RULES_WITH_LEVELS, RULES_WITH_SAFETY};
 use hale_decision::confidence;
 use hale_model::ledger::{
     Answer, Command, EntryKind, LedgerError, Level, MAX_EDITIONS, Sighting, Signed,
 };
-use hale_model::{Decision, Digest, Incident, PlaybookName, Route, canonical};
+use hale_model::{Decision, Digest, ExecutionReport, Incident, PlaybookName, Route, canonical};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
@@ -178,12 +178,15 @@ impl Line {
         Ok(matches!(answer, Answer::Done { entry: Some(_) }))
     }
 
-    /// Tells the ledger what became of an incident whose playbook did not run. What is not told is
-    /// not counted.
+    /// Reports to the ledger how incidents ended. What is not reported is not counted.
     pub(super) fn tell_seen(self: &Arc<Self>, mut seen: Vec<Seen>) {
         self.levels(|levels| {
-            let is_counted = levels.ledger.rules() >= RULES_WITH_EDITIONS;
-            seen.retain(|s| is_counted && !levels.is_of_another_text(&s.playbook));
+            let is_counted = |what| match what {
+                // Earlier rules count a success when its lease is closed.
+                Sighting::Resolved => levels.ledger.rules() >= RULES_WITH_SAFETY,
+                _ => levels.ledger.rules() >= RULES_WITH_EDITIONS,
+            };
+            seen.retain(|s| is_counted(s.what) && !levels.is_of_another_text(&s.playbook));
         });
         for Seen {
             playbook,
@@ -210,6 +213,19 @@ impl Line {
                 line.untold.evidence([playbook]);
             });
         }
+    }
+
+    /// Returns what a report adds to the playbooks' histories.
+    pub(super) async fn seen_in(&self, report: &ExecutionReport) -> Vec<Seen> {
+        let (mut seen, id) = (self.unrun.finished(report), &report.incident.id);
+        if self.resolving.finished(report) {
+            let ask = |reply| hale_decision::actor::Message::Incident(id.clone(), reply);
+            let incident = self.slots.decision.ask(ASK, ask).await.flatten();
+            // It may have resolved during the verification.
+            let resolved_at = incident.and_then(|i| i.resolved_at);
+            seen.extend(resolved_at.and_then(|at| self.resolving.resolved(id, at)));
+        }
+        seen
     }
 
     /// Remembers which playbook was chosen where it may not run alone.

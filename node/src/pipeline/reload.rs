@@ -55,8 +55,10 @@ impl Line {
     async fn put_in_use(&self, library: Arc<Library>) {
         let mut replaced = self.replaced.lock().await;
         let (former, mut texts) = (self.parts.library.now().editions(), library.editions());
+        // `impact`, `reverses` and `measures` are not part of a digest.
+        let is_same = self.parts.library.now().playbooks() == library.playbooks();
         self.parts.library.replace(Arc::clone(&library));
-        if texts == former {
+        if is_same {
             return;
         }
         self.slots

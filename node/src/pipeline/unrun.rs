@@ -100,7 +100,8 @@ impl Unrun {
 
     /// A run ended.
     pub(super) fn finished(&self, report: &ExecutionReport) -> Vec<Seen> {
-        let Some(plan) = &report.plan else {
+        let has_run = report.outcome.status != OutcomeStatus::WouldHaveRun;
+        let Some(plan) = report.plan.as_ref().filter(|_| has_run) else {
             return vec![];
         };
         let mut all = self.all();

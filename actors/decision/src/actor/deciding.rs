@@ -127,7 +127,7 @@ impl Deciding {
             }
         }
         let (history, policy) = ledger(incident, ranker, &ranking, ports).await;
-        let mut decision = confidence::route(&Grounds {
+        let grounds = Grounds {
             incident,
             text: &query.text,
             ranking: &ranking,
@@ -135,9 +135,12 @@ impl Deciding {
             entries: ranker.entries(),
             history,
             policy: &policy,
-        });
+        };
+        let mut decision = confidence::route(&grounds);
         decision.read_by = read_by.unwrap_or(decision.read_by);
-        Ok((decision, Ripeness::of(&ranking, ranker.entries())))
+        let mut ripeness = Ripeness::of(&ranking, ranker.entries());
+        ripeness.is_contradicted = confidence::is_contradicted(&grounds);
+        Ok((decision, ripeness))
     }
 
     /// The candidates by the text as a whole; and, where an endpoint is to read it, who did.

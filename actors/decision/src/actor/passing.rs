@@ -31,11 +31,6 @@ const PREAMBLES: &[&str] = &[
 /// Whether nothing but values out of the ordinary speaks of it: nothing was logged but that a client has left, no
 /// check fails, and nothing is near its end.
 pub(super) fn may_pass(incident: &Incident) -> bool {
-    let is_deviation = |a: &Anomaly| {
-        let r = &a.reading;
-        let is_state = STATES.iter().any(|s| r.series.metric.starts_with(s));
-        has_room(r) && r.seconds_to_limit.is_none() && !is_state
-    };
     let is_new = incident.recurrence_30d < OFTEN;
     let logged = incident.events.iter();
     let logged = logged.map(|e| (e.source == EventSource::Log).then_some(&*e.message));
@@ -43,6 +38,18 @@ pub(super) fn may_pass(incident: &Incident) -> bool {
         .collect::<Option<Vec<_>>>()
         .is_some_and(|l| clients_left(&l));
     is_new && is_quiet && incident.anomalies.iter().all(is_deviation)
+}
+
+/// Returns whether it consists of log lines and, at most, values out of the ordinary.
+pub(super) fn is_only_logged(incident: &Incident) -> bool {
+    let mut events = incident.events.iter();
+    events.all(|e| e.source == EventSource::Log) && incident.anomalies.iter().all(is_deviation)
+}
+
+fn is_deviation(anomaly: &Anomaly) -> bool {
+    let r = &anomaly.reading;
+    let is_state = STATES.iter().any(|s| r.series.metric.starts_with(s));
+    has_room(r) && r.seconds_to_limit.is_none() && !is_state
 }
 
 /// Whether these lines, if there are any, tell of nothing else.

@@ -35,6 +35,8 @@ pub struct Ripeness {
     refuted: BTreeSet<PlaybookName>,
     /// One that is unripe is among the likeliest even so.
     pub(super) is_likely: bool,
+    /// Only log text shows the fault, and the health checks pass.
+    pub(super) is_contradicted: bool,
     /// Those of the likeliest of which a strong probe ran out of time.
     late: BTreeSet<PlaybookName>,
     /// The chosen playbook, if its strong probes have all answered in time, and speak for it.

@@ -2,7 +2,7 @@
 //! would have flipped it.
 
 use super::{Grounds, KINDS_NEEDED, Looked};
-use hale_model::{Confidence, Finding, Gate, IncidentState, Route};
+use hale_model::{Confidence, EventSource, Finding, Gate, IncidentState, Level, Route};
 
 pub(super) const EVIDENCE: &str = "evidence";
 pub(super) const DIAGNOSIS: &str = "diagnosis";
@@ -18,6 +18,7 @@ pub(super) fn pass(grounds: &Grounds<'_>, confidence: &Confidence) -> (Vec<Gate>
         sure_enough_to_execute(grounds, confidence),
         person(grounds),
         evidence(grounds),
+        measured(grounds),
         diagnosis(grounds),
         product(grounds),
         danger(grounds),
@@ -168,6 +169,45 @@ fn evidence(g: &Grounds<'_>) -> (Route, Gate) {
         value,
         format!("at least {KINDS_NEEDED} kinds"),
         flip.into(),
+    )
+}
+
+/// Describes how the first playbook's fault was measured, if it was.
+pub(super) fn measurement(g: &Grounds<'_>) -> Option<String> {
+    let first = g.ranking.playbooks.first()?;
+    let entry = &g.entries[first.entry];
+    let mut events = g.incident.events.iter().filter(|e| e.level >= Level::Error);
+    let of_events = events.find_map(|event| match event.source {
+        EventSource::Health => Some("a check fails"),
+        EventSource::Unit => Some("a unit's state"),
+        EventSource::Sensor => Some("a sensor's reading"),
+        EventSource::Log | EventSource::Kernel => None,
+    });
+    let of_series = first
+        .evidence
+        .has_measured_series
+        .then_some("a series of its signature");
+    let mut found = first.findings.iter().filter(|f| f.found == Some(true));
+    let probe = found.find(|f| entry.measuring.contains(&f.probe));
+    let of_probe = || probe.map(|f| format!("the probe {}", f.probe));
+    of_events.or(of_series).map(str::to_owned).or_else(of_probe)
+}
+
+/// Anyone who can send a request can write to a log, so log text alone starts no built-in playbook.
+fn measured(g: &Grounds<'_>) -> (Route, Gate) {
+    let how = measurement(g);
+    let passed = how.is_some() || !g.policy.needs_measurement;
+    let none = match passed {
+        true => "not measured, which a custom playbook does not require",
+        false => "only log text shows the fault",
+    };
+    gate(
+        Route::Ask,
+        "measured",
+        passed,
+        how.unwrap_or_else(|| none.into()),
+        "a failing check, a unit's state, a metric or a probe".into(),
+        "a health check or metric that shows the fault".into(),
     )
 }
 

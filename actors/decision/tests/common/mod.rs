@@ -307,6 +307,7 @@ pub(crate) fn library() -> Vec<Entry> {
         has_probes: false,
         ripening: vec![],
         decisive: vec![],
+        measuring: vec![],
         begins_with_a_restart: false,
         is_person: false,
     };

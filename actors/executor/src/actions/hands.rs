@@ -46,23 +46,28 @@ enum Look {
 
 /// Who has one of the units in hand that a run is about: that of its service, and that in its parameters.
 pub(super) async fn who_has_it(env: &Env, stop: Stop) -> Option<ActionResult> {
-    if !Path::new("/run/systemd/system").exists() {
+    for unit in units(env) {
+        if let Some(found) = who_has(&unit, stop.clone()).await {
+            return Some(found);
+        }
+    }
+    None
+}
+
+/// Returns who is working on a unit that is not running.
+pub(super) async fn who_has(unit: &str, stop: Stop) -> Option<ActionResult> {
+    if !Path::new("/run/systemd/system").exists() || !is_its_own(unit) || process::goes_on(unit) {
         return None;
     }
-    for unit in units(env)
-        .into_iter()
-        .filter(|unit| !process::goes_on(unit))
-    {
-        let shown = shown(&unit, stop.clone()).await;
-        for _ in 0..LOOKS {
-            let (unit, shown) = (unit.clone(), shown.clone());
-            // A file that somebody has open may lie where nobody answers any more.
-            let look = tokio::task::spawn_blocking(move || look(&unit, &shown));
-            match tokio::time::timeout(PATIENCE, look).await {
-                Ok(Ok(Look::InHand(result))) => return Some(result),
-                Ok(Ok(Look::Again)) => tokio::time::sleep(BETWEEN).await,
-                _ => break,
-            }
+    let shown = shown(unit, stop).await;
+    for _ in 0..LOOKS {
+        let (unit, shown) = (unit.to_owned(), shown.clone());
+        // An open file may be on a mount that hangs.
+        let look = tokio::task::spawn_blocking(move || look(&unit, &shown));
+        match tokio::time::timeout(PATIENCE, look).await {
+            Ok(Ok(Look::InHand(result))) => return Some(result),
+            Ok(Ok(Look::Again)) => tokio::time::sleep(BETWEEN).await,
+            _ => break,
         }
     }
     None
@@ -107,11 +112,12 @@ fn told(unit: &str, pid: i32, line: &str, does: &str) -> ActionResult {
 pub(super) fn units(env: &Env) -> BTreeSet<String> {
     let unit = |group: &str| env.get(group)?.get("unit")?.as_str().map(str::to_owned);
     let named = ["service", "params"].into_iter().filter_map(unit);
-    let is_its_own = |unit: &String| {
-        let ends = Path::new(unit).extension().and_then(|e| e.to_str());
-        !unit.is_empty() && !ends.is_some_and(|e| OF_OTHERS.contains(&e))
-    };
-    named.filter(is_its_own).collect()
+    named.filter(|unit| is_its_own(unit)).collect()
+}
+
+fn is_its_own(unit: &str) -> bool {
+    let ends = Path::new(unit).extension().and_then(|e| e.to_str());
+    !unit.is_empty() && !ends.is_some_and(|e| OF_OTHERS.contains(&e))
 }
 
 async fn shown(unit: &str, stop: Stop) -> String {

@@ -73,13 +73,19 @@ impl fmt::Display for Why {
 
 /// Why a unit is not to be restarted, in words; `None` if nothing speaks against it.
 pub(super) async fn why_not(unit: &str) -> Option<String> {
+    would_lose(pids_of(unit), true).await
+}
+
+/// Returns why these processes must not be ended. Waiting for a lock speaks only against a restart.
+pub(super) async fn would_lose(pids: Vec<i32>, restarts: bool) -> Option<String> {
     let mut before: Option<Why> = None;
     for look in 0..LOOKS {
         if look > 0 {
             tokio::time::sleep(BETWEEN).await;
         }
-        let name = unit.to_owned();
-        let now = blocking(move || why(&name)).await?;
+        let pids = pids.clone();
+        let now = blocking(move || why(&pids)).await;
+        let now = now.filter(|why| restarts || !matches!(why, Why::Locked(_)))?;
         if before.is_some_and(|before| !now.lasts(&before)) {
             return None;
         }
@@ -112,6 +118,12 @@ pub(super) async fn waits_for(unit: &str, stop: Stop) -> Option<BTreeSet<String>
     Some(found)
 }
 
+/// Returns the state of the requests that these processes have sent to servers.
+pub(super) async fn requests(its: &BTreeSet<i32>, stop: Stop) -> answers::Requests {
+    let connections = sockets::all(stop).await.unwrap_or_default();
+    answers::requests(its, &connections, process::cmdline)
+}
+
 /// How many bytes a unit moves for its clients in a second; `None` if that can't be seen.
 pub(super) async fn serves(unit: &str, stop: Stop) -> Option<u64> {
     let its: BTreeSet<i32> = pids_of(unit).into_iter().collect();
@@ -138,8 +150,7 @@ fn pids_of(unit: &str) -> Vec<i32> {
         .collect()
 }
 
-fn why(unit: &str) -> Option<Why> {
-    let its = pids_of(unit);
+fn why(its: &[i32]) -> Option<Why> {
     let copied = || {
         let mut its = its.iter();
         its.find(|pid| process::is_held_still(**pid))?;
@@ -148,11 +159,12 @@ fn why(unit: &str) -> Option<Why> {
             .find(|line| copies(line))
     };
     let unsaved = || its.iter().find_map(|pid| data::deleted(*pid));
-    let debugged = process::debugged(unit).map(Why::Debugged);
+    let debugged = its.iter().copied().find(|pid| process::is_debugged(*pid));
     debugged
+        .map(Why::Debugged)
         .or_else(|| copied().map(Why::Copied))
         .or_else(|| unsaved().map(Why::Unsaved))
-        .or_else(|| locks::waited_for(&its).map(Why::Locked))
+        .or_else(|| locks::waited_for(its).map(Why::Locked))
 }
 
 /// Whether a command line is that of a program that copies files. A server for copies waits for others.

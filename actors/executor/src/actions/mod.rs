@@ -7,6 +7,7 @@ mod condition;
 mod file;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
+pub mod guards;
 mod hands;
 mod http_check;
 mod kept_down;
@@ -72,6 +73,7 @@ pub struct Tools {
     http: http_check::Http,
     passwords: BTreeMap<ServiceName, String>,
     protected: Vec<PathBuf>,
+    stalled: guards::Stalled,
 }
 
 /// What the actions of one run share.
@@ -128,6 +130,7 @@ impl Tools {
             http: http_check::Http::default(),
             passwords: config.passwords.clone(),
             protected: config.protected.clone(),
+            stalled: guards::Stalled::default(),
             lookups,
         }
     }

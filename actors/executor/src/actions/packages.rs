@@ -32,7 +32,7 @@ fn is_fresh(file: &Path, now: SystemTime) -> bool {
 }
 
 /// The command line of who does it now, on this host itself.
-fn installer() -> Option<String> {
+pub(super) fn installer() -> Option<String> {
     let command = |pid: i32| Some(process::cmdline(pid)).filter(|line| installs(line));
     process::pids()
         .filter_map(|pid| Some((pid, command(pid)?)))

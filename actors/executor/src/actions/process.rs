@@ -94,6 +94,40 @@ pub(super) async fn run(matching: &ProcessMatch, operation: &ProcessOperation, e
     }
 }
 
+/// Returns the processes that a step would act on now.
+pub(super) async fn matching(matching: &ProcessMatch, env: &Env) -> Vec<i32> {
+    let Ok(wanted) = Wanted::render(matching, env) else {
+        return vec![];
+    };
+    let found = find(&wanted).await;
+    let found = if matching.parent {
+        parents(&found)
+    } else {
+        found
+    };
+    found.iter().map(|p| p.pid).collect()
+}
+
+/// Returns the processes with this name.
+pub(super) fn named(name: &str) -> Vec<i32> {
+    let name: String = name.chars().take(15).collect();
+    all()
+        .iter()
+        .filter(|p| p.name == name)
+        .map(|p| p.pid)
+        .collect()
+}
+
+/// Returns those of the processes that exist, and all their descendants.
+pub(super) fn with_descendants(roots: &[i32]) -> Vec<i32> {
+    let parents: BTreeMap<i32, i32> = all().iter().map(|p| (p.pid, p.parent)).collect();
+    let descends = |pid: &i32| {
+        let line = std::iter::successors(Some(*pid), |pid| parents.get(pid).copied());
+        line.take(parents.len()).any(|pid| roots.contains(&pid))
+    };
+    parents.keys().copied().filter(descends).collect()
+}
+
 impl Wanted {
     fn render(matching: &ProcessMatch, env: &Env) -> Result<Self, String> {
         let mut wanted = Self {
@@ -336,6 +370,30 @@ pub(super) fn debugged(unit: &str) -> Option<i32> {
 /// Whether a signal has stopped a process, until another lets it go on.
 pub(super) fn is_held_still(pid: i32) -> bool {
     read(pid).is_some_and(|p| p.state == 'T')
+}
+
+pub(super) fn is_debugged(pid: i32) -> bool {
+    read(pid).is_some_and(|p| p.state == 't')
+}
+
+pub(super) fn is_living(pid: i32) -> bool {
+    read(pid).is_some_and(|p| !"ZX".contains(p.state))
+}
+
+/// Returns whether a process is in a frozen control group (cgroup v2).
+pub(super) fn is_frozen(pid: i32) -> bool {
+    let groups = groups(pid);
+    let group = groups.lines().find_map(|line| line.strip_prefix("0::"));
+    let events =
+        group.and_then(|g| fs::read_to_string(format!("/sys/fs/cgroup{g}/cgroup.events")).ok());
+    events.is_some_and(|events| events.contains("frozen 1"))
+}
+
+/// Returns the CPU time that a process has used, in milliseconds.
+pub(super) fn cpu_ms(pid: i32) -> u64 {
+    read(pid).map_or(0, |p| {
+        (p.cpu_ticks as f64 * 1000.0 / TICKS_PER_SECOND) as u64
+    })
 }
 
 /// For how long a process has run.

@@ -226,7 +226,7 @@ fn ruled_out(by: &str, saw: String) -> Finding {
         is_strong: true,
         rules_out: true,
         timed_out: false,
-        saw,
+        saw: hale_model::redact::text(&saw).into_owned(),
         took_ms: 0,
     }
 }
@@ -307,7 +307,7 @@ async fn find(
         is_strong,
         rules_out: false,
         timed_out: found.is_none() && line.status == StepStatus::TimedOut,
-        saw: crate::plan::cut(&saw, MAX_SAW_BYTES),
+        saw: crate::plan::cut(&hale_model::redact::text(&saw), MAX_SAW_BYTES),
         took_ms: begun.elapsed().as_millis() as u64,
     };
     (answer, Some(finding))

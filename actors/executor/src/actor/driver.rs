@@ -5,7 +5,7 @@ use super::shared::{Owned, Shared, monotonic, persist, wall};
 use crate::actions::{Context, Level, Stop, end_leftovers, lock, templates};
 use crate::journal::{self, JournalWrite, Progressed};
 use crate::plan;
-use crate::run::{ActionResult, Effect, Event, Perform, Run, Running, Setup};
+use crate::run::{ActionResult, Effect, Event, Guard, Perform, Run, Running, Setup};
 use hale_model::execution::Mode;
 use hale_model::ledger::{Acquire, Answer, Command, EntryKind, Lease, LedgerError, Refusal, Scope};
 use hale_model::{ExecutionId, IncidentId, IncidentState};
@@ -16,7 +16,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 
 /// Events that wait for the run.
@@ -109,13 +109,14 @@ pub(super) fn start(
         shown: Arc::clone(&shown),
         tasks: JoinSet::new(),
         action: None,
+        guard: None,
         journaled: vec![],
         has_closed: false,
     };
     let (myself, id) = (myself.clone(), execution.clone());
     let task = tokio::spawn(async move {
-        let has_closed = driver.run(first, leftover, is_frozen).await;
-        let _ = myself.cast(Message::Ended(id, has_closed));
+        let (has_closed, unapproved) = driver.run(first, leftover, is_frozen).await;
+        let _ = myself.cast(Message::Ended(id, has_closed, unapproved));
     });
     Handle {
         execution,
@@ -137,19 +138,21 @@ struct Driver {
     tasks: JoinSet<()>,
     /// The action that runs, and how it is told to end.
     action: Option<(u64, watch::Sender<Level>)>,
+    /// The guards' latest examination. The next one or the run's end cancels it.
+    guard: Option<AbortHandle>,
     journaled: Vec<String>,
     /// Whether it ended with its grant closed.
     has_closed: bool,
 }
 
 impl Driver {
-    /// Until it is over; whether it has closed a grant.
+    /// Runs to the end. Returns whether it closed a grant, and its intent if that needs approval.
     async fn run(
         mut self,
         first: Event,
         leftover: Option<journal::InFlight>,
         is_frozen: bool,
-    ) -> bool {
+    ) -> (bool, Option<Box<journal::Intent>>) {
         if let Some(f) = leftover {
             self.end_leftovers(&f).await;
         }
@@ -170,7 +173,8 @@ impl Driver {
             let event = self.next().await;
             self.tell(event).await;
         }
-        self.has_closed
+        let unapproved = self.run.needs_approval().then(|| self.run.intent().clone());
+        (self.has_closed, unapproved.map(Box::new))
     }
 
     async fn next(&mut self) -> Event {
@@ -221,6 +225,7 @@ impl Driver {
                     }
                 });
             }
+            Effect::Guard(guard) => self.guard(*guard),
             Effect::Perform(perform) => self.perform(*perform),
             Effect::Stop { ticket } => {
                 if let Some((_, stop)) = self.action.as_ref().filter(|(t, _)| *t == ticket) {
@@ -249,11 +254,27 @@ impl Driver {
     }
 
     /// Does something beside the run and tells it what came of it.
-    fn later(&mut self, work: impl Future<Output = Event> + Send + 'static) {
+    fn later(&mut self, work: impl Future<Output = Event> + Send + 'static) -> AbortHandle {
         let events = self.events.clone();
         self.tasks.spawn(async move {
             let _ = events.send(work.await).await;
+        })
+    }
+
+    fn guard(&mut self, guard: Guard) {
+        let shared = Arc::clone(&self.shared);
+        let (intent, playbook) = (self.run.intent().clone(), self.run.playbook().clone());
+        let examination = self.later(async move {
+            let (_running, stop) = Stop::channel();
+            let guards = shared.guards(&intent, &playbook, &guard.env, stop);
+            Event::Guarded {
+                ticket: guard.ticket,
+                verdict: guards.examine(&guard).await,
+            }
         });
+        if let Some(former) = self.guard.replace(examination) {
+            former.abort();
+        }
     }
 
     fn acquire(&mut self, ask: u64) {
@@ -264,7 +285,18 @@ impl Driver {
             let plan = &intent.plan;
             let decision = intent.decision.as_ref();
             // The same run is asked for with the same bytes, however often.
-            let body = plan::intent(plan, &playbook, decision, &intent.mode, intent.started_at);
+            let limit = shared
+                .config
+                .max_hosts_percent
+                .filter(|_| intent.mode == Mode::Autonomous);
+            let body = plan::intent(
+                plan,
+                &playbook,
+                decision,
+                &intent.mode,
+                intent.started_at,
+                limit,
+            );
             let command = body.and_then(|body| {
                 Ok(Command::Acquire(Acquire {
                     scope: plan.scope.clone(),

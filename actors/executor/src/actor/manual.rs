@@ -238,7 +238,7 @@ async fn tell(shared: &Shared, setup: Setup) -> Result<DryRun, Error> {
         let (_never, stop) = Stop::channel();
         let line = look(shared, &context, perform, stop).await;
         env::remember(&mut env, &step.name, true, &line.result);
-        told.checks.push(line);
+        told.checks.push(line.redacted());
     }
     let parts = [
         (Phase::Steps, &playbook.steps),
@@ -307,11 +307,16 @@ fn would(phase: Phase, step: &Step, env: &hale_playbooks::Env) -> DryStep {
         phase,
         name: step.name.clone(),
         kind: step.action.kind().into(),
-        texts: templates(&step.action).into_iter().map(rendered).collect(),
+        texts: redacted(templates(&step.action).into_iter().map(rendered).collect()),
         query: match &step.action {
             Action::SqlQuery { query, .. } => Some(query.clone()),
             _ => None,
         },
         when: step.when.as_ref().map(|w| w.as_str().to_owned()),
     }
+}
+
+/// Redacts the texts as one argument list, in which an option identifies the secret after it.
+fn redacted(texts: Vec<String>) -> Vec<String> {
+    serde_json::from_value(hale_model::redact::value(json!(texts))).unwrap_or_default()
 }

@@ -214,14 +214,20 @@ impl State {
         } = found;
         let plan = &progressed.intent.plan;
         let playbook = self.playbooks.get(&plan.playbook);
+        let is_redacted = |value: &serde_json::Value| value.to_string().contains(crate::env::MASK);
+        let is_redacted = plan.params.values().any(is_redacted);
         let Some(playbook) = playbook
-            .filter(|p| p.digest == plan.playbook_digest)
+            .filter(|p| p.digest == plan.playbook_digest && !is_redacted)
             .map(|p| p.as_ref().clone())
         else {
-            let why = format!(
-                "the node stopped in the middle of the run, and `{}` {} is not the playbook it was",
-                plan.playbook, plan.version
-            );
+            let cause = match is_redacted {
+                true => "its parameters hold a secret, which was not stored".to_owned(),
+                false => format!(
+                    "`{}` {} is not the playbook it was",
+                    plan.playbook, plan.version
+                ),
+            };
+            let why = format!("the node stopped in the middle of the run, and {cause}");
             self.grants.ended(&plan.execution, lease.is_some());
             let finished = journal::abandoned(*progressed, lease.as_ref(), wall(), &why);
             return self.shared.report(finished, keys);

@@ -2,11 +2,14 @@
 
 use super::shared::{Shared, wall};
 use super::{Message, State};
-use crate::journal::without_run;
+use crate::actions::Stop;
+use crate::actions::guards::WITHDRAWAL;
+use crate::journal::{Intent, without_run};
 use crate::plan;
 use crate::run::{Event, Setup};
 use hale_model::execution::Mode;
-use hale_model::{Decision, Incident, IncidentId, OutcomeStatus, Route};
+use hale_model::{Decision, Incident, IncidentId, IncidentState, NodeMode, OutcomeStatus, Route};
+use hale_playbooks::Playbook;
 use ractor::ActorRef;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,6 +19,7 @@ pub struct Planned {
     pub(super) incident: Incident,
     pub(super) decision: Decision,
     pub(super) route: Route,
+    pub(super) mode: NodeMode,
     pub(super) setup: Result<Setup, String>,
 }
 
@@ -64,25 +68,9 @@ impl State {
         }
         let (shared, myself) = (Arc::clone(&self.shared), myself.clone());
         tokio::spawn(async move {
-            let none = BTreeMap::new();
-            let setup = shared
-                .setup(
-                    (*incident).clone(),
-                    Some((*decision).clone()),
-                    &playbook,
-                    &none,
-                    Mode::Autonomous,
-                    None,
-                )
-                .await
-                .map_err(|e| e.to_string());
-            let planned = Planned {
-                incident: *incident,
-                decision: *decision,
-                route,
-                setup,
-            };
-            let _ = myself.cast(Message::Planned(Box::new(planned)));
+            if let Some(planned) = plan_for(&shared, *incident, *decision, &playbook, route).await {
+                let _ = myself.cast(Message::Planned(Box::new(planned)));
+            }
         });
     }
 
@@ -91,6 +79,7 @@ impl State {
             incident,
             decision,
             route,
+            mode,
             setup,
         } = planned;
         if self.is_underway(&incident.id) {
@@ -100,6 +89,9 @@ impl State {
             Ok(setup) => setup,
             Err(why) => return self.escalate(incident, decision, why),
         };
+        if mode == NodeMode::Observe {
+            return self.would_have_run(setup, decision, route);
+        }
         if self.is_asked_already(&setup, route) {
             return;
         }
@@ -110,6 +102,27 @@ impl State {
             let why = crate::Error::Busy(waiting).to_string();
             self.escalate(incident, decision, why);
         }
+    }
+
+    /// Records the plan that `observe` mode does not run.
+    fn would_have_run(&self, setup: Setup, decision: Decision, route: Route) {
+        let Intent { incident, plan, .. } = setup.intent;
+        let how = match route {
+            Route::Execute => "unattended".to_owned(),
+            _ => format!("after approval ({})", plan::rationale(&decision)),
+        };
+        let why = format!("observe mode: would have run `{}` {how}", plan.playbook);
+        let (status, mode) = (OutcomeStatus::WouldHaveRun, Mode::Autonomous);
+        let finished = without_run(
+            incident,
+            Some(decision),
+            Some(plan),
+            mode,
+            status,
+            why,
+            wall(),
+        );
+        self.shared.report(finished, vec![]);
     }
 
     /// Whether the same question waits. One that has become another is withdrawn.
@@ -181,6 +194,52 @@ impl State {
             );
         }
     }
+}
+
+/// Plans a decision. Returns none if it would request approval for an incident that has resolved.
+async fn plan_for(
+    shared: &Shared,
+    incident: Incident,
+    mut decision: Decision,
+    playbook: &Playbook,
+    mut route: Route,
+) -> Option<Planned> {
+    let asked = (playbook.name.clone(), incident.service.clone());
+    let permit = (shared.ports.guards.permit)(asked).await;
+    let (decided, none) = (Some(decision.clone()), BTreeMap::new());
+    let setup = shared.setup(
+        incident.clone(),
+        decided,
+        playbook,
+        &none,
+        Mode::Autonomous,
+        None,
+    );
+    let setup = setup.await.map_err(|e| e.to_string());
+    // A run finds a withdrawal by itself. Without a run, the operator learns of it here.
+    let is_unguarded = route == Route::Ask || permit.mode == NodeMode::Observe;
+    let is_known = decision.gates.iter().any(|gate| gate.name == WITHDRAWAL);
+    if let (Ok(setup), true) = (&setup, is_unguarded && !is_known && !permit.may_reverse) {
+        let (_running, stop) = Stop::channel();
+        let guards = shared.guards(&setup.intent, playbook, &setup.env, stop);
+        if let Some(gate) = guards.foreseen_withdrawal().await {
+            decision.require_approval(gate);
+            route = Route::Ask;
+        }
+    }
+    if route == Route::Ask {
+        let current = (shared.ports.incident)(incident.id.clone()).await;
+        if current.is_some_and(|i| i.state == IncidentState::Resolved) {
+            return None;
+        }
+    }
+    Some(Planned {
+        incident,
+        decision,
+        route,
+        mode: permit.mode,
+        setup,
+    })
 }
 
 fn self_resolved(

@@ -1,7 +1,8 @@
 //! What the actor and the tasks beside it share: configuration, ports, tools, clocks, keys.
 
 use super::Ports;
-use crate::actions::{Lookups, Tools};
+use crate::actions::guards::Guards;
+use crate::actions::{Lookups, Stop, Tools};
 use crate::config::ExecutorConfig;
 use crate::error::Error;
 use crate::journal::{Finished, Intent, JournalRecord, JournalWrite};
@@ -159,6 +160,24 @@ impl Shared {
         }
     }
 
+    pub(super) fn guards<'a>(
+        &'a self,
+        intent: &'a Intent,
+        playbook: &'a Playbook,
+        env: &'a hale_playbooks::Env,
+        stop: Stop,
+    ) -> Guards<'a> {
+        Guards {
+            tools: &self.tools,
+            ports: &self.ports.guards,
+            services: &self.config.services,
+            intent,
+            playbook,
+            env,
+            stop,
+        }
+    }
+
     /// Everything a run needs, with its parameters settled.
     pub(super) async fn setup(
         &self,
@@ -181,9 +200,9 @@ impl Shared {
             why: why(&e),
         })?;
         let execution = ExecutionId::at(wall(), entropy());
+        let env = self.env(&incident, &plan::settled(params.clone())).await;
         let plan = plan::of(&incident, playbook, params, execution);
         plan::digest(&plan)?;
-        let env = self.env(&incident, &plan.params).await;
         let intent = Intent {
             plan,
             incident,
@@ -244,7 +263,7 @@ impl Shared {
         let shared = Arc::clone(self);
         let outcome = &finished.report.outcome;
         let stage = match outcome.status.as_str() {
-            "escalated" => Some(Stage::Escalated),
+            "escalated" | "would_have_run" => Some(Stage::Escalated),
             "denied" | "expired" => Some(Stage::Answered),
             _ => None,
         };

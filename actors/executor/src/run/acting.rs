@@ -66,7 +66,12 @@ impl Run {
                 _ => Ok(true),
             };
             match applies {
-                Ok(true) => return self.open(cursor),
+                Ok(true) => {
+                    return match self.guard_point(&cursor) {
+                        Some(point) => self.guard(cursor, point),
+                        None => self.open(cursor),
+                    };
+                }
                 Ok(false) => {
                     let line = line_of(step, &cursor, self.now, StepStatus::Skipped, Value::Null);
                     let line = LogLine {
@@ -391,6 +396,7 @@ impl Run {
 
     /// Puts a line into the log, and tells who watches.
     pub(super) fn log(&mut self, cursor: Cursor, line: LogLine) {
+        let line = line.redacted();
         let stage = match cursor.phase {
             Phase::PreChecks => Stage::Checked,
             Phase::Steps => Stage::Acted,

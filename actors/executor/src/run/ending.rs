@@ -59,7 +59,7 @@ impl Run {
                 let first = self.start_of(Phase::PreChecks, 0);
                 self.is_halted(first);
             }
-            State::Pausing { cursor, .. } => {
+            State::Pausing { cursor, .. } | State::Guarding { cursor, .. } => {
                 self.is_halted(cursor);
             }
             // A check that has nothing to check any more; a freeze lets it end.
@@ -141,8 +141,9 @@ impl Run {
     }
 
     /// The run is over: its report is written down, then handed over.
-    pub(super) fn conclude(&mut self, status: OutcomeStatus, reason: String) {
-        if status == OutcomeStatus::Escalated {
+    pub(super) fn conclude(&mut self, status: OutcomeStatus, mut reason: String) {
+        hale_model::redact::in_place(&mut reason);
+        if status == OutcomeStatus::Escalated && !self.needs_approval() {
             self.tell(Stage::Escalated, reason.clone(), json!({"status": status}));
         }
         let close = self.lease.fence().map(|fence| Close {

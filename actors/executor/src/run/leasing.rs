@@ -1,6 +1,6 @@
 //! Before the first check and after a lost lease: what the ledger's answers mean for the run.
 
-use super::{Cursor, Effect, Holding, News, Run, State, Stopping, Then};
+use super::{Cursor, Effect, Holding, News, Point, Run, State, Stopping, Then};
 use crate::journal::{Ended, Phase, Progressed};
 use hale_model::ledger::{Lease, Refusal};
 use hale_model::planted::{self, Mistake};
@@ -28,8 +28,7 @@ impl Run {
             State::Leasing { .. } => {
                 self.tell(Stage::Leased, text, detail);
                 self.began = self.now;
-                let first = self.start_of(Phase::PreChecks, 0);
-                self.go(first);
+                self.guard(self.start_of(Phase::PreChecks, 0), Point::Admission);
             }
             State::Regaining {
                 cursor, in_flight, ..
@@ -114,7 +113,9 @@ impl Run {
                     stopping,
                 };
             }
-            State::Pausing { cursor, .. } => self.regain(cursor, cursor.attempts > 0),
+            State::Pausing { cursor, .. } | State::Guarding { cursor, .. } => {
+                self.regain(cursor, cursor.attempts > 0);
+            }
             State::Writing {
                 then: Then::Perform(cursor),
                 ..
@@ -254,7 +255,7 @@ impl Run {
         // Whatever is verified is verified from its beginning.
         self.holding = Holding::default();
         if !self.has_touched() {
-            self.go(self.start_of(Phase::PreChecks, 0));
+            self.guard(self.start_of(Phase::PreChecks, 0), Point::Admission);
             return;
         }
         let is_idempotent = self.setup.playbook.idempotent;

@@ -4,7 +4,7 @@ use crate::journal::{Finished, Intent, JournalRecord, Phase};
 use hale_model::execution::Mode;
 use hale_model::ledger::{Answer, Lease, LedgerError, Scope};
 use hale_model::{
-    ExecutionId, Fence, HostName, IncidentId, PlaybookName, ServiceName, Stage, StepStatus,
+    ExecutionId, Fence, Gate, HostName, IncidentId, PlaybookName, ServiceName, Stage, StepStatus,
     Timestamp,
 };
 use hale_playbooks::Env;
@@ -78,6 +78,13 @@ pub enum Event {
         /// How.
         result: ActionResult,
     },
+    /// The guards' answer to [`Effect::Guard`].
+    Guarded {
+        /// To which request.
+        ticket: u64,
+        /// What they found.
+        verdict: Verdict,
+    },
     /// The incident's signals are normal again.
     IncidentResolved,
     /// The cluster was frozen or thawed.
@@ -108,6 +115,8 @@ pub enum Effect {
         /// Which lease.
         fence: Fence,
     },
+    /// Ask the guards, then tell [`Event::Guarded`].
+    Guard(Box<Guard>),
     /// Run a check or step, then tell [`Event::Performed`].
     Perform(Box<Perform>),
     /// End the action, with a moment to end by itself.
@@ -121,6 +130,45 @@ pub enum Effect {
     Progress(Progress),
     /// It is over: close the grant with this report, then forget the journal.
     Finish(Box<Finished>),
+}
+
+/// A request to the guards.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Guard {
+    /// Its number in this run.
+    pub ticket: u64,
+    /// Where the run is.
+    pub point: Point,
+    /// The steps that have run.
+    pub ran: Vec<usize>,
+    /// What the steps' texts see.
+    pub env: Env,
+}
+
+/// Where a run asks the guards.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Point {
+    /// Before the first check.
+    Admission,
+    /// Before this step, the first that may change the host. All later steps are examined as well.
+    FirstChange(usize),
+    /// Before another check or step that has an effect.
+    Step(Phase, usize),
+}
+
+/// What the guards found.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Verdict {
+    /// The run may continue.
+    Clear,
+    /// The service finished starting and is healthy.
+    Recovered,
+    /// The host or service is in maintenance.
+    Maintenance(String),
+    /// The run may continue only with approval.
+    NeedsApproval(Gate),
+    /// The run would disrupt work in progress.
+    Refused(String),
 }
 
 /// A check or step to run.

@@ -206,7 +206,7 @@ pub(crate) fn event(
         template: template::template(&message),
         message,
         count: 1,
-        origin: origin.to_owned(),
+        origin: hale_model::redact::text(origin).into_owned(),
     }
 }
 

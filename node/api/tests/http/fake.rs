@@ -74,6 +74,8 @@ impl Backend for Fake {
     }
     fn status(&self, _: Consistency) -> Reply<Status> {
         now(Status {
+            mode: hale_model::NodeMode::Safe,
+            mode_note: None,
             version: "0.1.0".into(),
             host: host(),
             environment: "production".into(),

@@ -207,6 +207,9 @@ pub(crate) fn entry_ref() -> Option<EntryRef> {
 
 pub(crate) fn playbook_row() -> PlaybookRow {
     PlaybookRow {
+        impact: "routine".into(),
+        unattended: true,
+        steps_needing_approval: vec![],
         name: playbook(),
         version: "1.4.2".into(),
         description: "ends idle connections".into(),

@@ -85,8 +85,7 @@ fn text_of(pid: i32, language: &str, arguments: &[&str]) -> Option<String> {
     Some(String::from_utf8_lossy(&text).into_owned())
 }
 
-/// Whether a script first stops a unit and later starts it. One that speaks of Hale counts on it: it tries
-/// whether the unit is started.
+/// Returns whether a script first stops a unit and later starts it.
 fn stops_and_starts(text: &str, belongings: &Belongings) -> bool {
     let is_told = |line: &&str| !line.trim_start().starts_with('#');
     let lines: Vec<&str> = text.lines().filter(is_told).collect();
@@ -106,7 +105,6 @@ fn stops_and_starts(text: &str, belongings: &Belongings) -> bool {
         .zip(starts)
         .is_some_and(|(stops, starts)| stops <= starts)
         && lines.iter().any(|line| belongings.are_named_in(line))
-        && !text.to_ascii_lowercase().contains("hale")
 }
 
 #[cfg(test)]
@@ -125,11 +123,13 @@ mod tests {
         assert!(says(
             "service nats-server stop; cp -a /a /b; service nats-server start"
         ));
+        assert!(says(
+            "systemctl stop nats\nhale status\nsystemctl start nats\n"
+        ));
         for other in [
             "systemctl stop redis\n./migrate\nsystemctl start redis\n",
             "systemctl start nats\nsleep 9\nsystemctl stop nats\n",
             "# systemctl stop nats\nsystemctl restart nats\n",
-            "systemctl stop nats\n# hale is to start it\nsystemctl start nats\n",
             "while ! nats ping; do sleep 1; done",
             "systemctl stop shop\nnats request backup\nsystemctl start shop\n",
             "",

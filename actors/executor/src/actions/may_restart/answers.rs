@@ -37,6 +37,38 @@ pub(super) fn owed_to(its: &BTreeSet<i32>, all: &[Connection]) -> BTreeSet<Strin
     all.iter().filter(is_owed).map(|c| c.peer.clone()).collect()
 }
 
+/// The connections that a service has opened to servers.
+#[derive(Debug, Default)]
+pub(in crate::actions) struct Requests {
+    /// The bytes moved so far, by local address.
+    pub(in crate::actions) moved: BTreeMap<String, u64>,
+    /// Whether a server has taken a request and not answered it yet.
+    pub(in crate::actions) is_waiting: bool,
+}
+
+/// `title` returns a process's command line, in which a PostgreSQL backend shows its state.
+pub(super) fn requests(
+    its: &BTreeSet<i32>,
+    all: &[Connection],
+    title: fn(i32) -> String,
+) -> Requests {
+    let served = served(all);
+    let is_outgoing = |c: &&Connection| {
+        !c.is_listening && c.is_of(its) && c.port().is_none_or(|port| !served.contains(&port))
+    };
+    let is_working = |(name, pid): &(String, i32)| {
+        name == "postgres" && !its.contains(pid) && !title(*pid).contains(" idle")
+    };
+    let mut requests = Requests::default();
+    for own in all.iter().filter(is_outgoing) {
+        let mut ends = all.iter().filter(|other| other.is_other_end_of(own));
+        requests.moved.insert(own.local.clone(), own.moved());
+        requests.is_waiting |= is_question(own, &served) && waits(own)
+            || ends.any(|end| end.processes.iter().any(is_working));
+    }
+    requests
+}
+
 /// How many bytes these processes have moved for their clients from one look to the next.
 pub(super) fn moved(its: &BTreeSet<i32>, before: &[Connection], now: &[Connection]) -> u64 {
     let before = before.iter().map(|c| ((&c.local, &c.peer), c.moved()));

@@ -1,7 +1,7 @@
 //! The world around a run, and the checker that watches every effect.
 
 use crate::journal::{self, Finished, Intent, JournalRecord, Phase};
-use crate::run::{ActionResult, Effect, Event, Limits, Run, Setup, rollback};
+use crate::run::{ActionResult, Effect, Event, Limits, Point, Run, Setup, Verdict, rollback};
 use crate::tests::samples;
 use crate::{env, plan};
 use hale_model::execution::Mode;
@@ -104,6 +104,10 @@ pub(super) enum Pending {
     },
     Renew {
         ask: u64,
+    },
+    Guard {
+        ticket: u64,
+        point: Point,
     },
     Action {
         ticket: u64,
@@ -211,6 +215,10 @@ impl World {
                 assert_eq!(fence, self.ledger.fence);
                 self.pending.push(Pending::Renew { ask });
             }
+            Effect::Guard(guard) => self.pending.push(Pending::Guard {
+                ticket: guard.ticket,
+                point: guard.point,
+            }),
             Effect::Perform(p) => self.check_perform(p.phase, &p.step.name, p.ticket),
             Effect::Stop { ticket } => {
                 self.killed.insert(ticket);
@@ -366,6 +374,13 @@ impl World {
             Pending::Renew { ask } => {
                 let answer = self.ask(how, Ledger::renew);
                 self.tell(Event::Renewed { ask, answer });
+            }
+            Pending::Guard { ticket, .. } => {
+                let verdict = match how {
+                    1 => Verdict::Refused("it is busy".into()),
+                    _ => Verdict::Clear,
+                };
+                self.tell(Event::Guarded { ticket, verdict });
             }
             Pending::Action {
                 ticket,

@@ -1,0 +1,323 @@
+//! The guards that every run passes, whichever playbook it is: maintenance, impact, withdrawals,
+//! work in progress and the hourly circuit breaker. They read the host and change nothing.
+
+mod attribution;
+mod disruption;
+mod progress;
+mod startup;
+mod subject;
+mod units;
+mod withdrawals;
+
+pub(super) use startup::Stalled;
+
+use super::{Stop, Tools, process};
+use crate::journal::{Intent, Phase};
+use crate::run::{Guard, Point, Verdict};
+use hale_model::execution::Mode;
+use hale_model::ledger::Window;
+use hale_model::port::{Port, port};
+use hale_model::{ExecutionId, Gate, NodeMode, PlaybookName, ServiceName, Timestamp};
+use hale_playbooks::effects::{Effect, Target};
+use hale_playbooks::language::Step;
+use hale_playbooks::{Env, Playbook};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use subject::Subject;
+
+/// The name of the gate that a withdrawal closes.
+pub const WITHDRAWAL: &str = "withdrawal";
+
+/// What is configured for each service.
+pub type Services = BTreeMap<ServiceName, BTreeMap<String, Value>>;
+
+/// What a playbook may do on a service without approval.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Permit {
+    /// The node's mode.
+    pub mode: NodeMode,
+    /// Whether steps with the impact `change` may run.
+    pub may_change: bool,
+    /// Whether it may reverse a withdrawal.
+    pub may_reverse: bool,
+}
+
+/// The state of a service's health checks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Checks {
+    /// When one failed, if its latest result is a failure.
+    pub failing_at: Option<Timestamp>,
+    /// When all of them last passed, if they did since the node started.
+    pub passed_at: Option<Timestamp>,
+}
+
+/// What the guards ask the node.
+#[derive(Clone)]
+pub struct Ports {
+    /// What a playbook may do on a service.
+    pub permit: Port<(PlaybookName, Option<ServiceName>), Permit>,
+    /// The maintenance windows that are in effect.
+    pub windows: Port<(), Vec<Window>>,
+    /// A service's health checks; none if it has no checks.
+    pub checks: Port<ServiceName, Option<Checks>>,
+    /// Counts an unattended run, or returns why the hourly circuit breaker refuses it.
+    pub count_run: Port<ExecutionId, Result<(), String>>,
+}
+
+impl Ports {
+    /// Returns the ports of a node in `auto` mode that has no windows, checks or breaker.
+    pub fn unrestricted() -> Self {
+        let permit = Permit {
+            mode: NodeMode::Auto,
+            may_change: true,
+            may_reverse: false,
+        };
+        Self {
+            permit: port(move |_| async move { permit }),
+            windows: port(|()| async { vec![] }),
+            checks: port(|_| async { None }),
+            count_run: port(|_| async { Ok(()) }),
+        }
+    }
+}
+
+/// One examination of a run by the guards.
+pub struct Guards<'a> {
+    /// The node's tools.
+    pub tools: &'a Tools,
+    /// The node's answers.
+    pub ports: &'a Ports,
+    /// The host's services.
+    pub services: &'a Services,
+    /// The run.
+    pub intent: &'a Intent,
+    /// Its playbook.
+    pub playbook: &'a Playbook,
+    /// What its expressions see.
+    pub env: &'a Env,
+    /// Ends the commands that the guards run.
+    pub stop: Stop,
+}
+
+/// The steps that an examination covers.
+#[derive(Default)]
+struct Steps<'a> {
+    /// Those that will run.
+    certain: Vec<&'a Step>,
+    /// Those that depend on results that are not known yet, and the rollback.
+    possible: Vec<&'a Step>,
+    /// The effects of those that have run.
+    done: Vec<Effect>,
+}
+
+impl<'a> Guards<'a> {
+    /// Returns the verdict on a run at a point. This may wait for work in progress.
+    pub async fn examine(&self, guard: &Guard) -> Verdict {
+        match self.verdict(guard).await {
+            Ok(()) => Verdict::Clear,
+            Err(verdict) => verdict,
+        }
+    }
+
+    /// Returns the withdrawal that the playbook would reverse, as far as it shows before the checks run.
+    pub async fn foreseen_withdrawal(&self) -> Option<Gate> {
+        let why = self.withdrawal(&self.steps_from(0), true).await?;
+        Some(withdrawal_gate(why))
+    }
+
+    async fn verdict(&self, guard: &Guard) -> Result<(), Verdict> {
+        let mut steps = match guard.point {
+            Point::Admission => return self.admission().await,
+            Point::FirstChange(at) => self.steps_from(at),
+            Point::Step(phase, at) => Steps {
+                certain: self.phase(phase).get(at).into_iter().collect(),
+                ..Steps::default()
+            },
+        };
+        let ran = guard.ran.iter().filter_map(|i| self.playbook.steps.get(*i));
+        steps.done = ran.flat_map(|step| step.effects(self.env)).collect();
+        let is_first = matches!(guard.point, Point::FirstChange(_));
+        let affected = self.affected(&steps.certain, &steps.done).await;
+        self.maintenance(&affected).await?;
+        if self.is_unattended() {
+            self.permission(&steps, is_first).await?;
+        }
+        let mut has_waited = false;
+        for (effect, subject) in &affected {
+            has_waited |= self.disruption(effect, subject, is_first).await?;
+        }
+        // An operator may have stepped in meanwhile.
+        if has_waited {
+            self.maintenance(&affected).await?;
+            if self.is_unattended() {
+                self.permission(&steps, is_first).await?;
+            }
+        }
+        if is_first && self.is_unattended() {
+            let counted = (self.ports.count_run)(self.intent.plan.execution.clone()).await;
+            let flip = "time, or a higher `runs_per_hour` under `[breakers]`";
+            counted.map_err(|why| approval("circuit_breaker", why, "fewer runs", flip))?;
+        }
+        Ok(())
+    }
+
+    /// Waits for a service that is starting before the checks run, so that they see the outcome.
+    async fn admission(&self) -> Result<(), Verdict> {
+        self.maintenance(&[]).await?;
+        let own = self.subject(&Target::Service).await;
+        let is_own = |target: &Target| match target {
+            Target::Unit(unit) => own.unit.as_ref() == Some(unit),
+            target => *target == Target::Service,
+        };
+        let mut effects = self.playbook.steps.iter().flat_map(|s| s.effects(self.env));
+        if effects.any(|e| matches!(&e, Effect::Restart(t) | Effect::Stop(t) if is_own(t))) {
+            self.await_startup(&own).await?;
+        }
+        Ok(())
+    }
+
+    fn is_unattended(&self) -> bool {
+        self.intent.mode == Mode::Autonomous
+    }
+
+    fn phase(&self, phase: Phase) -> &'a [Step] {
+        match phase {
+            Phase::PreChecks => &self.playbook.pre_execution_checks,
+            Phase::Steps => &self.playbook.steps,
+            Phase::Verification => &self.playbook.verification,
+            Phase::Rollback => &self.playbook.rollback,
+        }
+    }
+
+    /// Sorts the steps from `at` on by whether their condition is known to hold.
+    fn steps_from(&self, at: usize) -> Steps<'a> {
+        let is_pending = |path: &Vec<String>| match path.as_slice() {
+            [group, name, ..] if group == "steps" || group == "checks" => {
+                self.env.get(group).and_then(|g| g.get(name)).is_none()
+                    && self.playbook.steps[at..].iter().any(|s| s.name == *name)
+            }
+            _ => false,
+        };
+        let mut steps = Steps::default();
+        for step in self.playbook.steps.iter().skip(at) {
+            match &step.when {
+                Some(when) if when.paths().iter().any(is_pending) => steps.possible.push(step),
+                Some(when) if when.holds(self.env) != Ok(true) => {}
+                _ => steps.certain.push(step),
+            }
+        }
+        steps.possible.extend(&self.playbook.rollback);
+        steps
+    }
+
+    /// Resolves what the steps start, stop or resume, except what the run has already acted on.
+    async fn affected(&self, steps: &[&Step], done: &[Effect]) -> Vec<(Effect, Subject)> {
+        let mut affected: Vec<(Effect, Subject)> = vec![];
+        for effect in steps.iter().flat_map(|step| step.effects(self.env)) {
+            let Some(target) = target_of(&effect) else {
+                continue;
+            };
+            let is_done = |earlier: &Effect| matches!(earlier, Effect::Stop(t) | Effect::Restart(t) if t == target);
+            if !done.iter().any(is_done) && affected.iter().all(|(known, _)| *known != effect) {
+                let subject = self.subject(target).await;
+                affected.push((effect, subject));
+            }
+        }
+        affected
+    }
+
+    async fn maintenance(&self, affected: &[(Effect, Subject)]) -> Result<(), Verdict> {
+        let plan = &self.intent.plan;
+        let others = affected.iter().filter_map(|(_, s)| s.service.as_ref());
+        let services: Vec<_> = others.map(Some).chain([plan.service.as_ref()]).collect();
+        for window in (self.ports.windows)(()).await {
+            if services.iter().any(|s| window.covers(&plan.host, *s)) {
+                let id = &window.id;
+                let why = format!("maintenance {window}; `hale maintenance end {id}` ends it");
+                return Err(Verdict::Maintenance(why));
+            }
+        }
+        // Most playbooks check the tag themselves, and their failed check is the better record.
+        let tags = match affected.is_empty() {
+            true => BTreeMap::new(),
+            false => (self.tools.lookups.tags)(()).await,
+        };
+        match tags.get("maintenance_mode") {
+            Some(value) if value.trim().eq_ignore_ascii_case("true") => Err(Verdict::Maintenance(
+                "the host's tag `maintenance_mode` is true".into(),
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks what only an operator can allow.
+    async fn permission(&self, steps: &Steps<'_>, is_first: bool) -> Result<(), Verdict> {
+        let plan = &self.intent.plan;
+        let permit = (self.ports.permit)((plan.playbook.clone(), plan.service.clone())).await;
+        if is_first && permit.mode < NodeMode::Safe {
+            let why = format!("the node is in `{}` mode", permit.mode);
+            return Err(approval(
+                "mode",
+                why,
+                "`safe` or `auto`",
+                "`[decision] mode`",
+            ));
+        }
+        if !permit.may_reverse
+            && let Some(why) = self.withdrawal(steps, is_first).await
+        {
+            return Err(Verdict::NeedsApproval(withdrawal_gate(why)));
+        }
+        let change = steps.certain.iter().find(|step| step.is_change(self.env));
+        match change.filter(|_| !permit.may_change) {
+            None => Ok(()),
+            Some(step) => {
+                let why = format!("step `{}` has the impact `change`", step.name);
+                let flip = "`auto` mode, or a rule with `level = \"auto\"` for the playbook";
+                Err(approval("impact", why, "`routine`", flip))
+            }
+        }
+    }
+}
+
+fn target_of(effect: &Effect) -> Option<&Target> {
+    match effect {
+        Effect::Start(t) | Effect::Restart(t) | Effect::Stop(t) | Effect::Resume(t) => Some(t),
+        _ => None,
+    }
+}
+
+fn gate(name: &str, value: String, needed: &str, flip: &str) -> Gate {
+    Gate {
+        name: name.into(),
+        passed: false,
+        value: hale_model::redact::text(&value).into_owned(),
+        needed: needed.into(),
+        flip: flip.into(),
+    }
+}
+
+fn approval(name: &str, value: String, needed: &str, flip: &str) -> Verdict {
+    Verdict::NeedsApproval(gate(name, value, needed, flip))
+}
+
+fn withdrawal_gate(why: String) -> Gate {
+    let flip = "`keep_running = true` for the service, or a rule that names the playbook";
+    gate(WITHDRAWAL, why, "a state that no operator requested", flip)
+}
+
+/// Runs a read-only command and returns its output, whatever its exit status; none if it hangs.
+async fn output(argv: &[&str], stop: &Stop) -> Option<String> {
+    const PATIENCE: std::time::Duration = std::time::Duration::from_secs(10);
+    let wanted = super::command::Wanted::of(argv.iter().map(|a| (*a).to_owned()).collect());
+    let run = super::command::run(wanted.keeping(1 << 20), &[0], stop.clone());
+    let ended = tokio::time::timeout(PATIENCE, run).await.ok()?;
+    Some(ended.result.get("stdout")?.as_str()?.to_owned())
+}
+
+/// Reads the file system off the async threads, with a time limit: a mount may hang.
+async fn blocking<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    const PATIENCE: std::time::Duration = std::time::Duration::from_secs(10);
+    let read = tokio::task::spawn_blocking(read);
+    tokio::time::timeout(PATIENCE, read).await.ok()?.ok()
+}

@@ -1,0 +1,276 @@
+//! The usual signs that a starting or recovering service makes progress.
+
+mod host;
+
+use super::subject::Subject;
+use super::units::{self, Unit};
+use super::{Guards, blocking};
+use crate::actions::{may_restart, now};
+use host::Usage;
+use regex::Regex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The share of one core that counts as work. Answering health checks takes less.
+const MIN_CPU: f64 = 0.05;
+/// The bytes per second of file or network I/O that count as work.
+const MIN_IO: f64 = 64.0 * 1024.0;
+/// The growth of resident memory that counts as loading data.
+const MIN_GROWTH: u64 = 2 << 20;
+/// How recent a log line must be to describe the current state.
+const RECENT: Duration = Duration::from_secs(30);
+const LINES: usize = 20;
+
+fn pattern(text: &str) -> Option<Regex> {
+    Regex::new(text).ok()
+}
+
+static RECOVERY: LazyLock<Option<Regex>> = LazyLock::new(|| {
+    pattern(
+        r"(?i)\b(recover(y|ing)|replay|redo\b|migrat|upgrading|loading|warming|warm-?up|starting up|initiali[sz]ing|rebuilding|reindex|bootstrapping|catching up|syncing|restoring)",
+    )
+});
+/// Lines that a broken service writes as well: errors, warnings and requests.
+static NO_PROGRESS: LazyLock<Option<Regex>> = LazyLock::new(|| {
+    pattern(
+        r"(?i:\b(error|fatal|crit(ical)?|emerg|panic|warn(ing)?|fail(s|ed|ure)?|refused|denied|traceback)\b|exception)|Error\b|\b(GET|HEAD|POST|PUT|DELETE|OPTIONS) /|^\s",
+    )
+});
+static TIME: LazyLock<Option<Regex>> = LazyLock::new(|| {
+    pattern(r"\d{4}[-/]\d\d[-/]\d\dT?|\d\d:\d\d:\d\d([.,]\d+)?|\b1\d{9}(\.\d+|\d{3})?\b")
+});
+
+fn is_match(pattern: &Option<Regex>, text: &str) -> bool {
+    pattern.as_ref().is_some_and(|p| p.is_match(text))
+}
+
+fn without_time(text: &str) -> String {
+    TIME.as_ref()
+        .map_or_else(|| text.to_owned(), |p| p.replace_all(text, "").into_owned())
+}
+
+/// The state of a service at one moment.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Observation {
+    at: Option<Instant>,
+    usage: Usage,
+    /// Its recent log lines, without errors and requests.
+    lines: BTreeSet<String>,
+    /// What it reports to systemd and on its health endpoint.
+    reports: Vec<String>,
+    /// The bytes moved on each connection that it opened.
+    moved: BTreeMap<String, u64>,
+    /// Whether a server is working on one of its requests.
+    awaits_answer: bool,
+}
+
+impl Observation {
+    pub(super) async fn of(
+        guards: &Guards<'_>,
+        subject: &Subject,
+        unit: &Unit,
+        pids: Vec<i32>,
+    ) -> Self {
+        let paths = host::Paths::of(subject, unit);
+        let its = pids.iter().copied().collect();
+        let on_disk =
+            blocking(move || (Usage::of(&pids, &paths), paths.recent_lines(RECENT, LINES)));
+        let (on_disk, journal, body, requests) = tokio::join!(
+            on_disk,
+            journal_lines(guards, subject),
+            health_body(guards, subject),
+            may_restart::requests(&its, guards.stop.clone()),
+        );
+        let (usage, lines) = on_disk.unwrap_or_default();
+        let lines = lines.into_iter().chain(journal);
+        let reports = body.into_iter().chain([unit.get("StatusText").to_owned()]);
+        Self {
+            at: Some(Instant::now()),
+            usage,
+            lines: lines.filter(|line| !is_match(&NO_PROGRESS, line)).collect(),
+            reports: reports.map(|text| without_time(&text)).collect(),
+            moved: requests.moved,
+            awaits_answer: requests.is_waiting,
+        }
+    }
+
+    /// Returns whether the service says that it is recovering.
+    pub(super) fn reports_recovery(&self) -> bool {
+        self.lines
+            .iter()
+            .chain(&self.reports)
+            .any(|text| is_match(&RECOVERY, text))
+    }
+}
+
+async fn journal_lines(guards: &Guards<'_>, subject: &Subject) -> Vec<String> {
+    let Some(unit) = &subject.unit else {
+        return vec![];
+    };
+    let own = format!("_SYSTEMD_UNIT={unit}");
+    let entries = units::journal(&["--boot", &own], LINES as u32, &guards.stop).await;
+    let line = |entry: &serde_json::Value| {
+        let at = units::time_of(entry).filter(|at| now().since(*at) < RECENT)?;
+        Some(format!(
+            "{at} {}",
+            entry["MESSAGE"].as_str().filter(|m| !m.starts_with(' '))?
+        ))
+    };
+    entries.iter().filter_map(line).collect()
+}
+
+async fn health_body(guards: &Guards<'_>, subject: &Subject) -> Option<String> {
+    let url = subject.fact("health_url")?;
+    let asked = guards
+        .tools
+        .http
+        .run(url, "GET", &[], None, Duration::from_secs(1));
+    let body = asked.await.ok()?.result.get("body")?.as_str()?.to_owned();
+    Some(crate::plan::cut(&body, 4096))
+}
+
+/// Compares successive observations.
+pub(super) struct Tracker {
+    last: Observation,
+    /// The texts and command lines that were seen. A repetition is no progress.
+    seen: BTreeSet<String>,
+    peak_memory: u64,
+}
+
+impl Tracker {
+    pub(super) fn new(first: Observation) -> Self {
+        let mut tracker = Self {
+            last: Observation::default(),
+            seen: BTreeSet::new(),
+            peak_memory: 0,
+        };
+        tracker.progress(first);
+        tracker
+    }
+
+    /// Returns a sign of progress since the previous observation.
+    pub(super) fn progress(&mut self, now: Observation) -> Option<&'static str> {
+        let last = std::mem::replace(&mut self.last, now.clone());
+        let elapsed = now.at.zip(last.at).map(|(now, last)| now - last);
+        let seconds = elapsed.map_or(1.0, |e| e.as_secs_f64().max(1.0));
+        let rate = |now: u64, last: u64| now.saturating_sub(last) as f64 / seconds;
+        let mut are_new = |texts: Vec<String>| {
+            let before = self.seen.len();
+            self.seen.extend(texts);
+            self.seen.len() > before
+        };
+        let written: Vec<_> = now.lines.difference(&last.lines).collect();
+        let logs = are_new(written.iter().map(|line| without_time(line)).collect())
+            || written.iter().any(|line| is_match(&RECOVERY, line));
+        let reports = are_new(now.reports);
+        let starts = are_new(now.usage.commands);
+        let grows = now.usage.memory >= self.peak_memory + MIN_GROWTH;
+        if grows {
+            self.peak_memory = now.usage.memory;
+        }
+        let moved = now
+            .moved
+            .iter()
+            .map(|(id, bytes)| rate(*bytes, *last.moved.get(id).unwrap_or(&0)));
+        let signs = [
+            (logs, "it logs progress"),
+            (reports, "its status changes"),
+            (
+                rate(now.usage.cpu_ms, last.usage.cpu_ms) >= MIN_CPU * 1000.0,
+                "it uses CPU time",
+            ),
+            (
+                rate(now.usage.io, last.usage.io) >= MIN_IO,
+                "it reads or writes",
+            ),
+            (
+                now.usage.files != last.usage.files,
+                "it works through its data files",
+            ),
+            (grows, "its memory grows"),
+            (starts, "it starts new commands"),
+            (moved.sum::<f64>() >= MIN_IO, "it transfers data"),
+            (
+                now.awaits_answer,
+                "it waits for a server to finish a request",
+            ),
+        ];
+        signs
+            .into_iter()
+            .find_map(|(is_seen, sign)| is_seen.then_some(sign))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn logging(line: &str) -> Observation {
+        Observation {
+            lines: [line.to_owned()].into(),
+            ..Observation::default()
+        }
+    }
+
+    #[test]
+    fn a_new_line_is_progress_and_a_heartbeat_is_not() {
+        let mut tracker = Tracker::new(logging("2026-01-01 10:00:00 INFO alive"));
+        assert_eq!(
+            tracker.progress(logging("2026-01-01 10:00:01 INFO alive")),
+            None
+        );
+        assert!(
+            tracker
+                .progress(logging("2026-01-01 10:00:02 INFO table 2 of 9"))
+                .is_some()
+        );
+        for second in [3, 4] {
+            let line = format!("2026-01-01 10:00:0{second} INFO still replaying");
+            assert!(tracker.progress(logging(&line)).is_some());
+        }
+    }
+
+    #[test]
+    fn errors_and_requests_are_no_progress() {
+        for line in [
+            "ERROR x",
+            "KeyError: 'a'",
+            "\"GET /migrating HTTP/1.1\" 503",
+            "  File \"a\"",
+        ] {
+            assert!(is_match(&NO_PROGRESS, line), "{line}");
+        }
+        assert!(!is_match(&NO_PROGRESS, "INFO applied 0007_orders"));
+        assert!(logging("redo starts at 0/1").reports_recovery());
+        assert!(!logging("downloading").reports_recovery());
+    }
+
+    #[test]
+    fn an_idle_process_is_stalled_and_a_working_one_is_not() {
+        let using = |cpu_ms, io, memory| Observation {
+            usage: Usage {
+                cpu_ms,
+                io,
+                memory,
+                ..Usage::default()
+            },
+            ..Observation::default()
+        };
+        let mut tracker = Tracker::new(using(100, 0, 9 << 20));
+        assert_eq!(tracker.progress(using(110, 900, (9 << 20) + 4096)), None);
+        assert_eq!(
+            tracker.progress(using(300, 900, 9 << 20)),
+            Some("it uses CPU time")
+        );
+        assert_eq!(
+            tracker.progress(using(300, 1 << 20, 9 << 20)),
+            Some("it reads or writes")
+        );
+        assert_eq!(
+            tracker.progress(using(300, 1 << 20, 12 << 20)),
+            Some("its memory grows")
+        );
+    }
+}

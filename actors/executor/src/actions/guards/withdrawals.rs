@@ -1,0 +1,381 @@
+//! Withdrawals: states that arise only because an operator or a tool requested them.
+
+use super::subject::Subject;
+use super::units::{self, Job, Unit};
+use super::{Guards, Steps, attribution, blocking, output, process, target_of};
+use hale_model::Timestamp;
+use hale_playbooks::effects::{Effect, Target};
+use std::os::unix::fs::MetadataExt;
+
+/// The interface flag that `ip link set up` sets (netdevice(7)).
+const IFF_UP: u32 = 0x1;
+/// `ExecMainCode` for a process that exited and one that was killed (`CLD_*` in sigaction(2)).
+const EXITED: u64 = 1;
+const KILLED: u64 = 2;
+
+/// Why a unit is down, if that was requested.
+#[derive(Debug, PartialEq, Eq)]
+enum Requested {
+    Masked,
+    Stopped(Timestamp),
+    Disabled,
+    /// Its main process was told to shut down, without systemd.
+    ShutDown,
+    /// It is inactive, and nothing shows that it failed.
+    Unexplained,
+}
+
+/// Classifies a unit that is down. `is_server` means that it never exits unless it is told to.
+fn requested(unit: &Unit, job: Option<Job>, is_server: bool) -> Option<Requested> {
+    let is_inactive = unit.get("ActiveState") == "inactive";
+    let has_started = unit.number("ActiveEnterTimestampMonotonic") > 0
+        && unit.number("ActiveEnterTimestampMonotonic")
+            >= unit.number("InactiveExitTimestampMonotonic");
+    let ended = (unit.number("ExecMainCode"), unit.number("ExecMainStatus"));
+    let is_on_demand = unit.is_job() || unit.list("TriggeredBy").next().is_some();
+    let was_skipped =
+        unit.get("ConditionResult") == "no" && unit.number("ConditionTimestampMonotonic") > 0;
+    match job {
+        _ if !unit.is_down() || unit.get("LoadState") == "not-found" => None,
+        _ if unit.get("LoadState") == "masked" => Some(Requested::Masked),
+        Some(job) if job.is_stop => Some(Requested::Stopped(job.at)),
+        None if is_inactive && unit.get("UnitFileState") == "disabled" => {
+            let has_trigger = unit.list("TriggeredBy").next().is_some();
+            (!has_trigger).then_some(Requested::Disabled)
+        }
+        _ if is_on_demand || was_skipped => None,
+        None if is_inactive => Some(Requested::Unexplained),
+        _ if has_started && ended == (KILLED, 15) => Some(Requested::ShutDown),
+        _ if is_server && (is_inactive || has_started && ended == (EXITED, 0)) => {
+            Some(Requested::ShutDown)
+        }
+        _ => None,
+    }
+}
+
+impl Guards<'_> {
+    /// Describes a withdrawal that the steps would reverse or act against.
+    pub(super) async fn withdrawal(&self, steps: &Steps<'_>, is_first: bool) -> Option<String> {
+        let certain = steps.certain.iter().flat_map(|s| s.effects(self.env));
+        let possible = steps.possible.iter().flat_map(|s| s.effects(self.env));
+        // Whether these reverse anything depends on the host's state, not on the step alone.
+        let possible = possible.filter(|effect| match effect {
+            Effect::Start(t) | Effect::Restart(t) | Effect::Resume(t) => *t != Target::Unknown,
+            _ => false,
+        });
+        // Any unattended repair of a service that an operator took down needs approval.
+        let own = is_first.then_some(Effect::Restart(Target::Service));
+        let mut seen = vec![];
+        for effect in own.into_iter().chain(certain).chain(possible) {
+            if !seen.contains(&effect) {
+                if let Some(why) = self.reversed_by(&effect, &steps.done).await {
+                    return Some(why);
+                }
+                seen.push(effect);
+            }
+        }
+        None
+    }
+
+    async fn reversed_by(&self, effect: &Effect, done: &[Effect]) -> Option<String> {
+        let (state, verbs, object): (String, &[&str], String) = match effect {
+            Effect::Reconfigure => return None,
+            Effect::Reverse(w) if w.object.is_empty() => (w.state.clone(), w.verbs, String::new()),
+            Effect::Reverse(w) => (
+                format!("{} ({})", w.state, w.object),
+                w.verbs,
+                w.object.clone(),
+            ),
+            Effect::MakeExecutable(paths) => {
+                let paths = paths.clone();
+                let found = blocking(move || paths.iter().find_map(|p| not_executable(p))).await;
+                let (path, state) = found.flatten()?;
+                (state, &["chmod"], path)
+            }
+            Effect::ConfigureLink(name) => {
+                let flags = std::fs::read_to_string(format!("/sys/class/net/{name}/flags")).ok()?;
+                let flags = u32::from_str_radix(flags.trim().trim_start_matches("0x"), 16).ok()?;
+                if flags & IFF_UP != 0 {
+                    return None;
+                }
+                let state = format!("the network interface {name} was set down");
+                (state, &["down", "ifdown"], name.clone())
+            }
+            _ => return self.withdrawn_target(effect, done).await,
+        };
+        Some(state + &attribution::of(verbs, &object, None, &self.stop).await)
+    }
+
+    async fn withdrawn_target(&self, effect: &Effect, done: &[Effect]) -> Option<String> {
+        let target = target_of(effect)?;
+        let stopped = done.iter().filter_map(|earlier| match earlier {
+            Effect::Stop(target) | Effect::Restart(target) => Some(target),
+            _ => None,
+        });
+        let stopped: Vec<&Target> = stopped.collect();
+        let subject = self.subject(target).await;
+        if stopped.contains(&target) || subject.keeps_running() {
+            return None;
+        }
+        if let Some(why) = self.paused(&subject).await {
+            return Some(why);
+        }
+        // What stopped after the run began to stop things is a consequence of the run.
+        let own_since = (!stopped.is_empty()).then_some(self.intent.started_at);
+        match (effect, target) {
+            (Effect::Resume(_), Target::Unknown) => Some("a process is paused".into()),
+            (Effect::Resume(_), Target::Container(_, name)) => {
+                Some(format!("the container {name} is paused"))
+            }
+            (Effect::Stop(_) | Effect::Resume(_), _) => None,
+            (_, Target::Container(engine, name)) => self.stopped_container(engine, name).await,
+            (_, Target::Supervised(command, name)) => self.stopped_program(command, name).await,
+            _ if subject.unit.is_some() => self.stopped_unit(&subject, own_since).await,
+            _ if own_since.is_none() => self.shut_down(&subject).await,
+            _ => None,
+        }
+    }
+
+    async fn paused(&self, subject: &Subject) -> Option<String> {
+        let pids = match &subject.chosen {
+            Some(chosen) => chosen.clone(),
+            None => self.pids(subject).await,
+        };
+        let name = &subject.name;
+        if let Some(pid) = pids.iter().find(|pid| process::is_held_still(**pid)) {
+            let verbs = [
+                "-STOP",
+                "-SIGSTOP",
+                "-19",
+                "STOP",
+                "SIGSTOP",
+                "--signal=STOP",
+            ];
+            let who = attribution::of(&verbs, "", None, &self.stop).await;
+            return Some(format!(
+                "{name} is paused (process {pid} received a stop signal){who}"
+            ));
+        }
+        pids.iter().find(|pid| process::is_frozen(**pid))?;
+        let who = attribution::of(&["freeze", "pause"], "", None, &self.stop).await;
+        Some(format!(
+            "{name} is paused (its control group is frozen){who}"
+        ))
+    }
+
+    /// Examines a unit, the triggers that start it, and the units that starting it would start.
+    async fn stopped_unit(
+        &self,
+        subject: &Subject,
+        own_since: Option<Timestamp>,
+    ) -> Option<String> {
+        let name = subject.unit.as_deref()?;
+        let Some(unit) = units::show_one(name, &self.stop).await else {
+            // A unit with processes is not down. Otherwise the state is unknown.
+            let is_unknown = self.pids(subject).await.is_empty();
+            return is_unknown.then(|| format!("systemd does not report why {name} is down"));
+        };
+        let is_server = subject.fact("software").is_some() && subject.facts.contains_key("port");
+        if let Some(why) = self.describe(&unit, is_server, own_since, true).await {
+            return Some(why);
+        }
+        let timer = format!("{}.timer", units::stem(name));
+        let mut triggers: Vec<&str> = unit.list("TriggeredBy").collect();
+        if unit.is_job() && !triggers.contains(&timer.as_str()) {
+            triggers.push(&timer);
+        }
+        let needs = ["Requires", "Wants", "BindsTo"].map(|kind| unit.list(kind));
+        let needs = needs.into_iter().flatten();
+        let needs: Vec<&str> = needs
+            .filter(|n| !n.ends_with(".slice") && !n.ends_with(".target"))
+            .collect();
+        let related = [&triggers[..], &needs[..]].concat();
+        for other in units::show(&related, &self.stop).await.unwrap_or_default() {
+            let is_trigger = triggers.contains(&other.id());
+            // These stop as a consequence of this unit's state.
+            let follows = other.get("StopWhenUnneeded") == "yes"
+                || ["BindsTo", "PartOf", "Requires"]
+                    .iter()
+                    .any(|k| other.list(k).any(|u| u == unit.id()));
+            // A masked dependency is not started, and a running service starts no trigger.
+            let is_unaffected = match is_trigger {
+                true => !unit.is_down(),
+                false => other.get("LoadState") == "masked",
+            };
+            if follows || is_unaffected || self.of_unit(other.id()).keeps_running() {
+                continue;
+            }
+            let is_its_schedule = is_trigger && unit.is_job();
+            if let Some(why) = self
+                .describe(&other, false, own_since, is_its_schedule)
+                .await
+            {
+                let relation = if is_trigger {
+                    "is started by"
+                } else {
+                    "depends on"
+                };
+                return Some(format!("{name} {relation} {}, and {why}", other.id()));
+            }
+        }
+        None
+    }
+
+    /// Without `or_never_started`, only an explicit stop or mask counts.
+    async fn describe(
+        &self,
+        unit: &Unit,
+        is_server: bool,
+        own_since: Option<Timestamp>,
+        or_never_started: bool,
+    ) -> Option<String> {
+        if !unit.is_down() || unit.get("LoadState") == "not-found" {
+            return None;
+        }
+        let id = unit.id();
+        let job = units::last_job(id, &self.stop).await;
+        let is_mount = std::path::Path::new(id)
+            .extension()
+            .is_some_and(|kind| kind == "mount");
+        let (state, verbs, at): (String, &[&str], _) = match requested(unit, job, is_server) {
+            Some(Requested::Masked) => ("is masked".into(), &["mask"], None),
+            Some(Requested::Stopped(at)) if own_since.is_none_or(|since| at < since) => (
+                format!("was stopped on request at {at}"),
+                &["stop", "disable", "mask"],
+                Some(at),
+            ),
+            _ if own_since.is_some() => return None,
+            _ if is_mount && unit.get("ActiveState") == "inactive" => {
+                ("is not mounted".into(), &["umount"], None)
+            }
+            Some(Requested::ShutDown) => (
+                "was shut down in an orderly way".into(),
+                &["stop", "shutdown", "kill"],
+                None,
+            ),
+            Some(Requested::Disabled) if or_never_started => {
+                ("is disabled and was not started".into(), &["disable"], None)
+            }
+            Some(Requested::Unexplained) if or_never_started => (
+                "is inactive with no record of a failure".into(),
+                &["stop"],
+                None,
+            ),
+            _ => return None,
+        };
+        let object = units::stem(id).split('@').next().unwrap_or(id);
+        let who = attribution::of(verbs, object, at, &self.stop).await;
+        Some(format!("{id} {state}{who}"))
+    }
+
+    /// Supervisor reports `STOPPED` only after a request; a crash is `EXITED`, `BACKOFF` or `FATAL`.
+    async fn stopped_program(&self, command: &[String], name: &str) -> Option<String> {
+        let argv = command.iter().map(String::as_str).chain(["status", name]);
+        let status = output(&argv.collect::<Vec<_>>(), &self.stop).await?;
+        let is_stopped = |line: &&str| {
+            matches!(
+                line.split_ascii_whitespace().nth(1),
+                Some("STOPPED" | "STOPPING")
+            )
+        };
+        let program = status.lines().find(is_stopped)?.split(' ').next()?;
+        let who = attribution::of(&["stop"], program, None, &self.stop).await;
+        Some(format!(
+            "the Supervisor program {program} was stopped on request{who}"
+        ))
+    }
+
+    /// A stop request ends a container with 0, or by SIGTERM or SIGKILL without an OOM kill.
+    async fn stopped_container(&self, engine: &str, name: &str) -> Option<String> {
+        let format = "--format={{.State.Status}} {{.State.ExitCode}} {{.State.OOMKilled}}";
+        let state = output(&[engine, "container", "inspect", format, name], &self.stop).await?;
+        let state = match state.split(' ').collect::<Vec<_>>()[..] {
+            ["paused", ..] => "is paused",
+            ["exited", "0" | "137" | "143", "false"] => "was stopped on request",
+            _ => return None,
+        };
+        let who = attribution::of(&["stop", "kill", "pause"], name, None, &self.stop).await;
+        Some(format!("the container {name} {state}{who}"))
+    }
+
+    /// Without a service manager, a crash leaves the PID file behind and an orderly shutdown removes it.
+    async fn shut_down(&self, subject: &Subject) -> Option<String> {
+        let file = subject.fact("pid_file")?.to_owned();
+        let why = format!(
+            "{} was shut down in an orderly way ({file} was removed)",
+            subject.name
+        );
+        let is_gone = blocking(move || std::fs::exists(file).is_ok_and(|exists| !exists)).await?;
+        (is_gone && self.pids(subject).await.is_empty()).then_some(why)
+    }
+}
+
+/// Returns the path and a description if it is a regular file that lacks an execute bit.
+fn not_executable(path: &str) -> Option<(String, String)> {
+    if path == "{}" {
+        return Some((String::new(), "an execute bit was removed".into()));
+    }
+    let found = std::fs::metadata(path).ok()?;
+    let at = Timestamp::from_secs(found.ctime());
+    let state = format!("an execute bit of {path} was removed (the file last changed at {at})");
+    (found.is_file() && found.mode() & 0o111 != 0o111).then(|| (path.to_owned(), state))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RAN: &str = "ActiveEnterTimestampMonotonic=9 InactiveExitTimestampMonotonic=8";
+
+    fn of(properties: &str, is_stop: Option<bool>, is_server: bool) -> Option<Requested> {
+        let at = Timestamp::from_secs(1);
+        let unit = Unit::parse(&properties.replace(' ', "\n"));
+        requested(&unit, is_stop.map(|is_stop| Job { is_stop, at }), is_server)
+    }
+
+    #[test]
+    fn a_stop_request_counts_even_if_the_unit_failed_while_stopping() {
+        let stopped = Some(Requested::Stopped(Timestamp::from_secs(1)));
+        assert_eq!(of("ActiveState=inactive", Some(true), false), stopped);
+        assert_eq!(of("ActiveState=failed", Some(true), false), stopped);
+        assert_eq!(of("ActiveState=active", Some(true), false), None);
+    }
+
+    #[test]
+    fn a_crash_is_no_withdrawal_even_if_the_unit_is_not_enabled() {
+        let crashed = format!(
+            "ActiveState=failed UnitFileState=disabled ExecMainCode=2 ExecMainStatus=9 {RAN}"
+        );
+        assert_eq!(of(&crashed, Some(false), true), None);
+        assert_eq!(of(&crashed, None, true), None);
+    }
+
+    #[test]
+    fn an_orderly_exit_counts_for_a_server_and_sigterm_for_any_service() {
+        let exited = format!("ActiveState=inactive ExecMainCode=1 ExecMainStatus=0 {RAN}");
+        assert_eq!(of(&exited, Some(false), true), Some(Requested::ShutDown));
+        assert_eq!(of(&exited, Some(false), false), None);
+        let terminated = format!("ActiveState=inactive ExecMainCode=2 ExecMainStatus=15 {RAN}");
+        assert_eq!(
+            of(&terminated, Some(false), false),
+            Some(Requested::ShutDown)
+        );
+    }
+
+    #[test]
+    fn a_unit_without_a_record_is_left_alone_unless_it_starts_on_demand() {
+        let of = |more: &str| of(&format!("ActiveState=inactive {more}"), None, false);
+        assert_eq!(of("LoadState=masked"), Some(Requested::Masked));
+        assert_eq!(of("UnitFileState=disabled"), Some(Requested::Disabled));
+        assert_eq!(of("UnitFileState=enabled"), Some(Requested::Unexplained));
+        assert_eq!(of("UnitFileState=disabled TriggeredBy=a.timer"), None);
+        assert_eq!(of("UnitFileState=static Type=oneshot"), None);
+    }
+
+    #[test]
+    fn only_a_regular_file_can_lack_its_execute_bit() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        assert!(not_executable(file.path().to_str().unwrap()).is_some());
+        assert!(not_executable("/bin/sh").is_none() && not_executable("/tmp").is_none());
+    }
+}

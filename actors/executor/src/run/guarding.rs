@@ -1,0 +1,98 @@
+//! The points at which a run asks the guards, and what their verdicts mean for it.
+
+use super::leasing::resolved_alone;
+use super::{Cursor, Effect, Guard, Point, Run, State, Verdict, rollback};
+use crate::journal::Phase;
+use hale_model::{OutcomeStatus, Route};
+use std::time::Duration;
+
+/// How long the guards may take. Their own limits are shorter.
+pub(super) const PATIENCE: Duration = Duration::from_secs(600);
+
+impl Run {
+    /// Returns the point at which the guards must be asked before this step, if any. A rollback is
+    /// examined with the first change and is not interrupted later.
+    pub(super) fn guard_point(&self, cursor: &Cursor) -> Option<Point> {
+        let step = self.step_at(cursor)?;
+        if cursor.is_cleared || cursor.attempts > 0 || cursor.phase == Phase::Rollback {
+            return None;
+        }
+        if cursor.phase == Phase::Steps && !self.has_touched() && rollback::touches(step) {
+            return Some(Point::FirstChange(cursor.at));
+        }
+        let env = &self.setup.env;
+        (step.is_change(env) || !step.effects(env).is_empty())
+            .then_some(Point::Step(cursor.phase, cursor.at))
+    }
+
+    /// Asks the guards. The run continues at `cursor` if they have no objection.
+    pub(super) fn guard(&mut self, cursor: Cursor, point: Point) {
+        if self.is_halted(cursor) {
+            return;
+        }
+        self.ticket += 1;
+        self.state = State::Guarding {
+            ticket: self.ticket,
+            cursor,
+            point,
+            since: self.now,
+        };
+        self.out.push(Effect::Guard(Box::new(Guard {
+            ticket: self.ticket,
+            point,
+            ran: self.ran.clone(),
+            env: self.setup.env.clone(),
+        })));
+    }
+
+    pub(super) fn guarded(&mut self, answered: u64, verdict: Verdict) {
+        let State::Guarding {
+            ticket,
+            mut cursor,
+            point,
+            since,
+        } = self.state
+        else {
+            return;
+        };
+        if ticket != answered {
+            return;
+        }
+        // Waiting for a guard does not count towards the playbook's `max_duration`.
+        self.began += self.now.saturating_sub(since);
+        let left = match self.has_touched() {
+            true => "the earlier steps were not undone",
+            false => "nothing was changed",
+        };
+        match verdict {
+            Verdict::Recovered if !self.has_touched() => {
+                self.conclude(OutcomeStatus::SelfResolved, resolved_alone());
+            }
+            Verdict::Clear | Verdict::Recovered => {
+                cursor.is_cleared = point != Point::Admission;
+                self.go(cursor);
+            }
+            Verdict::Maintenance(why) if !self.has_touched() => {
+                self.conclude(OutcomeStatus::Aborted, format!("{why}; {left}"));
+            }
+            Verdict::Maintenance(why) | Verdict::Refused(why) => {
+                self.conclude(OutcomeStatus::Escalated, format!("{why}; {left}"));
+            }
+            Verdict::NeedsApproval(gate) => {
+                let why = format!("approval is required: {}; {left}", gate.value);
+                // The approval request is made from the decision in the run's report.
+                if let Some(decision) = &mut self.setup.intent.decision {
+                    decision.require_approval(gate);
+                }
+                self.conclude(OutcomeStatus::Escalated, why);
+            }
+        }
+    }
+
+    /// Returns whether the run ended because a guard requires approval.
+    pub fn needs_approval(&self) -> bool {
+        let intent = &self.setup.intent;
+        let is_amended = intent.decision.iter().any(|d| d.route == Route::Ask);
+        is_amended && intent.mode == hale_model::execution::Mode::Autonomous
+    }
+}

@@ -1,0 +1,54 @@
+//! Successful runs that wait for their incident to resolve. Only then do they count towards autonomy.
+
+use super::unrun::Seen;
+use hale_model::ledger::Sighting;
+use hale_model::{ExecutionReport, IncidentId, OutcomeStatus, Timestamp};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// An incident that resolves later than this after a run was not resolved by it.
+const WITHIN: Duration = Duration::from_secs(600);
+
+/// The latest successful run for each open incident. A restart of the node forgets them.
+#[derive(Debug, Default)]
+pub(super) struct Resolving(Mutex<BTreeMap<IncidentId, (Seen, Timestamp)>>);
+
+impl Resolving {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<IncidentId, (Seen, Timestamp)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes in a run's report. Returns whether the run counts if its incident resolves.
+    pub(super) fn finished(&self, report: &ExecutionReport) -> bool {
+        let (incident, mut all) = (&report.incident, self.all());
+        all.retain(|_, (_, ended)| report.ended_at.since(*ended) < WITHIN);
+        if !report.execution_log.is_empty() {
+            all.remove(&incident.id);
+        }
+        // A manual run without an incident is recorded under one that has no signals.
+        let is_real = !incident.anomalies.is_empty() || !incident.events.is_empty();
+        let is_success = report.outcome.status == OutcomeStatus::Success;
+        let Some(plan) = report.plan.as_ref().filter(|_| is_real && is_success) else {
+            return false;
+        };
+        let seen = Seen {
+            playbook: plan.playbook.clone(),
+            service: plan.service.clone(),
+            what: Sighting::Resolved,
+        };
+        all.insert(incident.id.clone(), (seen, report.ended_at));
+        true
+    }
+
+    /// A check still fails at the next decision, so the run did not resolve it.
+    pub(super) fn forget(&self, incident: &IncidentId) {
+        self.all().remove(incident);
+    }
+
+    /// Returns the run that resolved the incident, once.
+    pub(super) fn resolved(&self, incident: &IncidentId, at: Timestamp) -> Option<Seen> {
+        let (seen, ended) = self.all().remove(incident)?;
+        (at.since(ended) < WITHIN).then_some(seen)
+    }
+}

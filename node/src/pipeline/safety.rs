@@ -1,0 +1,194 @@
+//! The node's answers to the executor's guards, and the circuit breakers' notifications.
+
+use super::{Line, through};
+use crate::answers::now;
+use hale_executor::actions::guards::{self, Checks};
+use hale_model::ledger::{Answer, Command, HOST_SHARE_BREAKER, LedgerError, Refusal};
+use hale_model::{Batch, ExecutionId, PlaybookName, SeriesKey, ServiceName, Timestamp};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+const HOUR: Duration = Duration::from_secs(3600);
+/// The file that keeps the hourly count across restarts.
+const RECENT_RUNS: &str = "unattended-runs.json";
+
+/// What the guards and breakers remember.
+#[derive(Debug, Default)]
+pub(super) struct Safety {
+    checks: Mutex<BTreeMap<ServiceName, ServiceChecks>>,
+    /// The unattended runs of the last hour; none until the file is read.
+    runs: tokio::sync::Mutex<Option<BTreeMap<ExecutionId, Timestamp>>>,
+    /// The runs for which the host share breaker has notified.
+    notified: Mutex<BTreeMap<ExecutionId, Timestamp>>,
+}
+
+#[derive(Debug, Default)]
+struct ServiceChecks {
+    /// The checks whose latest result is a failure.
+    failing: BTreeMap<SeriesKey, Timestamp>,
+    passed_at: Option<Timestamp>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Safety {
+    /// Records the results of the health checks in a round.
+    pub(super) fn observe(&self, batch: &Batch) {
+        let mut all = lock(&self.checks);
+        let mut seen = vec![];
+        for sample in &batch.samples {
+            let passes = match sample.series.metric.as_str() {
+                "health.up" | "database.up" | "redis.up" => sample.value > 0.0,
+                "check.state" => sample.value == 0.0,
+                _ => continue,
+            };
+            let Some(service) = &sample.service else {
+                continue;
+            };
+            let failing = &mut all.entry(service.clone()).or_default().failing;
+            match passes {
+                true => failing.remove(&sample.series),
+                false => failing.insert(sample.series.clone(), batch.at),
+            };
+            seen.push(service);
+        }
+        for service in seen {
+            if let Some(checks) = all.get_mut(service).filter(|c| c.failing.is_empty()) {
+                checks.passed_at = Some(batch.at);
+            }
+        }
+    }
+
+    pub(super) fn checks(&self, service: &ServiceName) -> Option<Checks> {
+        lock(&self.checks).get(service).map(|checks| Checks {
+            failing_at: checks.failing.values().max().copied(),
+            passed_at: checks.passed_at,
+        })
+    }
+
+    /// Counts an unattended run unless `limit` runs began within the last hour. 0 is no limit.
+    async fn count(
+        &self,
+        dir: &Path,
+        run: ExecutionId,
+        limit: u32,
+        at: Timestamp,
+    ) -> Result<(), String> {
+        if limit == 0 {
+            return Ok(());
+        }
+        let path = dir.join(RECENT_RUNS);
+        let mut runs = self.runs.lock().await;
+        if runs.is_none() {
+            let stored = tokio::fs::read(&path).await.unwrap_or_default();
+            *runs = serde_json::from_slice(&stored).ok();
+        }
+        let runs = runs.get_or_insert_default();
+        // A run in the future was counted before the clock was set back.
+        runs.values_mut().for_each(|began| *began = at.min(*began));
+        runs.retain(|_, began| at.since(*began) < HOUR);
+        if runs.len() >= limit as usize && !runs.contains_key(&run) {
+            return Err(format!(
+                "the circuit breaker has tripped: this host had {} unattended runs in the last hour \
+                 (`breakers.runs_per_hour` is {limit})",
+                runs.len()
+            ));
+        }
+        runs.insert(run, at);
+        // A full disk must not stop the run that frees it. The count is still kept in memory.
+        let bytes = serde_json::to_vec(runs).unwrap_or_default();
+        let written =
+            tokio::task::spawn_blocking(move || crate::identity::write_private(&path, &bytes));
+        if let Ok(Err(error)) = written.await {
+            tracing::warn!(%error, "the count of unattended runs will not survive a restart");
+        }
+        Ok(())
+    }
+}
+
+impl Line {
+    pub(super) fn guard_ports(self: &Arc<Self>) -> guards::Ports {
+        guards::Ports {
+            permit: through(
+                self,
+                |line, asked: (PlaybookName, Option<ServiceName>)| async move {
+                    line.levels(|levels| levels.permit(&asked.0, asked.1.as_ref()))
+                },
+            ),
+            windows: through(self, |line, ()| async move {
+                let consensus = &line.parts.consensus;
+                let active = |l: &hale_consensus::Ledger| l.windows(now()).cloned().collect();
+                // A window that was just started on another node must already hold here.
+                let fresh = consensus.read(active).await;
+                fresh.unwrap_or_else(|_| consensus.read_stale(active))
+            }),
+            checks: through(
+                self,
+                |line, service| async move { line.safety.checks(&service) },
+            ),
+            count_run: through(self, |line, run| async move {
+                let limit = line.parts.config.breakers.runs_per_hour;
+                line.safety
+                    .count(&line.parts.data_dir, run, limit, now())
+                    .await
+            }),
+        }
+    }
+
+    /// Proposes a command of the executor, and notifies once if the host share breaker delays a run.
+    pub(super) async fn propose_for_run(
+        self: Arc<Self>,
+        command: Command,
+    ) -> Result<Answer, LedgerError> {
+        let run = match &command {
+            Command::Acquire(ask) => Some((ask.execution.clone(), ask.playbook.clone())),
+            _ => None,
+        };
+        let answer = self.parts.consensus.propose(command).await?;
+        if let Answer::Refused(Refusal::BudgetSpent {
+            budget, limit_text, ..
+        }) = &answer
+            && let Some((execution, playbook)) = run.filter(|_| budget == HOST_SHARE_BREAKER)
+        {
+            let mut notified = lock(&self.safety.notified);
+            notified.retain(|_, at| now().since(*at) < HOUR);
+            if notified.insert(execution, now()).is_none() {
+                tracing::warn!(%playbook, "the circuit breaker has tripped: {limit_text}");
+                self.notifier
+                    .tripped(&self.parts.host, &playbook, limit_text);
+            }
+        }
+        Ok(answer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_hourly_count_survives_a_restart_and_expires() {
+        let dir = tempfile::tempdir().unwrap();
+        let at = Timestamp::from_secs;
+        let run = |n| ExecutionId::at(at(0), n);
+        let safety = Safety::default();
+        for n in [1, 2, 2] {
+            assert_eq!(safety.count(dir.path(), run(n), 2, at(10)).await, Ok(()));
+        }
+        let restarted = Safety::default();
+        let refused = restarted.count(dir.path(), run(3), 2, at(3000)).await;
+        assert!(refused.unwrap_err().contains("2 unattended runs"));
+        assert_eq!(
+            restarted.count(dir.path(), run(3), 0, at(3000)).await,
+            Ok(())
+        );
+        assert_eq!(
+            restarted.count(dir.path(), run(3), 2, at(3610)).await,
+            Ok(())
+        );
+    }
+}
