@@ -31,6 +31,7 @@ mod recorded;
 mod replay;
 mod secrets;
 mod sisters;
+mod step_helper;
 mod store;
 mod supervise;
 mod telling;
@@ -108,6 +109,7 @@ async fn run(command: Command, globals: &Globals) -> ExitCode {
             let served = demo::service::restart(&args.dir, args.port).await;
             served.map(|()| ExitCode::SUCCESS).map_err(Into::into)
         }
+        Command::StepHelper { unit } => return step_helper::run(&unit).await,
     };
     ended.unwrap_or_else(|e| cli::failed(&*e, globals))
 }

@@ -399,6 +399,7 @@ impl Line {
             move || {
                 let mut config = line.parts.config.executor.clone();
                 config.protected.push(line.parts.data_dir.clone());
+                config.step_helper = crate::step_helper::command_line();
                 executor::Arguments {
                     config,
                     host: line.parts.host.clone(),

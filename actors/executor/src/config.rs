@@ -37,6 +37,10 @@ pub struct ExecutorConfig {
     pub services: BTreeMap<ServiceName, BTreeMap<String, Value>>,
     /// Directories whose files are never touched, besides those of the system: the node's own.
     pub protected: Vec<PathBuf>,
+    /// The command line of a program that passes its last argument to [`crate::actions::serve_step`].
+    /// The node sets it. If it is empty, commands never run in transient units.
+    #[serde(skip)]
+    pub step_helper: Vec<String>,
 }
 
 /// A database that playbooks may query.
@@ -66,6 +70,7 @@ impl Default for ExecutorConfig {
             passwords: BTreeMap::new(),
             services: BTreeMap::new(),
             protected: Vec::new(),
+            step_helper: Vec::new(),
         }
     }
 }

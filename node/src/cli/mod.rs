@@ -132,6 +132,12 @@ the line that `hale init` prints has it.")]
     /// The service that the demo breaks
     #[command(subcommand, hide = true)]
     DemoService(DemoServiceCommand),
+    /// Run one playbook command for the node, inside a transient systemd unit
+    #[command(name = crate::step_helper::SUBCOMMAND, hide = true)]
+    StepHelper {
+        /// The unit's name
+        unit: String,
+    },
 }
 
 /// What is asked of a running node.

@@ -9,6 +9,7 @@ use hale_model::{ExecutionId, StepStatus};
 use hale_playbooks::{Env, Template};
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -31,11 +32,12 @@ const STEP: &str = "HALE_STEP";
 pub(super) const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// A command whose texts are rendered.
+#[derive(Serialize, Deserialize)]
 pub(super) struct Wanted {
     argv: Vec<String>,
     cwd: String,
     env: BTreeMap<String, String>,
-    stdin: Stdio,
+    stdin: Option<String>,
     /// How much of what it writes is kept, in bytes.
     kept: usize,
 }
@@ -50,7 +52,7 @@ impl Wanted {
             argv,
             cwd: "/".into(),
             env,
-            stdin: Stdio::null(),
+            stdin: None,
             kept: MAX_TEXT_BYTES,
         }
     }
@@ -117,15 +119,7 @@ impl Wanted {
                 "its `stdin` has {len} bytes, {MAX_TEXT_BYTES} are allowed"
             ));
         }
-        // A file has room for all of it at once; a pipe may not.
-        let file = || {
-            let mut file = File::from(memfd_create("stdin", MemfdFlags::CLOEXEC)?);
-            file.write_all(text.as_bytes())?;
-            file.rewind()?;
-            Ok::<_, std::io::Error>(file)
-        };
-        let file = file().map_err(|e| format!("there is no memory for its `stdin`: {e}"))?;
-        self.stdin = file.into();
+        self.stdin = Some(text);
         Ok(())
     }
 
@@ -139,6 +133,14 @@ impl Wanted {
         self.env.insert(EXECUTION.into(), execution.to_string());
         self.env.insert(STEP.into(), tag_of(phase, step));
     }
+}
+
+/// Returns an in-memory file with the text. Unlike a pipe, a file holds all of it at once.
+fn stdin_file(text: &str) -> std::io::Result<Stdio> {
+    let mut file = File::from(memfd_create("stdin", MemfdFlags::CLOEXEC)?);
+    file.write_all(text.as_bytes())?;
+    file.rewind()?;
+    Ok(file.into())
 }
 
 fn tag_of(phase: Phase, step: &str) -> String {
@@ -164,12 +166,19 @@ pub(super) async fn run(wanted: Wanted, expect_exit: &[i32], stop: Stop) -> Acti
     let Some(program) = wanted.argv.first().filter(|p| !p.is_empty()).cloned() else {
         return ActionResult::failed(Value::Null, "the command is empty");
     };
+    let stdin = match wanted.stdin.as_deref().map(stdin_file).transpose() {
+        Ok(file) => file.unwrap_or_else(Stdio::null),
+        Err(e) => {
+            let message = format!("there is no memory for its `stdin`: {e}");
+            return ActionResult::failed(Value::Null, message);
+        }
+    };
     let spawned = Command::new(&program)
         .args(&wanted.argv[1..])
         .env_clear()
         .envs(&wanted.env)
         .current_dir(&wanted.cwd)
-        .stdin(wanted.stdin)
+        .stdin(stdin)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .process_group(0)

@@ -22,6 +22,7 @@ mod sql_query;
 mod stop;
 mod systemd_unit;
 mod tag_check;
+mod transient;
 mod walk;
 
 pub use command::{Leftover, end_leftovers};
@@ -29,6 +30,7 @@ pub use log_check::Offsets;
 pub use metric_check::series_matches;
 pub use sql_query::Databases;
 pub use stop::{Level, Stop};
+pub use transient::helper::serve as serve_step;
 
 use crate::config::ExecutorConfig;
 use crate::env::Secrets;
@@ -72,6 +74,7 @@ pub struct Tools {
     http: http_check::Http,
     passwords: BTreeMap<ServiceName, String>,
     protected: Vec<PathBuf>,
+    commands: transient::Runner,
 }
 
 /// What the actions of one run share.
@@ -128,6 +131,7 @@ impl Tools {
             http: http_check::Http::default(),
             passwords: config.passwords.clone(),
             protected: config.protected.clone(),
+            commands: transient::Runner::new(config.step_helper.clone()),
             lookups,
         }
     }
@@ -200,7 +204,8 @@ impl Tools {
                     wanted.know(REDIS_PASSWORD, self.secret(context, name).await?);
                 }
                 wanted.tag(&context.execution, perform.phase, &step.name);
-                Ok(command::run(wanted, expect_exit, stop).await)
+                let (runner, id) = (&self.commands, &context.execution);
+                Ok(runner.run(wanted, expect_exit, id, perform, stop).await)
             }
             Action::SqlQuery {
                 database,

@@ -1,0 +1,155 @@
+//! Names and starts a step's transient unit, and kills the processes in it.
+
+use crate::actions::Stop;
+use crate::actions::command::{self, Wanted};
+use hale_model::StepStatus;
+use rustix::process::{Pid, Signal, geteuid, getpid, kill_process};
+use std::collections::HashSet;
+use std::hash::{BuildHasher, RandomState};
+use std::path::Path;
+use std::{fs, io};
+
+const PREFIX: &str = "hale-step-";
+const SUFFIX: &str = ".service";
+/// Bounds the scans of `/proc` when processes fork as fast as they are killed.
+const MAX_KILL_ROUNDS: usize = 20;
+
+const PROPERTIES: [&str; 4] = [
+    // A daemon that the step starts on purpose outlives the helper.
+    "--property=KillMode=process",
+    // The unit starts during a stuck boot, and a shutdown lets the node finish the step.
+    "--property=DefaultDependencies=no",
+    // Connecting to a hung journald would block the start.
+    "--property=StandardOutput=null",
+    "--property=StandardError=null",
+];
+/// Keeps the helper alive to report an OOM-killed command. Requires systemd 243.
+const OOM_POLICY: &str = "--property=OOMPolicy=continue";
+
+/// Returns whether this process can start system units and be reached from them.
+pub(super) fn is_available() -> bool {
+    let network = |process: &str| fs::read_link(format!("/proc/{process}/ns/net")).ok();
+    geteuid().is_root()
+        && Path::new("/run/systemd/system").exists()
+        && network("1").is_none_or(|init| Some(init) == network("self"))
+}
+
+/// The unit of one attempt at one step.
+#[derive(Clone)]
+pub(super) struct Unit(String);
+
+impl Unit {
+    /// Returns a unit with a random name. The name is also that of the control socket, which another
+    /// user could bind first if it were predictable.
+    pub(super) fn unique() -> Self {
+        let random = RandomState::new().hash_one(PREFIX);
+        Self(format!("{PREFIX}{random:016x}{SUFFIX}"))
+    }
+
+    pub(super) fn parse(name: &str) -> io::Result<Self> {
+        if name.starts_with(PREFIX) && name.ends_with(SUFFIX) {
+            return Ok(Self(name.to_owned()));
+        }
+        let message = format!("`{name}` is not the unit of a step");
+        Err(io::Error::new(io::ErrorKind::InvalidInput, message))
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.0
+    }
+
+    /// Queues the unit's start job. The helper gets the unit's name as its last argument.
+    pub(super) async fn start(&self, description: &str, helper: &[String]) -> Result<(), String> {
+        match self.systemd_run(description, &[OOM_POLICY], helper).await {
+            // An older systemd rejects the property, and does not stop units on OOM kills.
+            Err(error) if error.contains("OOMPolicy") => {
+                self.systemd_run(description, &[], helper).await
+            }
+            result => result,
+        }
+    }
+
+    async fn systemd_run(
+        &self,
+        description: &str,
+        options: &[&str],
+        helper: &[String],
+    ) -> Result<(), String> {
+        let mut argv = vec!["systemd-run", "--quiet", "--collect", "--no-block"];
+        argv.extend(["--unit", self.name(), "--description", description]);
+        argv.extend(PROPERTIES);
+        argv.extend(options);
+        argv.push("--");
+        argv.extend(helper.iter().map(String::as_str));
+        argv.push(self.name());
+        let wanted = Wanted::of(argv.into_iter().map(str::to_owned).collect());
+        // Dropping this future kills `systemd-run`, so no stop request is needed.
+        let (_level, stop) = Stop::channel();
+        let done = command::run(wanted, &[0], stop).await;
+        match done.status {
+            StepStatus::Success => Ok(()),
+            _ => Err(done.message),
+        }
+    }
+
+    /// Sends SIGKILL to every process in the unit except the caller, without asking systemd.
+    pub(super) async fn kill_processes(&self) {
+        let unit = self.clone();
+        let kill = move || {
+            let mut seen = HashSet::from([getpid()]);
+            for _ in 0..MAX_KILL_ROUNDS {
+                let before = seen.len();
+                for pid in unit.processes().filter(|pid| seen.insert(*pid)) {
+                    let _ = kill_process(pid, Signal::KILL);
+                }
+                if seen.len() == before {
+                    break;
+                }
+            }
+        };
+        let _ = tokio::task::spawn_blocking(kill).await;
+    }
+
+    /// Scans `/proc`, which works with cgroup v1 and v2 wherever they are mounted.
+    fn processes(&self) -> impl Iterator<Item = Pid> {
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        entries.filter_map(|entry| {
+            let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
+            let cgroups = fs::read_to_string(entry.path().join("cgroup")).ok()?;
+            self.is_in(&cgroups).then_some(pid)
+        })
+    }
+
+    /// Returns whether the text of a `/proc/PID/cgroup` names this unit's cgroup or one below it.
+    fn is_in(&self, cgroups: &str) -> bool {
+        cgroups.split(['/', '\n']).any(|part| part == self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_unit_contains_its_cgroup_and_those_below_it() {
+        let unit = Unit::parse("hale-step-1.service").unwrap();
+        for (cgroups, expected) in [
+            ("0::/system.slice/hale-step-1.service\n", true),
+            ("0::/system.slice/hale-step-1.service/child\n", true),
+            ("1:name=systemd:/hale-step-1.service\n0::/\n", true),
+            ("0::/system.slice/hale-step-12.service\n", false),
+            ("0::/system.slice/hale.service\n", false),
+        ] {
+            assert_eq!(unit.is_in(cgroups), expected, "{cgroups}");
+        }
+    }
+
+    #[test]
+    fn only_step_units_are_accepted() {
+        assert!(Unit::parse(Unit::unique().name()).is_ok());
+        assert_ne!(Unit::unique().name(), Unit::unique().name());
+        for name in ["", "hale.service", "system.slice"] {
+            assert!(Unit::parse(name).is_err(), "{name}");
+        }
+    }
+}
