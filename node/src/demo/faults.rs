@@ -40,7 +40,7 @@ impl Fault {
     pub(super) fn story(self) -> &'static str {
         match self {
             Self::HungService => {
-                "SIGSTOP to the `shop` process: it keeps its port and answers no request"
+                "the `shop` process deadlocks: it keeps its port and answers no request"
             }
             Self::RunawayLog => "`reports` writes 48 MB of debug lines into its log",
             Self::ExhaustedPool => {

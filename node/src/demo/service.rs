@@ -7,13 +7,15 @@ use std::process::Stdio;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Mutex;
 
 /// Where the service's process id stands.
 pub(super) fn pid_file(dir: &Path) -> PathBuf {
     dir.join("shop.pid")
 }
 
-/// Serves `200 ok` on loopback until it is told to end. The body of `hale demo-service run`.
+/// Serves `200 ok` on loopback, and deadlocks on SIGUSR1. Implements `hale demo-service run`.
 pub(crate) async fn run(dir: &Path, port: u16) -> Result<(), DemoError> {
     let listener = TcpListener::bind(("127.0.0.1", port))
         .await
@@ -21,9 +23,20 @@ pub(crate) async fn run(dir: &Path, port: u16) -> Result<(), DemoError> {
             what: format!("listen on 127.0.0.1:{port}"),
             source,
         })?;
+    let mut hang = signal(SignalKind::user_defined1()).map_err(|source| DemoError::Io {
+        what: "handle SIGUSR1".into(),
+        source,
+    })?;
     write(&pid_file(dir), &std::process::id().to_string())?;
     loop {
-        let Ok((stream, _)) = listener.accept().await else {
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            _ = hang.recv() => {
+                deadlock().await;
+                continue;
+            }
+        };
+        let Ok((stream, _)) = accepted else {
             continue;
         };
         tokio::spawn(async move {
@@ -33,6 +46,13 @@ pub(crate) async fn run(dir: &Path, port: u16) -> Result<(), DemoError> {
                 .ok();
         });
     }
+}
+
+/// Waits for a lock that it already holds. The process sleeps: it uses no CPU and logs nothing.
+async fn deadlock() {
+    let lock = Mutex::new(());
+    let _held = lock.lock().await;
+    let _never = lock.lock().await;
 }
 
 async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
@@ -82,7 +102,7 @@ pub(super) fn pid(dir: &Path) -> Option<rustix::process::Pid> {
     rustix::process::Pid::from_raw(raw).filter(|_| ours)
 }
 
-/// Ends the service if it runs. `KILL`, since a stopped process takes no other signal.
+/// Kills the service if it is running.
 pub(super) fn stop(dir: &Path) {
     if let Some(pid) = pid(dir) {
         rustix::process::kill_process(pid, rustix::process::Signal::KILL).ok();
@@ -113,12 +133,12 @@ pub(super) fn sweep(dir: &Path) {
     }
 }
 
-/// Hangs the service: it keeps its port and answers nothing.
+/// Deadlocks the service. SIGSTOP would not do: Hale treats a paused process as an operator's decision.
 pub(super) fn hang(dir: &Path) -> Result<(), DemoError> {
     let pid =
         pid(dir).ok_or_else(|| DemoError::Failed("the demo's service is not running".into()))?;
-    rustix::process::kill_process(pid, rustix::process::Signal::STOP).map_err(|e| DemoError::Io {
-        what: "stop the demo's service".into(),
+    rustix::process::kill_process(pid, rustix::process::Signal::USR1).map_err(|e| DemoError::Io {
+        what: "signal the demo's service".into(),
         source: e.into(),
     })
 }
