@@ -1,8 +1,11 @@
 //! A short time of real faults on three hosts, with the release build of `hale`.
 
+use hale_hostile::skipped;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+const NO_BINARY: &str = "there is no release build of hale";
 
 fn hale() -> Option<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent()?;
@@ -14,13 +17,6 @@ fn hale() -> Option<PathBuf> {
 
 fn chaos() -> Command {
     Command::new(env!("CARGO_BIN_EXE_hale-chaos"))
-}
-
-fn skipped(test: &str) {
-    #[allow(clippy::print_stdout, reason = "who reads the output counts these")]
-    {
-        println!("SKIPPED {test}: there is no release build of hale");
-    }
 }
 
 #[allow(clippy::unwrap_used, reason = "a test's helper")]
@@ -49,7 +45,7 @@ fn broken(hale: PathBuf, name: &str, args: &[&str]) -> Value {
 #[test]
 fn nothing_that_must_hold_is_broken_by_real_faults() {
     let Some(hale) = hale() else {
-        return skipped("real faults");
+        return skipped(NO_BINARY);
     };
     let line = "--hosts 3 --seed 3 --minutes 0.6 --pause 4 --scenario processes";
     let report = broken(hale, "short", &line.split(' ').collect::<Vec<_>>());
@@ -64,7 +60,7 @@ fn nothing_that_must_hold_is_broken_by_real_faults() {
 #[test]
 fn nothing_that_must_hold_is_broken_by_any_kind_of_fault() {
     let Some(hale) = hale() else {
-        return skipped("every kind of real fault");
+        return skipped(NO_BINARY);
     };
     let line = "--hosts 5 --seed 5 --minutes 8 --pause 1.5 --scenario each";
     let report = broken(hale, "each", &line.split(' ').collect::<Vec<_>>());

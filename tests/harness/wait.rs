@@ -51,7 +51,8 @@ pub fn pause(duration: Duration) {
 /// Says that a test did not run, past the capture of a passing test's output.
 pub fn skipped(test: &str, why: &str) {
     // The test's name may stand in this line already, without its end.
-    let _ = writeln!(std::io::stderr(), "\nSKIPPED {test}: {why}");
+    let line = format!("\nSKIPPED {test}: {why}\n");
+    let _ = std::io::stderr().write_all(line.as_bytes());
 }
 
 /// Held by a test that must not share the machine with others of its file.

@@ -256,20 +256,19 @@ async fn a_secret_is_given_to_the_command_and_masked_in_all_it_says() {
 }
 
 #[tokio::test]
-async fn a_unit_on_a_host_without_systemd_is_a_clear_error() {
-    if Path::new("/run/systemd/system").exists() {
-        eprintln!("SKIPPED: systemd runs this host");
-        return;
-    }
+async fn a_unit_that_cannot_be_restarted_is_a_clear_error() {
     let tools = tools(ExecutorConfig::default());
     let action = |unit: &str| Action::SystemdUnit {
         unit: text(unit),
         operation: UnitOperation::Restart,
         expect_state: Some("active".into()),
     };
-    let done = act(&tools, action("nginx.service")).await;
-    assert!(
+    let unit = "hale-test-no-such-unit.service";
+    let done = act(&tools, action(unit)).await;
+    assert_eq!(done.status, StepStatus::Failed, "{}", done.message);
+    assert_eq!(
         done.message.contains("systemd does not run this host"),
+        !Path::new("/run/systemd/system").exists(),
         "{}",
         done.message
     );

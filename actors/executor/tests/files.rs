@@ -222,7 +222,7 @@ async fn a_disk_without_any_room_gets_some_by_compressing() {
     let mount = ["-t", "tmpfs", "-o", "size=48m", "tmpfs"];
     let mounted = Command::new("mount").args(mount).arg(disk.path()).output();
     if !mounted.is_ok_and(|m| m.status.success()) {
-        eprintln!("SKIPPED: a tmpfs can't be mounted here; run as root to test a full disk");
+        hale_hostile::skipped("a tmpfs can't be mounted here; run as root to test a full disk");
         return;
     }
     let path = disk.path().join("app.log.1");

@@ -4,7 +4,6 @@ use hale_model::Timestamp;
 use hale_telemetry::config::RedisConfig;
 use hale_telemetry::sensors::Found;
 use hale_telemetry::sensors::redis::Redis;
-use std::io::Write;
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -41,10 +40,7 @@ async fn memory_and_clients_of_a_real_server_are_told_and_its_end_too() {
         .stdout(Stdio::null())
         .spawn();
     let Ok(mut server) = server else {
-        let _ = writeln!(
-            std::io::stderr(),
-            "SKIPPED: memory_and_clients_of_a_real_server: redis-server is not installed"
-        );
+        hale_hostile::skipped("redis-server is not installed");
         return;
     };
     let password_file = directory.path().join("password");

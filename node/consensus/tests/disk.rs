@@ -24,7 +24,7 @@ impl SmallDisk {
         if mounted.is_ok_and(|m| m.status.success()) {
             return Some(Self(dir));
         }
-        eprintln!("SKIPPED: a tmpfs can't be mounted here; run as root to test a full disk");
+        hale_hostile::skipped("a tmpfs can't be mounted here; run as root to test a full disk");
         None
     }
 

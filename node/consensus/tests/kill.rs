@@ -115,7 +115,7 @@ async fn nothing_is_acknowledged_when_the_disk_fails_to_sync() {
             .stderr(Stdio::null())
             .output();
         let Ok(child) = child else {
-            eprintln!("SKIPPED: strace is not installed; it makes the disk fail");
+            hale_hostile::skipped("strace is not installed; it makes the disk fail");
             return;
         };
         assert!(!child.status.success(), "the failed write is told");

@@ -5,7 +5,10 @@
 //! one seed. The targets in `tests/fuzz/` feed the same functions for hours.
 
 mod memory;
+mod skip;
 mod spoil;
+
+pub use skip::skipped;
 
 use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
 

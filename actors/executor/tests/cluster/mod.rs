@@ -16,7 +16,7 @@ impl Cluster {
     /// Starts one, or says loudly why there is none here.
     pub(crate) fn start(test: &str, settings: &str) -> Option<Self> {
         let Some(programs) = programs() else {
-            eprintln!("SKIPPED: {test}: PostgreSQL's programs are not installed");
+            hale_hostile::skipped(&format!("{test}: PostgreSQL's programs are not installed"));
             return None;
         };
         let directory = tempfile::tempdir().unwrap();
@@ -26,7 +26,9 @@ impl Cluster {
                 .arg(directory.path())
                 .status();
             if !owned.is_ok_and(|s| s.success()) {
-                eprintln!("SKIPPED: {test}: there is no user postgres to run the server as");
+                hale_hostile::skipped(&format!(
+                    "{test}: there is no user postgres to run the server as"
+                ));
                 return None;
             }
         }

@@ -1,6 +1,5 @@
 //! A PostgreSQL cluster of a test's own, in a temporary directory, run without privileges.
 
-use std::io::Write;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -16,10 +15,7 @@ impl Cluster {
     /// output.
     pub(crate) fn start(test: &str, settings: &str) -> Option<Self> {
         let Some(programs) = programs() else {
-            let _ = writeln!(
-                std::io::stderr(),
-                "SKIPPED: {test}: PostgreSQL's programs are not installed"
-            );
+            hale_hostile::skipped(&format!("{test}: PostgreSQL's programs are not installed"));
             return None;
         };
         let port = TcpListener::bind("127.0.0.1:0")
@@ -38,10 +34,9 @@ impl Cluster {
                 .arg(cluster.directory.path())
                 .status();
             if !owned.is_ok_and(|s| s.success()) {
-                let _ = writeln!(
-                    std::io::stderr(),
-                    "SKIPPED: {test}: there is no user postgres to run the server as"
-                );
+                hale_hostile::skipped(&format!(
+                    "{test}: there is no user postgres to run the server as"
+                ));
                 return None;
             }
         }
