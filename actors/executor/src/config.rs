@@ -40,6 +40,10 @@ pub struct ExecutorConfig {
     /// The share of a service's hosts that unattended runs may change at once. The node sets it.
     #[serde(skip)]
     pub max_hosts_percent: Option<u8>,
+    /// The command line of a program that passes its last argument to [`crate::actions::serve_step`].
+    /// The node sets it. If it is empty, commands never run in transient units.
+    #[serde(skip)]
+    pub step_helper: Vec<String>,
 }
 
 /// A database that playbooks may query.
@@ -70,6 +74,7 @@ impl Default for ExecutorConfig {
             services: BTreeMap::new(),
             protected: Vec::new(),
             max_hosts_percent: None,
+            step_helper: Vec::new(),
         }
     }
 }

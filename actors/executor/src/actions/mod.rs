@@ -23,6 +23,7 @@ mod sql_query;
 mod stop;
 mod systemd_unit;
 mod tag_check;
+mod transient;
 mod walk;
 
 pub use command::{Leftover, end_leftovers};
@@ -30,6 +31,7 @@ pub use log_check::Offsets;
 pub use metric_check::series_matches;
 pub use sql_query::Databases;
 pub use stop::{Level, Stop};
+pub use transient::helper::serve as serve_step;
 
 use crate::config::ExecutorConfig;
 use crate::env::Secrets;
@@ -74,6 +76,7 @@ pub struct Tools {
     passwords: BTreeMap<ServiceName, String>,
     protected: Vec<PathBuf>,
     stalled: guards::Stalled,
+    commands: transient::Runner,
 }
 
 /// What the actions of one run share.
@@ -131,6 +134,7 @@ impl Tools {
             passwords: config.passwords.clone(),
             protected: config.protected.clone(),
             stalled: guards::Stalled::default(),
+            commands: transient::Runner::new(config.step_helper.clone()),
             lookups,
         }
     }
@@ -203,7 +207,8 @@ impl Tools {
                     wanted.know(REDIS_PASSWORD, self.secret(context, name).await?);
                 }
                 wanted.tag(&context.execution, perform.phase, &step.name);
-                Ok(command::run(wanted, expect_exit, stop).await)
+                let (runner, id) = (&self.commands, &context.execution);
+                Ok(runner.run(wanted, expect_exit, id, perform, stop).await)
             }
             Action::SqlQuery {
                 database,
