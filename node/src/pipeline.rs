@@ -2,6 +2,7 @@
 //! ports it asks through.
 
 mod earning;
+mod maintenance;
 mod news;
 mod notes;
 mod reload;
@@ -273,6 +274,7 @@ impl Line {
                     policy: through(&line, |line, asked: PolicyAsked| async move {
                         line.levels(|levels| levels.of(&asked.playbook, asked.service.as_ref()).1)
                     }),
+                    maintenance: through(&line, Self::covering_window),
                     diagnose: through(&line, Self::diagnose),
                     consumers: through(&line, Self::consumers),
                     load: through(&line, |line, ()| async move {
@@ -345,6 +347,9 @@ impl Line {
     }
 
     async fn take_decided(self: Arc<Self>, decided: Decided) {
+        if hale_decision::actor::is_held(&decided.decision) {
+            return self.report_held(&decided);
+        }
         let Decided {
             incident,
             mut decision,

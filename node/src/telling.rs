@@ -119,6 +119,17 @@ pub(crate) fn resolved(incident: &Incident) -> Happening {
     Subject::of(incident).says(incident.updated_at, Stage::Resolved, text, detail)
 }
 
+/// Returns the events of a decision that a maintenance window holds. The last one names the window
+/// instead of a route.
+pub(crate) fn held(incident: &Incident, decision: &Decision) -> [Happening; 3] {
+    let [understood, matched, mut confident] = decided(incident, decision);
+    confident.text.clone_from(&decision.rationale);
+    if let Some(detail) = confident.detail.as_object_mut() {
+        detail.insert("held".into(), json!(true));
+    }
+    [understood, matched, confident]
+}
+
 /// A decision, in its three stages: understood, matched, confident.
 pub(crate) fn decided(incident: &Incident, decision: &Decision) -> [Happening; 3] {
     let subject = Subject::of(incident);

@@ -4,6 +4,7 @@
 mod aftermath;
 mod deciding;
 mod endpoint;
+mod holding;
 mod known;
 mod passing;
 mod ripening;
@@ -16,13 +17,14 @@ use crate::rank::Ranker;
 use aftermath::Aftermath;
 use deciding::Deciding;
 pub use endpoint::{Answer, BATCH, Endpoint};
-use hale_model::ledger::History;
+use hale_model::ledger::{History, Window};
 use hale_model::port::Port;
 use hale_model::{
     Consumer, Decision, Diagnosis, Digest, Enough, Incident, IncidentId, Observed, PlaybookName,
     Route, SeriesKey, ServiceName, Timestamp,
 };
 use hale_playbooks::Playbook;
+pub use holding::is_held;
 pub use known::Why;
 use known::{Known, KnownIncidents};
 use passing::{is_filling, may_pass};
@@ -93,6 +95,8 @@ pub struct Ports {
     pub history: Port<(PlaybookName, Option<ServiceName>), History>,
     /// Thresholds, the level allowed, and whether the cluster is frozen.
     pub policy: Port<PolicyAsked, Policy>,
+    /// The maintenance window that covers a service on this host, or the host itself.
+    pub maintenance: Port<Option<ServiceName>, Option<Window>>,
     /// What the probes of playbooks find on the host; nothing if they do not answer.
     pub diagnose: Port<DiagnosisAsked, Option<Diagnosis>>,
     /// What takes the most.
@@ -158,6 +162,8 @@ pub enum Message {
     Again(IncidentId),
     /// A decision could not be made: from the actor to itself.
     Failed(IncidentId),
+    /// The window that holds an incident may be over: from the actor to itself.
+    CheckWindow(IncidentId),
 }
 
 impl ractor::Message for Message {}
@@ -186,6 +192,8 @@ pub struct State {
     replaced: BTreeMap<IncidentId, Box<Decided>>,
     /// Incidents that wait for the first index.
     waiting: BTreeSet<IncidentId>,
+    /// Incidents that wait for the end of a maintenance window.
+    holding: BTreeSet<IncidentId>,
     aftermath: Aftermath,
     ripening: Ripening,
 }
@@ -267,7 +275,7 @@ impl Actor for DecisionActor {
         let waiting = correlator
             .open()
             .map(|i| i.id.clone())
-            .filter(|id| !known.is_decided(id));
+            .filter(|id| !known.is_decided(id) || known.held(id).is_some());
         let mut ripening = Ripening::default();
         for incident in correlator.open() {
             ripening.watch(incident.id.clone(), Instant::now());
@@ -287,6 +295,7 @@ impl Actor for DecisionActor {
             begun: BTreeMap::new(),
             settling: BTreeMap::new(),
             replaced: BTreeMap::new(),
+            holding: BTreeSet::new(),
             aftermath: Aftermath::default(),
             ripening,
         };
@@ -367,7 +376,7 @@ impl Actor for DecisionActor {
                 if late < CALMS_AT_MOST && state.correlator.is_calming(&id) {
                     myself.send_after(CALMS, || Message::Settled(id));
                 } else if let Some((_, decided)) = state.settling.remove(&id) {
-                    state.hand_on(*decided).await;
+                    state.hand_on(&myself, *decided).await;
                 }
             }
             Message::Again(id) => {
@@ -380,10 +389,11 @@ impl Actor for DecisionActor {
                 state.ripening.looking.remove(&id);
                 state.overtaken.remove(&id);
                 match state.replaced.remove(&id) {
-                    Some(decided) => state.hand_on(*decided).await,
+                    Some(decided) => state.hand_on(&myself, *decided).await,
                     None => drop(state.begun.remove(&id)),
                 }
             }
+            Message::CheckWindow(id) => state.check_window(&myself, id).await,
             Message::ListIncidents(reply) => {
                 let _ = reply.send(state.known.list(state.correlator.open()));
             }
@@ -497,6 +507,9 @@ impl State {
             self.waiting.insert(id.clone());
             return;
         };
+        if self.holding.contains(id) {
+            return;
+        }
         if let Some(changed) = self.deciding.get_mut(id) {
             *changed = true;
             return;
@@ -605,16 +618,20 @@ impl State {
             }
             return;
         }
-        self.hand_on(decided).await;
+        self.hand_on(myself, decided).await;
         if changed && is_open {
             self.decide(myself, &id);
         }
     }
 
-    async fn hand_on(&mut self, decided: Decided) {
+    async fn hand_on(&mut self, myself: &ActorRef<Message>, decided: Decided) {
         let id = decided.incident.id.clone();
         self.begun.remove(&id);
         self.replaced.remove(&id);
+        if let Some(window) = (self.ports.maintenance)(decided.incident.service.clone()).await {
+            return self.hold(myself, decided, &window).await;
+        }
+        self.holding.remove(&id);
         let is_open = self.correlator.open().any(|i| i.id == id);
         let is_news = self.known.decided(&decided);
         let kept = self.known.put(

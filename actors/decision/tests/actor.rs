@@ -106,6 +106,7 @@ async fn house_that_shows(
             let to = decided_in.clone();
             async move { to.send(d).await.unwrap_or_default() }
         }),
+        maintenance: port(|_| async { None }),
         changed: port(move |c| {
             let to = changed_in.clone();
             async move { to.send(c).await.unwrap_or_default() }

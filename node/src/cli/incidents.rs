@@ -5,6 +5,7 @@ use super::out::{Look, Out, Table, ago, maybe, number, plain};
 use super::{CliError, Client, ok_unless};
 use clap::{Args, ValueEnum};
 use hale_api::{IncidentRow, IncidentView, Why};
+use hale_decision::actor::is_held;
 use hale_model::decision::Decision;
 use hale_model::{IncidentState, OutcomeStatus, Severity};
 use std::process::ExitCode;
@@ -313,7 +314,7 @@ fn decided(d: &Decision, out: &Out) -> Result<(), CliError> {
     let took = d.took_us as f64 / 1000.0;
     out.line(format!(
         "\n→ {}: {} ({took:.1} ms)",
-        d.route.as_str(),
+        if is_held(d) { "held" } else { d.route.as_str() },
         out.paint(Look::Plain, &d.rationale)
     ))
 }

@@ -53,6 +53,9 @@ pub(super) struct Known {
     /// A person was asked, and has answered.
     #[serde(default)]
     is_answered: bool,
+    /// The latest decision, if a maintenance window held it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    held: Option<Decision>,
 }
 
 impl Known {
@@ -67,6 +70,7 @@ impl Known {
             spent: Spent::default(),
             has_settled: false,
             is_answered: false,
+            held: None,
         }
     }
 
@@ -191,6 +195,11 @@ impl KnownIncidents {
         if was_eased && decided.decision.route == Route::Execute {
             (is_news, known.is_declined) = (true, false);
         }
+        // The playbook may have declined only because the window had started.
+        let was_held = known.held.take().is_some();
+        if was_held && known.is_declined && decided.decision.route != Route::Escalate {
+            (is_news, known.is_declined) = (true, false);
+        }
         if is_news {
             // Once people know that it was in vain, the same is not tried again.
             known.was_given_up = was_untold && decided.decision.route != Route::Execute;
@@ -205,6 +214,19 @@ impl KnownIncidents {
         }
         known.decisions.push(decided.decision.clone());
         is_news
+    }
+
+    /// Stores a decision that a maintenance window holds, and returns the one it replaces.
+    pub(super) fn hold(&mut self, decided: &Decided) -> Option<Decision> {
+        let known = self.0.entry(decided.incident.id.clone());
+        let known = known.or_insert_with(|| Known::of(&decided.incident));
+        known.spent.declined.clear();
+        known.held.replace(decided.decision.clone())
+    }
+
+    /// Returns the latest decision if a maintenance window held it.
+    pub(super) fn held(&self, id: &IncidentId) -> Option<&Decision> {
+        self.0.get(id)?.held.as_ref()
     }
 
     /// Whether it would do more with its playbook than any decision before, and nobody has answered.
@@ -236,7 +258,7 @@ impl KnownIncidents {
     pub(super) fn is_decided_enough(&self, id: &IncidentId) -> bool {
         self.0
             .get(id)
-            .is_some_and(|k| k.decisions.len() >= MAX_DECISIONS)
+            .is_some_and(|k| k.decisions.len() >= MAX_DECISIONS && k.held.is_none())
     }
 
     /// Whether a playbook was just chosen to run: what changes while it does is its own doing.
@@ -332,7 +354,7 @@ impl KnownIncidents {
         let decisions = self
             .0
             .get(&incident.id)
-            .map(|k| k.decisions.clone())
+            .map(|k| k.decisions.iter().chain(&k.held).cloned().collect())
             .unwrap_or_default();
         Why {
             narrative: crate::describe::narrative(&incident),
