@@ -1,6 +1,7 @@
 //! The answers to what operators ask of this node, made of its actors and its ledger.
 
 mod cluster;
+mod maintenance;
 mod notes;
 mod playbooks;
 
@@ -22,7 +23,7 @@ use hale_model::chain::Entry;
 use hale_model::ledger::{Answer, Approval, ApprovalState, Command, EntryKind, Signed};
 use hale_model::{
     ApprovalId, Decision, HostName, Incident, IncidentId, IncidentState, Keypair, Reading,
-    SeriesKey, Timestamp, canonical,
+    SeriesKey, Timestamp, canonical, redact,
 };
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -249,13 +250,13 @@ impl Inner {
     }
 
     pub(crate) async fn status(&self, fresh: Consistency) -> Result<Status, Problem> {
-        let (freeze, approvals) = self
+        let (freeze, maintenance, approvals) = self
             .ledger(fresh, |l| {
                 let waiting = l
                     .approvals()
                     .filter(|a| a.state == ApprovalState::Waiting)
                     .count();
-                (Self::freeze_state(l), waiting as u64)
+                (Self::freeze_state(l), self.own_windows(l), waiting as u64)
             })
             .await?;
         let freeze = self.dated(freeze).await;
@@ -287,6 +288,7 @@ impl Inner {
             executions_running: self.executions().await.unwrap_or_default().len() as u64,
             playbooks: self.library.now().all().len() as u64,
             freeze,
+            maintenance,
             ledger: self.ledger_status().await,
         })
     }
@@ -475,7 +477,7 @@ impl Inner {
             "plan_digest": plan_digest,
             "approve": approve,
             "by": request.by,
-            "reason": request.reason,
+            "reason": redact::text(&request.reason),
             "at": now(),
         });
         let entry = self.signed(EntryKind::Approval, &body)?;
@@ -536,8 +538,9 @@ impl Inner {
     pub(crate) async fn freeze(
         &self,
         frozen: bool,
-        request: FreezeRequest,
+        mut request: FreezeRequest,
     ) -> Result<FreezeState, Problem> {
+        redact::in_place(&mut request.reason);
         let body = json!({
             "schema": "hale.freeze.v1",
             "frozen": frozen,

@@ -10,12 +10,12 @@ use hale_api::{
     ExecutionView, Feed, FindingView, FreezeRequest, FreezeState, Gathered, HostView,
     IncidentQuery, IncidentRow, IncidentView, LeaderView, MemberName, MemberView, NewToken,
     PlaybookRow, PlaybookView, Problem, Readiness, RemoveRequest, Reply, RunRequest, RunView,
-    SetBudgetRequest, States, StatesRequest, Status, TokenView, TransferRequest, Verification,
-    VotersView, WaitView, Why,
+    SetBudgetRequest, StartWindowRequest, StartedWindow, States, StatesRequest, Status, TokenView,
+    TransferRequest, Verification, VotersView, WaitView, Why,
 };
 use hale_consensus::Ledger;
 use hale_model::chain::Entry;
-use hale_model::ledger::{Approval, ApprovalState, Lease, Note, SharedLease};
+use hale_model::ledger::{Approval, ApprovalState, Lease, Note, SharedLease, Window};
 use hale_model::port::Later;
 use hale_model::{ApprovalId, HostName, IncidentId, PlaybookName, Reading, SeriesKey};
 use serde_json::Value;
@@ -331,6 +331,21 @@ impl Backend for NodeBackend {
         later(
             &self.node,
             |n| async move { n.freeze(frozen, request).await },
+        )
+    }
+
+    fn windows(&self, consistency: Consistency) -> Reply<Vec<Window>> {
+        later(&self.node, |n| async move { n.windows(consistency).await })
+    }
+
+    fn start_window(&self, request: StartWindowRequest) -> Reply<StartedWindow> {
+        later(&self.node, |n| async move { n.start_window(request).await })
+    }
+
+    fn end_window(&self, id: String, request: ByRequest) -> Reply<Window> {
+        later(
+            &self.node,
+            |n| async move { n.end_window(id, request).await },
         )
     }
 

@@ -1,12 +1,14 @@
 //! What a client may ask for: request bodies and filters, with their limits.
 
 mod cluster;
+mod maintenance;
 
 pub(crate) use cluster::named;
 pub use cluster::{
     ByRequest, CreateTokenRequest, MAX_BUDGET, MAX_TOKEN_SECONDS, MAX_TOKEN_USES, MemberName,
     RemoveRequest, SetBudgetRequest, TransferRequest,
 };
+pub use maintenance::StartWindowRequest;
 
 use crate::problem::Problem;
 use hale_model::ledger::EntryKind;

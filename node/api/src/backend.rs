@@ -3,7 +3,7 @@
 use crate::ask::{
     AnswerRequest, BaselineQuery, ByRequest, CloseNoteRequest, Consistency, CreateTokenRequest,
     EntryQuery, ExcludeRequest, FreezeRequest, IncidentQuery, MemberName, RemoveRequest,
-    RunRequest, SetBudgetRequest, StatesRequest, TransferRequest,
+    RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest, TransferRequest,
 };
 use crate::events::Feed;
 use crate::metrics::Family;
@@ -11,11 +11,11 @@ use crate::problem::Problem;
 use crate::view::{
     BudgetView, EntryPage, Excluded, ExecutionView, FindingView, FreezeState, Gathered, HostView,
     IncidentRow, IncidentView, LeaderView, MemberView, NewToken, PlaybookRow, PlaybookView,
-    Readiness, RunView, SeriesView, States, Status, TokenView, Verification, VotersView, WaitView,
-    Why,
+    Readiness, RunView, SeriesView, StartedWindow, States, Status, TokenView, Verification,
+    VotersView, WaitView, Why,
 };
 use hale_model::chain::Entry;
-use hale_model::ledger::{Approval, Lease, Note, SharedLease};
+use hale_model::ledger::{Approval, Lease, Note, SharedLease, Window};
 use hale_model::port::Later;
 use hale_model::{ApprovalId, HostName, IncidentId, PlaybookName, Reading, SeriesKey};
 use std::time::Duration;
@@ -108,6 +108,15 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Freezes or thaws. Returns the state afterwards.
     fn freeze(&self, frozen: bool, request: FreezeRequest) -> Reply<FreezeState>;
+
+    /// Returns the active maintenance windows, oldest first.
+    fn windows(&self, consistency: Consistency) -> Reply<Vec<Window>>;
+
+    /// Starts a maintenance window.
+    fn start_window(&self, request: StartWindowRequest) -> Reply<StartedWindow>;
+
+    /// Ends an active maintenance window and returns it.
+    fn end_window(&self, id: String, request: ByRequest) -> Reply<Window>;
 
     /// All who are on the roster, removed ones too, by host.
     fn members(&self, consistency: Consistency) -> Reply<Vec<MemberView>>;

@@ -1,8 +1,10 @@
 //! What each route does: reads the call, asks the backend, shapes the answer.
 
 mod cluster;
+mod maintenance;
 
 pub(crate) use cluster::*;
+pub(crate) use maintenance::*;
 
 use crate::ask::{
     AnswerRequest, BaselineQuery, EntryQuery, ExcludeRequest, FreezeRequest, IncidentFilter,

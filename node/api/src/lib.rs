@@ -25,7 +25,7 @@ pub use ask::{
     AnswerRequest, BaselineQuery, ByRequest, CloseNoteRequest, Consistency, CreateTokenRequest,
     EntryQuery, ExcludeRequest, FreezeRequest, IncidentFilter, IncidentQuery, MAX_BUDGET,
     MAX_STATES, MAX_TOKEN_SECONDS, MAX_TOKEN_USES, MemberName, RemoveRequest, RunRequest,
-    SetBudgetRequest, StatesRequest, TransferRequest,
+    SetBudgetRequest, StartWindowRequest, StatesRequest, TransferRequest,
 };
 pub use backend::{Backend, Reply};
 pub use events::Feed;
@@ -39,6 +39,6 @@ pub use view::{
     ErrorBody, ErrorView, Excluded, ExecutionView, ExplanationView, FindingView, FreezeState,
     Gathered, HostView, IncidentRow, IncidentView, LeaderView, LeaseView, LedgerStatus,
     MemberState, MemberView, NewToken, PlannedStep, PlaybookRow, PlaybookView, PointView,
-    Readiness, RunView, Seat, SeriesView, ServiceLevel, SharedLeaseView, StateView, States, Status,
-    TokenState, TokenView, Verification, VoterView, VotersView, WaitView, Why,
+    Readiness, RunView, Seat, SeriesView, ServiceLevel, SharedLeaseView, StartedWindow, StateView,
+    States, Status, TokenState, TokenView, Verification, VoterView, VotersView, WaitView, Why,
 };

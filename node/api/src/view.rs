@@ -10,7 +10,7 @@ pub use series::*;
 use hale_model::chain::Entry;
 use hale_model::decision::{Decision, Route};
 use hale_model::execution::{Mode, Outcome, OutcomeStatus, Plan};
-use hale_model::ledger::{Approval, ApprovalState, EntryKind, EntryRef, History};
+use hale_model::ledger::{Approval, ApprovalState, EntryKind, EntryRef, History, Window};
 use hale_model::record::Record;
 use hale_model::{
     ApprovalId, Digest, ExecutionId, Fence, Happening, HostName, Incident, IncidentId,
@@ -87,8 +87,20 @@ pub struct Status {
     pub playbooks: u64,
     /// Whether execution is frozen.
     pub freeze: FreezeState,
+    /// The active maintenance windows that apply to this host or to a service on it.
+    #[serde(default)]
+    pub maintenance: Vec<Window>,
     /// The ledger, as this node sees it.
     pub ledger: LedgerStatus,
+}
+
+/// A maintenance window that was just started.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StartedWindow {
+    /// The window.
+    pub window: Window,
+    /// Likely mistakes in the request, such as a service that is not configured.
+    pub warnings: Vec<String>,
 }
 
 /// Whether execution is frozen.

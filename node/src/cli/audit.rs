@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 use hale_api::{ChainProblem, EntryView, Status, Verification};
 use hale_audit::recovery::Cause;
 use hale_audit::verify::{Check, ExportVerifier, RecoveryNote, Report, Trust};
+use hale_model::ledger::Window;
 use hale_model::{Happening, NodeId};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Deserialize;
@@ -374,7 +375,7 @@ async fn tail(args: &TailArgs, client: &Client, out: &Out) -> Result<ExitCode, C
         out.item(entry)?;
         let hash = out.paint(Look::Dim, &entry.hash.short());
         out.line(format!(
-            "{:>6}  {hash}  {:<9}  {}",
+            "{:>6}  {hash}  {:<11}  {}",
             entry.index,
             entry.kind.as_str(),
             gist(&entry.body)
@@ -406,6 +407,9 @@ async fn tail(args: &TailArgs, client: &Client, out: &Out) -> Result<ExitCode, C
 
 /// An entry's body in a line.
 fn gist(body: &Value) -> String {
+    if let Ok(window) = Window::deserialize(body) {
+        return clean(&window_gist(&window));
+    }
     let text = |pointer: &str| body.pointer(pointer).and_then(Value::as_str).map(clean);
     let when = text("/timestamp_end")
         .or_else(|| text("/closed/at"))
@@ -437,4 +441,18 @@ fn gist(body: &Value) -> String {
         .filter(|p| !p.is_empty())
         .collect::<Vec<_>>()
         .join("  ")
+}
+
+fn window_gist(window: &Window) -> String {
+    let (id, scope) = (&window.id, window.scope());
+    match &window.ended {
+        Some(end) => format!("ended {id}  {scope}  by {}  {}", end.by, ago(end.at)),
+        None => format!(
+            "started {id}  {scope}  until {}  by {}  {}  {}",
+            window.until,
+            window.by,
+            window.reason,
+            ago(window.started_at)
+        ),
+    }
 }

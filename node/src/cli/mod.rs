@@ -13,6 +13,7 @@ mod error;
 mod freeze;
 mod incidents;
 mod leases;
+mod maintenance;
 mod members;
 mod metrics;
 mod note;
@@ -161,6 +162,9 @@ pub(crate) enum ClientCommand {
     Freeze(freeze::FreezeArgs),
     /// Allow execution again
     Thaw(freeze::ThawArgs),
+    /// Pause remediation of a host or service for a limited time
+    #[command(subcommand)]
+    Maintenance(maintenance::MaintenanceCommand),
     /// What a host's sensors see, held against what is normal
     Metrics(metrics::MetricsArgs),
     /// Who belongs to the cluster, and how each is
@@ -445,6 +449,7 @@ async fn dispatch(
         ClientCommand::Audit(command) => audit::run(command, &client, out).await,
         ClientCommand::Freeze(args) => freeze::freeze(args, &client, out).await,
         ClientCommand::Thaw(args) => freeze::thaw(args, &client, out).await,
+        ClientCommand::Maintenance(command) => maintenance::run(command, &client, out).await,
         ClientCommand::Metrics(args) => metrics::run(args, &client, out).await,
         ClientCommand::Members(args) => members::run(args, &client, out).await,
         ClientCommand::Voters(args) => voters::run(args, &client, out).await,

@@ -1,7 +1,7 @@
 //! `hale status`: the node at a glance.
 
 use super::out::{Look, Out, ago, count, many, span};
-use super::{CliError, Client, ok_unless};
+use super::{CliError, Client, maintenance, ok_unless};
 use clap::Args;
 use hale_api::{Code, LedgerStatus, Seat, Status};
 use hale_model::NodeId;
@@ -43,6 +43,7 @@ pub(super) async fn run(
     let (look, word) = match () {
         () if !s.ready || !s.problems.is_empty() => (Look::Bad, "not well"),
         () if s.freeze.frozen => (Look::Warn, "frozen"),
+        () if s.maintenance.iter().any(|w| w.service.is_none()) => (Look::Warn, "in maintenance"),
         () if s.incidents_open > 0 => (Look::Warn, "incidents open"),
         () => (Look::Good, "healthy"),
     };
@@ -132,6 +133,10 @@ fn facts(s: &Status, out: &Out) -> Result<(), CliError> {
         "chain",
         &format!("{}, tip {}", many(l.entries, "entry", "entries"), l.tip),
     )?;
+    for window in &s.maintenance {
+        let summary = maintenance::summary(window);
+        out.fact("paused", &out.paint(Look::Warn, &summary))?;
+    }
     if s.freeze.frozen {
         let by = s.freeze.by.as_deref().unwrap_or("somebody");
         let why = s

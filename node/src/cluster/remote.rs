@@ -336,6 +336,8 @@ mod tests {
             ("POST", "/v1/tokens"),
             ("POST", "/v1/freeze"),
             ("DELETE", "/v1/freeze"),
+            ("POST", "/v1/maintenance"),
+            ("DELETE", "/v1/maintenance/x"),
             ("POST", "/v1/approvals/x/approve"),
             ("POST", "/v1/members/x/remove"),
             ("POST", "/v1/playbooks/x/../y/run"),

@@ -65,6 +65,7 @@ pub(super) const ENTRIES: &[Parameter] = &[
             "recovery",
             "level",
             "note",
+            "maintenance",
         ]),
         "of this kind only",
     ),

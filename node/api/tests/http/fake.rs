@@ -5,7 +5,7 @@ use hale_api::metrics::Family;
 use hale_api::*;
 use hale_model::chain::Entry;
 use hale_model::ledger::{
-    Approval, ApprovalState, Lease, LedgerError, Note, Refusal, Scope, SharedLease,
+    Approval, ApprovalState, Lease, LedgerError, Note, Refusal, Scope, SharedLease, Window,
 };
 use hale_model::port::Later;
 use hale_model::series::SeriesKey;
@@ -92,6 +92,7 @@ impl Backend for Fake {
             executions_running: 1,
             playbooks: 15,
             freeze: freeze(false, None),
+            maintenance: vec![window(None)],
             ledger: LedgerStatus {
                 role: "leader".into(),
                 leader: Some(key().node_id()),
@@ -363,6 +364,19 @@ impl Backend for Fake {
     fn revoke_token(&self, id: String, request: ByRequest) -> Reply<TokenView> {
         self.hear(format!("{id} {request:?}"));
         now(token())
+    }
+    fn windows(&self, _: Consistency) -> Reply<Vec<Window>> {
+        now(vec![window(None)])
+    }
+    fn start_window(&self, request: StartWindowRequest) -> Reply<StartedWindow> {
+        self.hear(format!("{request:?}"));
+        now(StartedWindow {
+            window: window(None),
+            warnings: vec!["service shop is not configured on any host".into()],
+        })
+    }
+    fn end_window(&self, _: String, request: ByRequest) -> Reply<Window> {
+        now(window(Some(request.by)))
     }
     fn notes(&self, _: Consistency) -> Reply<Vec<Note>> {
         now(vec![note(None)])

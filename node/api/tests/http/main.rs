@@ -86,6 +86,7 @@ fn body_for(schema: &str) -> &'static str {
             r#"{"by":"ana","from":"2026-02-12T11:00:00Z","until":"2026-02-12T12:00:00Z"}"#
         }
         "CloseNoteRequest" => r#"{"by":"ana","cause":"a leak"}"#,
+        "StartWindowRequest" => r#"{"by":"ana","reason":"tested","duration_seconds":60}"#,
         "ByRequest" => r#"{"by":"ana"}"#,
         "TransferRequest" => r#"{"by":"ana","to":"db-01"}"#,
         "CreateTokenRequest" => r#"{"by":"ana","ttl_seconds":60,"uses":3}"#,
@@ -134,6 +135,22 @@ async fn every_answer_has_the_shape_that_the_openapi_document_promises() {
         &missing,
         "error",
     );
+}
+
+#[tokio::test]
+async fn a_window_needs_a_reason_and_lasts_at_most_30_days() {
+    let node = node().await;
+    for (seconds, reason, status) in [
+        (0, "update", 422),
+        (2_592_001, "update", 422),
+        (60, " ", 422),
+        (2_592_000, "update", 200),
+    ] {
+        let body = json!({"by": "ana", "reason": reason, "duration_seconds": seconds});
+        let answer = node.post("/v1/maintenance", &body.to_string()).await;
+        assert_eq!(answer.status, status, "{body}: {answer:?}");
+    }
+    assert_eq!(node.fake.heard.lock().unwrap().len(), 1);
 }
 
 #[test]

@@ -5,8 +5,8 @@ use hale_model::chain::Entry;
 use hale_model::decision::{Confidence, Gate, Match};
 use hale_model::execution::Mode;
 use hale_model::ledger::{
-    Approval, ApprovalState, Closing, EntryKind, EntryRef, History, NOTE_SCHEMA, Note, Scope,
-    Signed,
+    Approval, ApprovalState, Closing, EntryKind, EntryRef, History, MAINTENANCE_SCHEMA,
+    NOTE_SCHEMA, Note, Scope, Signed, Window, WindowEnd,
 };
 use hale_model::series::SeriesKey;
 use hale_model::*;
@@ -355,5 +355,19 @@ pub(crate) fn note(closed: Option<CloseNoteRequest>) -> Note {
         times: 10,
         at,
         closed: closed.map(|CloseNoteRequest { by, cause }| Closing { by, cause, at }),
+    }
+}
+
+pub(crate) fn window(ended_by: Option<String>) -> Window {
+    Window {
+        schema: MAINTENANCE_SCHEMA.into(),
+        id: "mnt_5b1e9d20".into(),
+        host: Some("db-01".parse().unwrap()),
+        service: None,
+        by: "ana".into(),
+        reason: "kernel update".into(),
+        started_at: at(),
+        until: at().plus(std::time::Duration::from_secs(7200)),
+        ended: ended_by.map(|by| WindowEnd { by, at: at() }),
     }
 }

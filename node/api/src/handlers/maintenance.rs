@@ -1,0 +1,20 @@
+//! Handlers of the maintenance window routes.
+
+use super::Answered;
+use crate::ask::named;
+use crate::call::Call;
+use serde_json::json;
+
+pub(crate) async fn windows(c: Call) -> Answered {
+    c.json(&json!({ "windows": c.backend().windows(c.consistency()).await? }))
+}
+
+pub(crate) async fn start_window(c: Call) -> Answered {
+    c.json(&c.backend().start_window(c.body()?).await?)
+}
+
+pub(crate) async fn end_window(c: Call) -> Answered {
+    let id: String = c.part("id")?;
+    named("window ID", &id)?;
+    c.json(&c.backend().end_window(id, c.body()?).await?)
+}

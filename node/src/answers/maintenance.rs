@@ -1,0 +1,123 @@
+//! Lists, starts and ends maintenance windows.
+
+use super::{Inner, now};
+use hale_api::{ByRequest, Consistency, Problem, StartWindowRequest, StartedWindow};
+use hale_consensus::Ledger;
+use hale_consensus::ledger::RULES_WITH_SAFETY;
+use hale_model::ledger::{Answer, Command, EntryKind, MAINTENANCE_SCHEMA, Window, WindowEnd};
+use hale_model::redact;
+use serde_json::json;
+use std::time::Duration;
+
+impl Inner {
+    /// Returns the active windows of the cluster, oldest first.
+    pub(crate) async fn windows(&self, fresh: Consistency) -> Result<Vec<Window>, Problem> {
+        self.ledger(fresh, active_windows).await
+    }
+
+    /// Returns the active windows that apply to this host or to a service on it.
+    pub(super) fn own_windows(&self, ledger: &Ledger) -> Vec<Window> {
+        let mut windows = active_windows(ledger);
+        windows.retain(|window| window.concerns(&self.host));
+        windows
+    }
+
+    pub(crate) async fn start_window(
+        &self,
+        request: StartWindowRequest,
+    ) -> Result<StartedWindow, Problem> {
+        let checked = self.ledger(Consistency::Linearizable, |l| check(l, &request));
+        let warnings = checked.await??;
+        let random = getrandom::u32()
+            .map_err(|e| Problem::internal(format!("cannot generate a window ID: {e}")))?;
+        let started_at = now();
+        let window = Window {
+            schema: MAINTENANCE_SCHEMA.into(),
+            id: format!("mnt_{random:08x}"),
+            host: request.host,
+            service: request.service,
+            by: request.by,
+            reason: redact::text(&request.reason).into_owned(),
+            started_at,
+            until: started_at.plus(Duration::from_secs(request.duration_seconds)),
+            ended: None,
+        };
+        self.write_window(&window).await?;
+        Ok(StartedWindow { window, warnings })
+    }
+
+    pub(crate) async fn end_window(
+        &self,
+        id: String,
+        request: ByRequest,
+    ) -> Result<Window, Problem> {
+        let active = self.windows(Consistency::Linearizable).await?;
+        let mut window = active.into_iter().find(|w| w.id == id).ok_or_else(|| {
+            Problem::not_found("active maintenance window", &id, "hale maintenance ls")
+        })?;
+        window.ended = Some(WindowEnd {
+            by: request.by,
+            at: now(),
+        });
+        self.write_window(&window).await?;
+        Ok(window)
+    }
+
+    async fn write_window(&self, window: &Window) -> Result<Answer, Problem> {
+        let entry = self.signed(EntryKind::Maintenance, &json!(window))?;
+        self.propose(Command::Maintenance { entry }).await
+    }
+}
+
+fn active_windows(ledger: &Ledger) -> Vec<Window> {
+    let mut windows: Vec<Window> = ledger.windows(now()).cloned().collect();
+    windows.sort_by_key(|window| window.started_at);
+    windows
+}
+
+/// Checks a new window against the cluster's state and returns the warnings.
+fn check(ledger: &Ledger, request: &StartWindowRequest) -> Result<Vec<String>, Problem> {
+    if ledger.rules() < RULES_WITH_SAFETY {
+        return Err(Problem::refused(
+            "cannot start a maintenance window: every member of the Raft group, and every other \
+             running node, has to be upgraded to this release first",
+            "`hale members` shows their versions; `hale freeze` works in the meantime",
+        ));
+    }
+    let is_selected = |host| request.host.as_ref().is_none_or(|wanted| wanted == host);
+    let nodes: Vec<_> = ledger.roster().filter(|(_, h)| is_selected(*h)).collect();
+    if let Some(host) = request.host.as_ref().filter(|_| nodes.is_empty()) {
+        return Err(Problem::invalid(
+            format!("cannot start a maintenance window: host {host} is not in this cluster"),
+            "`hale members` lists the hosts",
+        ));
+    }
+    let is_configured = |service| {
+        nodes
+            .iter()
+            .any(|(n, _)| ledger.services(n).contains(service))
+    };
+    let unknown = request.service.iter().filter(|s| !is_configured(*s));
+    let host = request.host.as_ref().map_or("any host", |h| h.as_str());
+    let warn = |service| format!("service {service} is not configured on {host}; check the name");
+    Ok(unknown.map(warn).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_on_older_rules_is_told_to_upgrade() {
+        let request = StartWindowRequest {
+            host: None,
+            service: None,
+            duration_seconds: 60,
+            by: "ada".into(),
+            reason: "kernel update".into(),
+        };
+        let refused = check(&Ledger::default(), &request).unwrap_err();
+        assert_eq!(refused.code, hale_api::Code::Refused);
+        assert!(refused.message.contains("every member of the Raft group"));
+    }
+}

@@ -1,0 +1,224 @@
+//! `hale maintenance`: starts, ends and lists maintenance windows.
+
+use super::client::part;
+use super::out::{Look, Out, Table, plain, until};
+use super::{CliError, Client, who};
+use clap::{Args, Subcommand};
+use hale_api::{ByRequest, StartWindowRequest, StartedWindow};
+use hale_model::ledger::{MAX_WINDOW, Window};
+use hale_model::{HostName, ServiceName};
+use hale_telemetry::Span;
+use reqwest::Method;
+use std::process::ExitCode;
+use std::time::Duration;
+
+const PATH: &str = "/v1/maintenance";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum MaintenanceCommand {
+    /// Start a maintenance window now
+    Start(StartArgs),
+    /// End a maintenance window before it expires
+    End(EndArgs),
+    /// List the active maintenance windows of the cluster
+    #[command(
+        visible_alias = "list",
+        after_help = "\
+Examples:
+  hale maintenance ls
+  hale maintenance ls --json | jq -r '.[].id'"
+    )]
+    Ls,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  hale maintenance start --host db-1 --for 2h --reason 'kernel update'
+  hale maintenance start --service shop --for 30m --reason 'release 4.2'
+  hale maintenance start --for 1h --reason 'network work'      every host in the cluster
+
+Hale still detects and diagnoses the incidents that a window covers, but it starts no playbook,
+requests no approval and sends no notification for them. Incidents that are still open when the
+window is over are decided again. The window is recorded in the audit log.")]
+pub(crate) struct StartArgs {
+    /// The host [default: all hosts]
+    #[arg(long, value_name = "NAME")]
+    host: Option<HostName>,
+    /// Cover only the incidents of this service [default: all incidents]
+    #[arg(long, value_name = "NAME")]
+    service: Option<ServiceName>,
+    /// How long the window lasts: 30m, 2h, 7d; at most 30d
+    #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
+    duration: Duration,
+    /// Why; recorded in the audit log
+    #[arg(long, value_name = "TEXT", value_parser = reason)]
+    reason: String,
+    /// Who starts it [default: your user name]
+    #[arg(long, value_name = "NAME")]
+    by: Option<String>,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  hale maintenance end                  the only active window
+  hale maintenance end mnt_5b1e9d20
+  hale maintenance end --host db-1      the window that was started with --host db-1
+
+One window is ended at a time. If several match, they are listed and none is ended.")]
+pub(crate) struct EndArgs {
+    /// The window's ID, from `hale maintenance ls`
+    #[arg(value_name = "ID", conflicts_with_all = ["host", "service"])]
+    id: Option<String>,
+    /// Select the window that was started for this host
+    #[arg(long, value_name = "NAME")]
+    host: Option<HostName>,
+    /// Select the window that was started for this service
+    #[arg(long, value_name = "NAME")]
+    service: Option<ServiceName>,
+    /// Who ends it [default: your user name]
+    #[arg(long, value_name = "NAME")]
+    by: Option<String>,
+}
+
+fn duration(text: &str) -> Result<Duration, String> {
+    let span: Span = text.parse().map_err(|e| format!("{e}"))?;
+    match (Duration::from_secs(1)..=MAX_WINDOW).contains(&span.0) {
+        true => Ok(span.0),
+        false => Err("a window lasts from 1s to 30d".into()),
+    }
+}
+
+fn reason(text: &str) -> Result<String, &'static str> {
+    match text.trim() {
+        "" => Err("the reason must not be empty"),
+        text => Ok(text.to_owned()),
+    }
+}
+
+pub(super) async fn run(
+    command: MaintenanceCommand,
+    client: &Client,
+    out: &Out,
+) -> Result<ExitCode, CliError> {
+    match command {
+        MaintenanceCommand::Start(args) => start(args, client, out).await?,
+        MaintenanceCommand::End(args) => end(args, client, out).await?,
+        MaintenanceCommand::Ls => list(client, out).await?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn start(args: StartArgs, client: &Client, out: &Out) -> Result<(), CliError> {
+    let request = StartWindowRequest {
+        host: args.host,
+        service: args.service,
+        duration_seconds: args.duration.as_secs(),
+        by: who(args.by),
+        reason: args.reason,
+    };
+    let started: StartedWindow = client.send(Method::POST, PATH, &request).await?;
+    out.value(&started)?;
+    let window = &started.window;
+    out.line(format!(
+        "{} {}: remediation is paused for {} until {}",
+        out.paint(Look::Warn, "started"),
+        out.paint(Look::Plain, &window.id),
+        window.scope(),
+        window.until
+    ))?;
+    for warning in &started.warnings {
+        out.line(out.paint(Look::Warn, &format!("warning: {warning}")))?;
+    }
+    Ok(())
+}
+
+async fn end(args: EndArgs, client: &Client, out: &Out) -> Result<(), CliError> {
+    let id = match &args.id {
+        Some(id) => id.clone(),
+        None => {
+            let active: Vec<Window> = client.list(PATH, "windows").await?;
+            select(&active, &args, out)?
+        }
+    };
+    let request = ByRequest { by: who(args.by) };
+    let path = format!("{PATH}/{}", part(&id));
+    let window: Window = client.send(Method::DELETE, &path, &request).await?;
+    out.value(&window)?;
+    out.line(format!(
+        "{} {}, which covered {}",
+        out.paint(Look::Good, "ended"),
+        out.paint(Look::Plain, &window.id),
+        window.scope()
+    ))
+}
+
+/// Returns the ID of the one window that the arguments select. Lists the candidates if there are
+/// several.
+fn select(active: &[Window], args: &EndArgs, out: &Out) -> Result<String, CliError> {
+    let (what, next) = match &matching(active, args)[..] {
+        [window] => return Ok(window.id.clone()),
+        [] if active.is_empty() => ("none is active".into(), "hale maintenance ls"),
+        [] => (
+            "no active window was started with this --host or --service".into(),
+            "hale maintenance ls",
+        ),
+        several => {
+            table(several.iter().copied()).print(out)?;
+            let ids: Vec<&str> = several.iter().map(|w| w.id.as_str()).collect();
+            let what = format!("{} windows match ({})", ids.len(), ids.join(", "));
+            (what, "hale maintenance end ID")
+        }
+    };
+    Err(CliError::Usage {
+        what: format!("cannot end a maintenance window: {what}"),
+        next: next.into(),
+    })
+}
+
+/// Returns the windows that have the given host and service. Those with exactly that scope take
+/// precedence, so that `end` mirrors the `start` with the same options.
+fn matching<'a>(active: &'a [Window], args: &EndArgs) -> Vec<&'a Window> {
+    let is_exact = |w: &&Window| w.host == args.host && w.service == args.service;
+    let has_filter = args.host.is_some() || args.service.is_some();
+    if has_filter && active.iter().any(|w| is_exact(&w)) {
+        return active.iter().filter(is_exact).collect();
+    }
+    let matches = |w: &&Window| {
+        (args.host.is_none() || w.host == args.host)
+            && (args.service.is_none() || w.service == args.service)
+    };
+    active.iter().filter(matches).collect()
+}
+
+async fn list(client: &Client, out: &Out) -> Result<(), CliError> {
+    let windows: Vec<Window> = client.list(PATH, "windows").await?;
+    out.value(&windows)?;
+    if windows.is_empty() {
+        return out.line("No maintenance window is active.");
+    }
+    table(windows.iter()).print(out)
+}
+
+fn table<'a>(windows: impl Iterator<Item = &'a Window>) -> Table {
+    let mut table = Table::new(["WINDOW", "HOST", "SERVICE", "EXPIRES", "BY", "REASON"]);
+    for window in windows {
+        table.row([
+            plain(&window.id),
+            plain(window.host.as_ref().map_or("(all)", HostName::as_str)),
+            plain(window.service.as_ref().map_or("(all)", ServiceName::as_str)),
+            plain(until(window.until)),
+            plain(&window.by),
+            plain(&window.reason),
+        ]);
+    }
+    table
+}
+
+/// Describes a window for `hale status`.
+pub(super) fn summary(window: &Window) -> String {
+    let Window { id, by, reason, .. } = window;
+    let (scope, expires) = (window.scope(), until(window.until));
+    format!("maintenance of {scope}, expires {expires} ({id}, {by}: {reason})")
+}
