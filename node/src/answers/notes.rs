@@ -2,8 +2,8 @@
 
 use super::{Inner, now};
 use hale_api::{CloseNoteRequest, Consistency, Problem};
-use hale_model::IncidentId;
 use hale_model::ledger::{Closing, Command, EntryKind, Note};
+use hale_model::{IncidentId, redact};
 use serde_json::json;
 use std::cmp::Reverse;
 
@@ -20,7 +20,8 @@ impl Inner {
         id: IncidentId,
         request: CloseNoteRequest,
     ) -> Result<Note, Problem> {
-        let CloseNoteRequest { by, cause } = request;
+        let CloseNoteRequest { by, mut cause } = request;
+        redact::in_place(&mut cause);
         let mut note = self.note(&id).await?;
         note.closed = Some(Closing {
             by,

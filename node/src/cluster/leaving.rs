@@ -74,8 +74,9 @@ impl Shared {
         node: NodeId,
         host: &HostName,
         by: String,
-        reason: String,
+        mut reason: String,
     ) -> Result<(), LeaveError> {
+        hale_model::redact::in_place(&mut reason);
         let entry = removal::sign(node, host, &by, &reason, now(), &self.key);
         let command = Command::Remove {
             node,
