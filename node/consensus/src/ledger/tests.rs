@@ -1,10 +1,12 @@
 //! What must hold of the ledger, whatever it is told.
 
 mod authority;
+mod breaker;
 mod budgets;
 mod golden;
 mod levels;
 mod looks;
+mod maintenance;
 mod notes;
 mod queue;
 mod random;

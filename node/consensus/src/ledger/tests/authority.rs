@@ -42,9 +42,10 @@ fn may(command: &Command) -> (&'static str, May) {
         Command::Environment { .. } => ("environment", May::Itself),
         Command::SetLevel { .. } => ("set level", May::Itself),
         Command::Note { .. } => ("note", May::Itself),
+        Command::Maintenance { .. } => ("maintenance", May::Itself),
     }
 }
-const VARIANTS: usize = 30;
+const VARIANTS: usize = 31;
 
 /// One of each, by node 0.
 fn all() -> Vec<Command> {
@@ -122,6 +123,7 @@ fn all() -> Vec<Command> {
         levels::environment(0, "staging"),
         levels::set(0, &levels::promotion()),
         notes::tell(0, &notes::open(0, 0)),
+        maintenance::set(0, &maintenance::window(1)),
     ]);
     all
 }

@@ -7,7 +7,7 @@ fn service(name: &str) -> ServiceName {
     ServiceName::new(name).unwrap()
 }
 
-fn set(name: &str, of: Option<&str>, limit: BudgetLimit) -> Command {
+pub(super) fn set(name: &str, of: Option<&str>, limit: BudgetLimit) -> Command {
     Command::SetBudget {
         budget: Budget {
             name: name.into(),
@@ -27,7 +27,7 @@ fn drop_it(name: &str) -> Command {
     }
 }
 
-fn tell(n: u8, services: &[&str]) -> Command {
+pub(super) fn tell(n: u8, services: &[&str]) -> Command {
     Command::Services {
         node: key(n).node_id(),
         services: services.iter().map(|s| service(s)).collect(),
@@ -35,7 +35,7 @@ fn tell(n: u8, services: &[&str]) -> Command {
 }
 
 /// Each run on a scope of its own.
-fn ask(by: u8, run: u8, of: Option<&str>) -> Acquire {
+pub(super) fn ask(by: u8, run: u8, of: Option<&str>) -> Acquire {
     Acquire {
         scope: Scope::Custom(format!("scope {run}")),
         service: of.map(service),
@@ -43,7 +43,7 @@ fn ask(by: u8, run: u8, of: Option<&str>) -> Acquire {
     }
 }
 
-fn spent(ledger: &mut Ledger, index: u64, ask: Acquire) -> String {
+pub(super) fn spent(ledger: &mut Ledger, index: u64, ask: Acquire) -> String {
     match ledger.apply(index, Command::Acquire(ask)).answer {
         Answer::Refused(Refusal::BudgetSpent { budget, .. }) => budget,
         other => panic!("not spent: {other:?}"),

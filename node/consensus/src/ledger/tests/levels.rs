@@ -1,6 +1,6 @@
 //! What is earned in an environment, and signed.
 
-use super::record::{name, text, told};
+use super::record::{name, resolved, text, told};
 use super::*;
 use hale_model::ledger::{LEVEL_SCHEMA, Level, LevelChange};
 
@@ -46,6 +46,7 @@ fn lived() -> Ledger {
     done(&mut ledger, 9, environment(1, "production"));
     let fence = granted(&mut ledger, 10, ask_for(0, 0, 1, None));
     done(&mut ledger, 11, close(fence, 0, "done"));
+    done(&mut ledger, 11, resolved(0));
     ledger
 }
 
@@ -57,6 +58,7 @@ fn a_success_in_staging_earns_nothing_in_production() {
     assert_eq!(counted(&ledger), [1, 0]);
     let fence = granted(&mut ledger, 12, ask_for(2, 0, 2, None));
     done(&mut ledger, 13, close(fence, 2, "of no environment"));
+    done(&mut ledger, 13, resolved(2));
     assert_eq!(counted(&ledger), [2, 1]);
 }
 
@@ -127,12 +129,13 @@ fn an_environment_too_many_counts_nowhere() {
         done(&mut ledger, index, environment(0, &n.to_string()));
         let fence = granted(&mut ledger, index, ask_for(0, 0, n, None));
         done(&mut ledger, index, close(fence, 0, &n.to_string()));
+        done(&mut ledger, index, resolved(0));
     }
     assert_eq!(ledger.history_in(&name(), None, "0").succeeded, 1);
 }
 
 #[test]
-fn what_the_former_text_does_earns_the_new_one_nothing() {
+fn a_run_of_the_former_text_is_not_counted_for_the_new_one() {
     let of_text = |text: u8, run: u8| {
         let body = canonical::to_bytes(&json!({"plan": {"playbook_digest": plan(text)}})).unwrap();
         Acquire {
@@ -147,8 +150,15 @@ fn what_the_former_text_does_earns_the_new_one_nothing() {
     let changed = granted(&mut ledger, 15, of_text(2, 4));
     let mut ledger = Ledger::decode(&ledger.encode().unwrap()).unwrap();
     for (fence, counted) in [(begun_before, 0), (not_changed_yet, 0), (changed, 1)] {
-        done(&mut ledger, 16, close(fence, 0, &fence.0.to_string()));
-        assert_eq!(ledger.history(&name(), None).succeeded, counted);
+        let failure = Command::Close {
+            fence,
+            holder: key(0).node_id(),
+            disposition: Disposition::Done,
+            outcome: OutcomeStatus::Failed,
+            entry: signed(EntryKind::Record, 0, &fence.0.to_string()),
+        };
+        done(&mut ledger, 16, failure);
+        assert_eq!(ledger.history(&name(), None).failed, counted);
     }
     assert!(ledger.uncounted.is_empty());
 }

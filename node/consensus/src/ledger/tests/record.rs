@@ -25,9 +25,23 @@ fn seen(what: Sighting) -> Command {
 
 /// A ledger that follows the newest rules.
 pub(super) fn told() -> Ledger {
+    with_rules(RULES)
+}
+
+pub(super) fn with_rules(version: u32) -> Ledger {
     let mut ledger = founded();
-    ledger.apply(8, Command::Rules { version: RULES });
+    ledger.apply(8, Command::Rules { version });
     ledger
+}
+
+/// Returns a node's report that the incident resolved after a run.
+pub(super) fn resolved(by: u8) -> Command {
+    Command::Seen {
+        node: key(by).node_id(),
+        playbook: name(),
+        service: None,
+        what: Sighting::Resolved,
+    }
 }
 
 /// A ledger with a success of the playbook, an incident that went away and one for which it had been
@@ -36,6 +50,7 @@ fn lived() -> Ledger {
     let mut ledger = told();
     let fence = granted(&mut ledger, 9, ask_for(0, 0, 1, None));
     done(&mut ledger, 10, close(fence, 0, "done"));
+    done(&mut ledger, 10, resolved(0));
     done(&mut ledger, 11, seen(Sighting::WentAway));
     done(&mut ledger, 12, seen(Sighting::Agreed));
     ledger
@@ -106,4 +121,23 @@ fn what_makes_no_sense_is_refused() {
         refusal(&mut ledger, 12, seen(Sighting::Agreed)),
         Refusal::BadEntry(_)
     ));
+}
+
+#[test]
+fn a_success_counts_only_when_its_incident_has_resolved() {
+    let mut ledger = told();
+    let fence = granted(&mut ledger, 9, ask_for(0, 0, 1, None));
+    done(&mut ledger, 10, close(fence, 0, "done"));
+    assert_eq!(ledger.history(&name(), None).succeeded, 0);
+    done(&mut ledger, 11, resolved(0));
+    assert_eq!(ledger.history(&name(), None).succeeded, 1);
+}
+
+#[test]
+fn rules_6_count_a_success_when_its_lease_is_closed() {
+    let mut ledger = with_rules(RULES_WITH_LEVELS);
+    let fence = granted(&mut ledger, 9, ask_for(0, 0, 1, None));
+    done(&mut ledger, 10, close(fence, 0, "done"));
+    assert_eq!(ledger.history(&name(), None).succeeded, 1);
+    assert_eq!(refusal(&mut ledger, 11, resolved(0)), too_early());
 }
