@@ -2,6 +2,7 @@
 //! ports it asks through.
 
 mod earning;
+mod maintenance;
 mod news;
 mod notes;
 mod reload;
@@ -284,6 +285,7 @@ impl Line {
                         policy.checks_pass = checks.is_some_and(|c| c.failing_at.is_none());
                         policy
                     }),
+                    maintenance: through(&line, Self::covering_window),
                     diagnose: through(&line, Self::diagnose),
                     consumers: through(&line, Self::consumers),
                     load: through(&line, |line, ()| async move {
@@ -357,6 +359,9 @@ impl Line {
     }
 
     async fn take_decided(self: Arc<Self>, decided: Decided) {
+        if hale_decision::actor::is_held(&decided.decision) {
+            return self.report_held(&decided);
+        }
         let Decided {
             incident,
             mut decision,
