@@ -9,7 +9,12 @@ use serde_json::{Value, json};
 /// It succeeds as long as there is no file `fails`.
 fn playbook(scratch: &Scratch, says: &str) -> Playbook {
     Playbook::of("echo_revive", "echo")
+        .change()
         .step(command("say", &["/bin/echo", says]))
+        .step(command(
+            "repair",
+            &["/bin/rm", "-f", &scratch.text_path("echo.broken")],
+        ))
         .verify(command(
             "it_helped",
             &["test", "!", "-e", &scratch.text_path("fails")],
@@ -40,40 +45,65 @@ fn signed(node: &Node, number: usize) -> Value {
     })
 }
 
-fn run(node: &Node, times: u64, counted_as: &str) {
-    for n in 1..=times {
-        node.run_playbook("echo_revive", "echo");
-        wait_until("its outcome is counted", SOON, || {
-            row(node)["history"][counted_as] == n
+/// A node on which the playbook has earned autonomy by resolving two incidents with approval.
+fn promoted() -> Scene {
+    let scratch = Scratch::new();
+    playbook(&scratch, "one").write(&scratch);
+    let autonomy = "[decision.autonomy]\npromote_after = 2\n";
+    let mut scene = Scene::prepare("echo", scratch, autonomy, "");
+    scene.node.start_again();
+    scene.learn();
+    let node = &scene.node;
+    for count in 1..=2 {
+        assert_eq!(row(node)["level"], "ask", "{}", row(node));
+        scene.service.break_it();
+        node.cli(&["approve", scene.waiting()["id"].as_str().unwrap()]);
+        wait_until("the run is counted", SOON, || {
+            row(node)["history"]["succeeded"] == count
         });
+        scene.wait_until_resolved();
     }
-}
-
-/// A node on which the playbook has earned to run alone.
-fn promoted(scratch: &Scratch) -> Node {
-    playbook(scratch, "one").write(scratch);
-    let directory = scratch.path("playbooks");
-    let sections = format!(
-        "[playbooks]\ndirectory = {directory:?}\n[telemetry]\ninterval = \"1s\"\n[services.echo]\n"
-    );
-    let node = Node::new(scratch, &sections).start();
-    assert_eq!(row(&node)["level"], "ask", "{}", row(&node));
-    run(&node, 5, "succeeded");
-    let promotion = signed(&node, 1);
+    let promotion = signed(node, 1);
     assert_eq!(
         [&promotion["from"], &promotion["to"], &promotion["service"]],
         ["ask", "auto", "echo"]
     );
-    assert_eq!(promotion["evidence"]["succeeded"], 5);
-    assert_eq!(promotion["digest"], row(&node)["digest"]);
-    assert_eq!(row(&node)["level"], "auto");
-    node
+    assert_eq!(promotion["evidence"]["succeeded"], 2);
+    assert_eq!(promotion["digest"], row(node)["digest"]);
+    assert_eq!(row(node)["level"], "auto");
+    scene
+}
+
+#[test]
+fn manual_runs_on_a_healthy_service_earn_nothing() {
+    let Scene {
+        node,
+        service: _service,
+        scratch: _scratch,
+    } = promoted();
+    for count in 3..=4 {
+        node.run_playbook("echo_revive", "echo");
+        wait_until("the run is recorded", SOON, || successes(&node) == count);
+    }
+    assert_eq!(row(&node)["history"]["succeeded"], 2);
+}
+
+fn successes(node: &Node) -> usize {
+    let is_success = |record: &&Value| record["outcome"]["status"] == "success";
+    node.chain()
+        .records()
+        .into_iter()
+        .filter(is_success)
+        .count()
 }
 
 #[test]
 fn what_a_playbook_earned_outlasts_a_crash_and_not_a_change_of_its_text() {
-    let scratch = Scratch::new();
-    let mut node = promoted(&scratch);
+    let Scene {
+        mut node,
+        service: _service,
+        scratch,
+    } = promoted();
     node.kill9();
     node.start_again();
     assert_eq!(row(&node)["level"], "auto", "the same text is no news");
@@ -82,22 +112,18 @@ fn what_a_playbook_earned_outlasts_a_crash_and_not_a_change_of_its_text() {
     assert_eq!([&demotion["to"], &changed["level"]], ["ask", "ask"]);
     assert_eq!(demotion["digest"], changed["digest"]);
     assert_eq!(changed["history"]["succeeded"], 0, "{changed:#}");
-    assert_eq!(
-        node.chain()
-            .records()
-            .iter()
-            .filter(|r| r["decision"]["playbook_selected"] == "echo_revive")
-            .count(),
-        5
-    );
+    assert_eq!(successes(&node), 2);
     node.chain().assert_sound();
     assert_eq!(node.get("/v1/audit/verify")["valid"], true);
 }
 
 #[test]
 fn a_text_that_was_changed_while_the_node_was_down_begins_anew() {
-    let scratch = Scratch::new();
-    let mut node = promoted(&scratch);
+    let Scene {
+        mut node,
+        service: _service,
+        scratch,
+    } = promoted();
     node.stop();
     playbook(&scratch, "two").write(&scratch);
     node.start_again();
@@ -107,10 +133,16 @@ fn a_text_that_was_changed_while_the_node_was_down_begins_anew() {
 
 #[test]
 fn a_failure_demotes_with_its_evidence_on_the_chain() {
-    let scratch = Scratch::new();
-    let node = promoted(&scratch);
+    let Scene {
+        node,
+        service: _service,
+        scratch,
+    } = promoted();
     scratch.write("fails", "");
-    run(&node, 1, "failed");
+    node.run_playbook("echo_revive", "echo");
+    wait_until("the run is counted", SOON, || {
+        row(&node)["history"]["failed"] == 1
+    });
     assert_eq!(row(&node)["level"], "ask");
     assert_eq!(signed(&node, 2)["evidence"]["failed"], 1);
 }

@@ -569,7 +569,8 @@ impl Line {
             }
             _ => {}
         }
-        let record = |reply| hale_audit::actor::Message::Record(Box::new(finished.report), reply);
+        let report = self.as_the_cluster_reads_it(finished.report);
+        let record = |reply| hale_audit::actor::Message::Record(Box::new(report), reply);
         match self.slots.audit.ask(HAND_ON, record).await {
             Some(Ok(())) => {
                 self.tell_seen(seen);

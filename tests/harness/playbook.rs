@@ -10,6 +10,7 @@ pub struct Playbook {
     pub name: String,
     service: String,
     idempotent: bool,
+    impact: &'static str,
     version: &'static str,
     scope: String,
     sections: [(&'static str, Vec<String>); 5],
@@ -43,6 +44,7 @@ impl Playbook {
             name: name.to_owned(),
             service: service.to_owned(),
             idempotent: true,
+            impact: "routine",
             version: "1.0.0",
             scope: "service".into(),
             sections: sections.map(|s| (s, vec![])),
@@ -52,6 +54,12 @@ impl Playbook {
     /// It may not be run twice, so it always asks.
     pub fn not_idempotent(mut self) -> Self {
         self.idempotent = false;
+        self
+    }
+
+    /// Gives it the impact `change` instead of `routine`.
+    pub fn change(mut self) -> Self {
+        self.impact = "change";
         self
     }
 
@@ -104,6 +112,7 @@ impl Playbook {
             name,
             service,
             idempotent,
+            impact,
             version,
             scope,
             sections,
@@ -112,7 +121,7 @@ impl Playbook {
             "metadata:\n  name: {name}\n  version: \"{version}\"\n  \
              description: >-\n    {service} health check down: the health check of {service} fails, \
              {service} answers 503 and serves nobody. Brings {service} back.\n  \
-             idempotent: {idempotent}\n  services: [{service}]\n  \
+             impact: {impact}\n  idempotent: {idempotent}\n  services: [{service}]\n  \
              signature:\n    series: [{{metric: health.up, direction: below}}]\n    \
              logs: [\"health check .* of {service} fails\"]\n  scope: {scope}\n  max_duration: 60s\n"
         );

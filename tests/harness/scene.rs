@@ -92,6 +92,17 @@ impl Scene {
         events
     }
 
+    /// Waits until no incident of a service is open.
+    #[track_caller]
+    pub fn wait_until_resolved(&self) {
+        wait_for("the incident resolves", SOON, || {
+            let open = self.node.get("/v1/incidents");
+            let mut open = open["incidents"].as_array().unwrap().iter();
+            open.all(|incident| incident["service"].is_null())
+                .then_some(())
+        });
+    }
+
     /// The approval that waits.
     #[track_caller]
     pub fn waiting(&self) -> Value {

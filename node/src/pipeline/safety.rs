@@ -2,9 +2,13 @@
 
 use super::{Line, through};
 use crate::answers::now;
+use hale_consensus::ledger::RULES_WITH_SAFETY;
 use hale_executor::actions::guards::{self, Checks};
 use hale_model::ledger::{Answer, Command, HOST_SHARE_BREAKER, LedgerError, Refusal};
-use hale_model::{Batch, ExecutionId, PlaybookName, SeriesKey, ServiceName, Timestamp};
+use hale_model::{
+    Batch, ExecutionId, ExecutionReport, OutcomeStatus, PlaybookName, SeriesKey, ServiceName,
+    Timestamp,
+};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -137,6 +141,18 @@ impl Line {
                     .await
             }),
         }
+    }
+
+    /// During a rolling upgrade, replaces the outcome that 0.5.0 cannot read. The reason still says it.
+    pub(super) fn as_the_cluster_reads_it(&self, mut report: ExecutionReport) -> ExecutionReport {
+        let rules = self
+            .parts
+            .consensus
+            .read_stale(hale_consensus::Ledger::rules);
+        if report.outcome.status == OutcomeStatus::WouldHaveRun && rules < RULES_WITH_SAFETY {
+            report.outcome.status = OutcomeStatus::Escalated;
+        }
+        report
     }
 
     /// Proposes a command of the executor, and notifies once if the host share breaker delays a run.

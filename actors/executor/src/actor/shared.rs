@@ -263,7 +263,7 @@ impl Shared {
         let shared = Arc::clone(self);
         let outcome = &finished.report.outcome;
         let stage = match outcome.status.as_str() {
-            "escalated" | "would_have_run" => Some(Stage::Escalated),
+            "escalated" => Some(Stage::Escalated),
             "denied" | "expired" => Some(Stage::Answered),
             _ => None,
         };

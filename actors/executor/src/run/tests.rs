@@ -3,6 +3,7 @@
 
 mod crash;
 mod faults;
+mod guards;
 mod world;
 
 use super::{Effect, Event, Run};

@@ -1,0 +1,84 @@
+//! The lint's rules on impact and evidence, and the library's classification.
+
+#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
+
+use hale_playbooks::{Env, Impact, lint, parse};
+
+fn playbook(metadata: &str, step: &str) -> String {
+    format!(
+        "metadata:\n  name: shop_repair\n  version: \"1.0.0\"\n  idempotent: true\n  \
+         description: The shop does not answer and its health check fails again and again. Repairs it.\n  \
+         {metadata}\nsteps:\n  - {{ name: act, type: command, {step} }}\n\
+         verification:\n  - {{ name: done, type: condition, condition: \"true\" }}\n\
+         no_rollback_reason: It is a test.\n"
+    )
+}
+
+fn warns(text: &str, words: &str) -> bool {
+    let findings = lint("p.yaml", text);
+    assert!(
+        !findings.iter().any(hale_playbooks::Finding::is_error),
+        "{findings:?}"
+    );
+    findings.iter().any(|f| f.message.contains(words))
+}
+
+#[test]
+fn a_playbook_is_a_change_unless_it_says_otherwise_and_its_steps_agree() {
+    let (restart, chown) = (
+        "argv: [systemctl, restart, shop]",
+        "argv: [chown, shop, /srv/shop]",
+    );
+    for (metadata, step, impact) in [
+        ("tags: []", restart, Impact::Change),
+        ("impact: routine", restart, Impact::Routine),
+        ("impact: routine", chown, Impact::Change),
+    ] {
+        let text = playbook(metadata, step);
+        assert_eq!(parse("p.yaml", &text).unwrap().effective_impact(), impact);
+        assert_eq!(warns(&text, "is a change"), step == chown);
+    }
+}
+
+#[test]
+fn a_playbook_that_rests_on_log_text_alone_gets_a_warning() {
+    let rests = |signature: &str| {
+        let text = playbook(
+            &format!("signature: {{ logs: [stale]{signature} }}"),
+            "argv: [\"true\"]",
+        );
+        warns(&text, "log text alone")
+    };
+    assert!(rests(""));
+    assert!(rests(", series: [{ metric: log.errors }]"));
+    assert!(!rests(", series: [{ metric: health.up }]"));
+}
+
+#[test]
+fn every_built_in_playbook_states_its_impact() {
+    for (file, text) in hale_playbooks::library() {
+        assert!(text.contains("\n  impact: "), "{file}");
+    }
+}
+
+#[test]
+fn service_restart_changes_no_owner_and_deletes_no_lock_as_routine() {
+    let mut library = hale_playbooks::library().into_iter();
+    let (file, text) = library
+        .find(|(file, _)| file.ends_with("/service_restart.yaml"))
+        .unwrap();
+    let playbook = parse(&file, &text).unwrap();
+    assert_eq!(playbook.effective_impact(), Impact::Routine);
+    for name in [
+        "give_its_log_back",
+        "give_it_to_its_user",
+        "delete_its_old_lock",
+    ] {
+        let step = playbook
+            .steps
+            .iter()
+            .find(|step| step.name == name)
+            .unwrap();
+        assert!(step.is_change(&Env::new()), "{name}");
+    }
+}
