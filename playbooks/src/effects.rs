@@ -78,6 +78,15 @@ impl Step {
         effects
     }
 
+    /// Returns whether the step runs a script, which may have any effect.
+    pub fn runs_a_script(&self, env: &Env) -> bool {
+        let Action::Command { argv, .. } = &self.action else {
+            return false;
+        };
+        let mut line = argv.iter().flat_map(|argument| words(argument, env));
+        line.next().is_some_and(|path| commands::is_opaque(&path))
+    }
+
     /// Returns whether the step is a change, by its own declaration or by its effects.
     pub fn is_change(&self, env: &Env) -> bool {
         self.impact == Some(Impact::Change) || self.effects(env).contains(&Effect::Reconfigure)

@@ -100,6 +100,7 @@ fn narrow(effect: &mut Effect, before: &[&str]) -> bool {
 fn of_program(path: &str, arguments: &[&str]) -> Vec<Effect> {
     let program = base_name(path);
     let mut effects = match (program, arguments) {
+        ("sh" | "bash" | "dash", [.., option, script]) if is_script_option(option) => shell(script),
         ("systemctl", _) => systemctl(arguments),
         ("service" | "invoke-rc.d", [unit, verb, ..]) => on_unit(verb, unit),
         (_, [verb, ..]) if path.starts_with("/etc/init.d/") => on_unit(verb, program),
@@ -132,6 +133,34 @@ fn of_program(path: &str, arguments: &[&str]) -> Vec<Effect> {
         effects.push(Effect::Reconfigure);
     }
     effects
+}
+
+fn is_script_option(option: &str) -> bool {
+    option.starts_with('-') && option.ends_with('c')
+}
+
+/// Returns the effects of the simple commands in a shell's `-c` text, whatever conditions guard them.
+fn shell(script: &str) -> Vec<Effect> {
+    let of_command = |command: &str| {
+        let words = command
+            .split_whitespace()
+            .map(|w| w.trim_matches(['"', '\'']));
+        let words = words.skip_while(|w| is_in("if then else do ! { exec", w) || w.contains('='));
+        let words = words.take_while(|w| !w.contains(['<', '>']));
+        effects(&words.map(str::to_owned).collect::<Vec<_>>())
+    };
+    script
+        .split([';', '&', '|', '\n'])
+        .flat_map(of_command)
+        .collect()
+}
+
+/// Returns whether a program is a script or a local program, whose effects its arguments do not show.
+pub(super) fn is_opaque(path: &str) -> bool {
+    let program = base_name(path).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+    let mut system = ["/bin/", "/sbin/", "/usr/bin/", "/usr/sbin/"].iter();
+    is_in("sh bash dash python perl ruby", program)
+        || path.contains('/') && !system.any(|directory| path.starts_with(directory))
 }
 
 fn on(verb: &str, target: Target) -> Option<Effect> {

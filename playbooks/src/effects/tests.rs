@@ -109,3 +109,16 @@ fn other_commands_are_not_mistaken_for_them() {
         check(line, "");
     }
 }
+
+#[test]
+fn the_commands_in_a_shell_text_count_and_a_script_file_is_opaque() {
+    let line = [
+        "sh",
+        "-ec",
+        "if true; then LANG=C systemctl restart 'shop' >/dev/null; fi",
+    ];
+    let restart = Effect::Restart(Target::Unit("shop.service".into()));
+    assert_eq!(commands::effects(&line.map(str::to_owned)), [restart]);
+    assert!(commands::is_opaque("/opt/shop/repair") && commands::is_opaque("python3.11"));
+    assert!(!commands::is_opaque("/usr/bin/find") && !commands::is_opaque("systemctl"));
+}

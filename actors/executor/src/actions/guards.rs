@@ -170,7 +170,10 @@ impl<'a> Guards<'a> {
             target => *target == Target::Service,
         };
         let mut effects = self.playbook.steps.iter().flat_map(|s| s.effects(self.env));
-        if effects.any(|e| matches!(&e, Effect::Restart(t) | Effect::Stop(t) if is_own(t))) {
+        let mut steps = self.playbook.steps.iter();
+        if effects.any(|e| matches!(&e, Effect::Restart(t) | Effect::Stop(t) if is_own(t)))
+            || self.is_unattended() && steps.any(|step| step.runs_a_script(self.env))
+        {
             self.await_startup(&own).await?;
         }
         Ok(())

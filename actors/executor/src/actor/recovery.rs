@@ -3,12 +3,14 @@
 use super::driver::{Start, look_up};
 use super::shared::{Shared, persist, wall};
 use super::{Message, State, questions};
-use crate::journal::{self, Asked, Finished, Progressed, Recovery};
+use crate::journal::{self, Asked, Finished, Intent, Progressed, Recovery};
 use crate::run::Setup;
 use hale_model::execution::Mode;
 use hale_model::ledger::{Approval, ApprovalState, Lease};
-use hale_model::{Incident, IncidentId, IncidentState, OutcomeStatus};
+use hale_model::{Incident, IncidentId, IncidentState, OutcomeStatus, redact};
+use hale_playbooks::{Env, Playbook, settle};
 use ractor::ActorRef;
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +38,7 @@ struct Found {
     progressed: Box<Progressed>,
     keys: Vec<String>,
     lease: Option<Lease>,
-    env: hale_playbooks::Env,
+    env: Env,
 }
 
 /// Looks for it beside the mailbox: the ledger may need a moment to answer.
@@ -210,17 +212,17 @@ impl State {
             progressed,
             keys,
             lease,
-            env,
+            mut env,
         } = found;
         let plan = &progressed.intent.plan;
         let playbook = self.playbooks.get(&plan.playbook);
-        let is_redacted = |value: &serde_json::Value| value.to_string().contains(crate::env::MASK);
-        let is_redacted = plan.params.values().any(is_redacted);
+        let playbook = playbook.filter(|p| p.digest == plan.playbook_digest);
+        let is_same = playbook.is_some();
         let Some(playbook) = playbook
-            .filter(|p| p.digest == plan.playbook_digest && !is_redacted)
+            .filter(|p| restore_params(&progressed.intent, p, &mut env))
             .map(|p| p.as_ref().clone())
         else {
-            let cause = match is_redacted {
+            let cause = match is_same {
                 true => "its parameters hold a secret, which was not stored".to_owned(),
                 false => format!(
                     "`{}` {} is not the playbook it was",
@@ -278,4 +280,22 @@ impl State {
             Some(known) => self.approval_changed(myself, known),
         }
     }
+}
+
+/// Settles again the parameters that the journal holds redacted. Returns false if a value is lost, as
+/// one that an operator gave for a manual run is.
+fn restore_params(intent: &Intent, playbook: &Playbook, env: &mut Env) -> bool {
+    let is_manual = matches!(intent.mode, Mode::Manual { .. });
+    let settled = settle(playbook, env, &BTreeMap::new()).unwrap_or_default();
+    let mut stored = intent.plan.params.iter();
+    stored.all(|(name, value)| {
+        if !value.to_string().contains(redact::MASK) {
+            return true;
+        }
+        let is_it = |again: &&Value| !is_manual && redact::field(name, (*again).clone()) == *value;
+        let found = settled.get(name).filter(is_it).zip(env.get_mut("params"));
+        found
+            .map(|(again, params)| params[name] = again.clone())
+            .is_some()
+    })
 }

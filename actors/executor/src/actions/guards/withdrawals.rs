@@ -25,6 +25,15 @@ enum Requested {
     Unexplained,
 }
 
+/// What the run has done so far, which may explain a unit's state.
+#[derive(Debug, Clone, Copy)]
+struct Past {
+    /// Whether a step has run. After `reset-failed`, a crash looks like an orderly exit.
+    is_touched: bool,
+    /// When the run began, if it has stopped anything. Later stops are its consequence.
+    stops_since: Option<Timestamp>,
+}
+
 /// Classifies a unit that is down. `is_server` means that it never exits unless it is told to.
 fn requested(unit: &Unit, job: Option<Job>, is_server: bool) -> Option<Requested> {
     let is_inactive = unit.get("ActiveState") == "inactive";
@@ -46,7 +55,7 @@ fn requested(unit: &Unit, job: Option<Job>, is_server: bool) -> Option<Requested
         _ if is_on_demand || was_skipped => None,
         None if is_inactive => Some(Requested::Unexplained),
         _ if has_started && ended == (KILLED, 15) => Some(Requested::ShutDown),
-        _ if is_server && (is_inactive || has_started && ended == (EXITED, 0)) => {
+        _ if is_server && ended.1 == 0 && (is_inactive || has_started && ended.0 == EXITED) => {
             Some(Requested::ShutDown)
         }
         _ => None,
@@ -64,11 +73,16 @@ impl Guards<'_> {
             _ => false,
         });
         // Any unattended repair of a service that an operator took down needs approval.
-        let own = is_first.then_some(Effect::Restart(Target::Service));
+        let own = self.subject(&Target::Service).await;
+        let own = match is_first {
+            true if self.pids(&own).await.is_empty() => Some(Effect::Start(Target::Service)),
+            true => Some(Effect::Stop(Target::Service)),
+            false => None,
+        };
         let mut seen = vec![];
         for effect in own.into_iter().chain(certain).chain(possible) {
             if !seen.contains(&effect) {
-                if let Some(why) = self.reversed_by(&effect, &steps.done).await {
+                if let Some(why) = self.reversed_by(&effect, &steps.done, is_first).await {
                     return Some(why);
                 }
                 seen.push(effect);
@@ -77,7 +91,12 @@ impl Guards<'_> {
         None
     }
 
-    async fn reversed_by(&self, effect: &Effect, done: &[Effect]) -> Option<String> {
+    async fn reversed_by(
+        &self,
+        effect: &Effect,
+        done: &[Effect],
+        is_first: bool,
+    ) -> Option<String> {
         let (state, verbs, object): (String, &[&str], String) = match effect {
             Effect::Reconfigure => return None,
             Effect::Reverse(w) if w.object.is_empty() => (w.state.clone(), w.verbs, String::new()),
@@ -101,12 +120,17 @@ impl Guards<'_> {
                 let state = format!("the network interface {name} was set down");
                 (state, &["down", "ifdown"], name.clone())
             }
-            _ => return self.withdrawn_target(effect, done).await,
+            _ => return self.withdrawn_target(effect, done, is_first).await,
         };
         Some(state + &attribution::of(verbs, &object, None, &self.stop).await)
     }
 
-    async fn withdrawn_target(&self, effect: &Effect, done: &[Effect]) -> Option<String> {
+    async fn withdrawn_target(
+        &self,
+        effect: &Effect,
+        done: &[Effect],
+        is_first: bool,
+    ) -> Option<String> {
         let target = target_of(effect)?;
         let stopped = done.iter().filter_map(|earlier| match earlier {
             Effect::Stop(target) | Effect::Restart(target) => Some(target),
@@ -120,8 +144,10 @@ impl Guards<'_> {
         if let Some(why) = self.paused(&subject).await {
             return Some(why);
         }
-        // What stopped after the run began to stop things is a consequence of the run.
-        let own_since = (!stopped.is_empty()).then_some(self.intent.started_at);
+        let past = Past {
+            is_touched: !is_first,
+            stops_since: (!stopped.is_empty()).then_some(self.intent.started_at),
+        };
         match (effect, target) {
             (Effect::Resume(_), Target::Unknown) => Some("a process is paused".into()),
             (Effect::Resume(_), Target::Container(_, name)) => {
@@ -130,8 +156,8 @@ impl Guards<'_> {
             (Effect::Stop(_) | Effect::Resume(_), _) => None,
             (_, Target::Container(engine, name)) => self.stopped_container(engine, name).await,
             (_, Target::Supervised(command, name)) => self.stopped_program(command, name).await,
-            _ if subject.unit.is_some() => self.stopped_unit(&subject, own_since).await,
-            _ if own_since.is_none() => self.shut_down(&subject).await,
+            _ if subject.unit.is_some() => self.stopped_unit(&subject, past).await,
+            _ if is_first => self.shut_down(&subject).await,
             _ => None,
         }
     }
@@ -164,11 +190,7 @@ impl Guards<'_> {
     }
 
     /// Examines a unit, the triggers that start it, and the units that starting it would start.
-    async fn stopped_unit(
-        &self,
-        subject: &Subject,
-        own_since: Option<Timestamp>,
-    ) -> Option<String> {
+    async fn stopped_unit(&self, subject: &Subject, past: Past) -> Option<String> {
         let name = subject.unit.as_deref()?;
         let Some(unit) = units::show_one(name, &self.stop).await else {
             // A unit with processes is not down. Otherwise the state is unknown.
@@ -176,7 +198,7 @@ impl Guards<'_> {
             return is_unknown.then(|| format!("systemd does not report why {name} is down"));
         };
         let is_server = subject.fact("software").is_some() && subject.facts.contains_key("port");
-        if let Some(why) = self.describe(&unit, is_server, own_since, true).await {
+        if let Some(why) = self.describe(&unit, is_server, past, true).await {
             return Some(why);
         }
         let timer = format!("{}.timer", units::stem(name));
@@ -206,10 +228,7 @@ impl Guards<'_> {
                 continue;
             }
             let is_its_schedule = is_trigger && unit.is_job();
-            if let Some(why) = self
-                .describe(&other, false, own_since, is_its_schedule)
-                .await
-            {
+            if let Some(why) = self.describe(&other, false, past, is_its_schedule).await {
                 let relation = if is_trigger {
                     "is started by"
                 } else {
@@ -226,7 +245,7 @@ impl Guards<'_> {
         &self,
         unit: &Unit,
         is_server: bool,
-        own_since: Option<Timestamp>,
+        past: Past,
         or_never_started: bool,
     ) -> Option<String> {
         if !unit.is_down() || unit.get("LoadState") == "not-found" {
@@ -239,12 +258,13 @@ impl Guards<'_> {
             .is_some_and(|kind| kind == "mount");
         let (state, verbs, at): (String, &[&str], _) = match requested(unit, job, is_server) {
             Some(Requested::Masked) => ("is masked".into(), &["mask"], None),
-            Some(Requested::Stopped(at)) if own_since.is_none_or(|since| at < since) => (
+            Some(Requested::Stopped(at)) if past.stops_since.is_none_or(|since| at < since) => (
                 format!("was stopped on request at {at}"),
                 &["stop", "disable", "mask"],
                 Some(at),
             ),
-            _ if own_since.is_some() => return None,
+            _ if past.stops_since.is_some() => return None,
+            Some(Requested::ShutDown | Requested::Unexplained) if past.is_touched => return None,
             _ if is_mount && unit.get("ActiveState") == "inactive" => {
                 ("is not mounted".into(), &["umount"], None)
             }
@@ -348,6 +368,8 @@ mod tests {
         );
         assert_eq!(of(&crashed, Some(false), true), None);
         assert_eq!(of(&crashed, None, true), None);
+        let reset = crashed.replace("=failed", "=inactive");
+        assert_eq!(of(&reset, Some(false), true), None);
     }
 
     #[test]
