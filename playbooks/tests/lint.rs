@@ -95,7 +95,7 @@ fn unknown_fields_and_values_are_told_with_the_nearest_known() {
         "    hold: 2s\n    expect_rows: 1",
         &expect![[r#"
             p.yaml:38:5: error: a `http_check` has no field `expect_rows`
-                `expect_rows` belongs to `type: sql_query`; a `http_check` has name, type, reason, when, expect, timeout, fail_action, max_wait, retries, retry_delay, hold, weight, ripens, undoes, url, method, expect_status, expect_body
+                `expect_rows` belongs to `type: sql_query`; a `http_check` has name, type, reason, when, expect, timeout, fail_action, max_wait, retries, retry_delay, hold, weight, ripens, measures, impact, reverses, undoes, url, method, expect_status, expect_body
         "#]],
     );
     spoilt(

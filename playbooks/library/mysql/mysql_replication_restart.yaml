@@ -140,8 +140,7 @@ steps:
     type: command
     reverses: replication was stopped
     when: >-
-      ['IO', 'SQL'].exists(t, checks.a_thread_is_still_down.stdout.matches('(Slave|Replica)_' + t + '_Running:[ ]*No') &&
-      checks.a_thread_is_still_down.stdout.matches('Last_' + t + '_Errno:[ ]*0'))
+      checks.a_thread_is_still_down.stdout.matches('(?s)_IO_Running:[ ]*No.*Last_IO_Errno:[ ]*0|_SQL_Running:[ ]*No.*Last_SQL_Errno:[ ]*0')
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", "START REPLICA"]
     timeout_seconds: 30
     fail_action: escalate

@@ -1,6 +1,6 @@
 metadata:
   name: rabbitmq_node_restart
-  version: "1.8.0"
+  version: "1.9.0"
   description: >
     A RabbitMQ node is down: beam.smp was killed or crashed, connection refused on port 5672,
     "RabbitMQ on node is not running or has not fully booted yet", rabbitmq_up is 0, publishers
@@ -268,16 +268,6 @@ pre_execution_checks:
     timeout_seconds: 30
     fail_action: escalate
     reason: An operator took it out of service, as before an upgrade, and puts it back by `rabbitmq-upgrade revive`.
-
-steps:
-  - name: close_its_cookie
-    impact: change
-    type: command
-    when: checks.?whose_cookie_others_may_read.?stdout.orValue('') != ''
-    argv: [runuser, -u, "${checks.whose_cookie_others_may_read.stdout}", --, chmod, "go=", "${service.?data_dir.orValue('/var/lib/rabbitmq')}/.erlang.cookie"]
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Its own tools refuse to ask anything while others may read it, and whoever runs already knows it.
   - name: runtimes_at_work
     type: process
     match: { name: beam.smp }
@@ -296,6 +286,16 @@ steps:
     expect_exit: [0, 1, 64, 69, 75, 124]
     timeout_seconds: 30
     reason: Each question to its own tools costs seconds, and the runtime may just have answered one.
+
+steps:
+  - name: close_its_cookie
+    impact: change
+    type: command
+    when: checks.?whose_cookie_others_may_read.?stdout.orValue('') != ''
+    argv: [runuser, -u, "${checks.whose_cookie_others_may_read.stdout}", --, chmod, "go=", "${service.?data_dir.orValue('/var/lib/rabbitmq')}/.erlang.cookie"]
+    timeout_seconds: 5
+    fail_action: escalate
+    reason: Its own tools refuse to ask anything while others may read it, and whoever runs already knows it.
   - name: start_the_application
     reverses: the RabbitMQ application was stopped
     type: command

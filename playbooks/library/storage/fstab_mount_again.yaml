@@ -1,6 +1,6 @@
 metadata:
   name: fstab_mount_again
-  version: "1.4.0"
+  version: "1.5.0"
   description: >
     A file system that fstab names is not mounted, and a service finds an empty directory where its data
     was: "No such file or directory" for files that were there, a health check of a web server that answers
@@ -177,8 +177,6 @@ pre_execution_checks:
     timeout_seconds: 5
     fail_action: escalate
     reason: A job that is no backup may have done half of its work; whoever owns it says whether it may begin anew.
-
-steps:
   - name: has_fstab_it
     type: command
     argv: [findmnt, --fstab, --noheadings, --output=TARGET, --mountpoint, "${checks.not_mounted.stdout.trim()}"]
@@ -190,6 +188,8 @@ steps:
     argv: [systemd-escape, --path, --suffix=mount, "${checks.not_mounted.stdout.trim()}"]
     timeout_seconds: 5
     fail_action: escalate
+
+steps:
   - name: start_its_unit
     type: command
     when: steps.has_fstab_it.exit != 0

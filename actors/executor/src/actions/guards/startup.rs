@@ -60,15 +60,16 @@ impl Guards<'_> {
         let checks = self.checks(subject).await;
         let unit = self.unit(subject).await;
         // A job is activating for as long as it runs; a kill of one of its processes is no restart.
-        let is_activating = unit.is_activating() && !(unit.is_job() && subject.chosen.is_some());
+        let is_in_transition =
+            unit.is_in_transition() && !(unit.is_job() && subject.chosen.is_some());
         let is_failing = checks.is_some_and(|c| c.failing_at.is_some());
         let age = process::age(leader.1).unwrap_or(MAX_START);
         let is_new = age < MAX_START && self.is_new(subject, checks, age);
-        if !(is_activating || is_new || is_failing) || self.tools.stalled.contains(leader) {
+        if !(is_in_transition || is_new || is_failing) || self.tools.stalled.contains(leader) {
             return Ok(());
         }
         let first = Observation::of(self, subject, &unit, pids).await;
-        if !is_activating && !is_new && !first.reports_recovery() {
+        if !is_in_transition && !is_new && !first.reports_recovery() {
             return Ok(());
         }
         let began = Instant::now();
@@ -79,14 +80,14 @@ impl Guards<'_> {
             sleep(BETWEEN).await;
             let (pids, unit) = (self.pids(subject).await, self.unit(subject).await);
             let checks = self.checks(subject).await;
-            let is_ready = checks.map_or(is_activating, |c| c.failing_at.is_none());
+            let is_ready = checks.map_or(is_in_transition, |c| c.failing_at.is_none());
             match leader_of(&pids) {
                 None => return Ok(()),
-                Some(_) if is_ready && !unit.is_activating() => {
+                Some(_) if is_ready && !unit.is_in_transition() => {
                     return self.recovered(subject, is_failing);
                 }
                 // A second new leader is a crash loop. The first may be a step of the start.
-                Some(new) if new != leader && has_restarted && !unit.is_activating() => {
+                Some(new) if new != leader && has_restarted && !unit.is_in_transition() => {
                     return Ok(());
                 }
                 Some(new) if new != leader => (leader, has_restarted) = (new, true),

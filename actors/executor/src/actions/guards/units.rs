@@ -20,6 +20,7 @@ pub(super) struct Unit(BTreeMap<String, String>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Job {
     pub(super) is_stop: bool,
+    pub(super) has_failed: bool,
     pub(super) at: Timestamp,
 }
 
@@ -56,9 +57,10 @@ impl Unit {
         self.get("Type") == "oneshot"
     }
 
-    /// Returns whether its start command or main process has not reported readiness yet.
-    pub(super) fn is_activating(&self) -> bool {
-        self.get("ActiveState") == "activating" && !self.get("SubState").starts_with("auto-restart")
+    /// Returns whether it has not reported readiness yet, or is still shutting down.
+    pub(super) fn is_in_transition(&self) -> bool {
+        matches!(self.get("ActiveState"), "activating" | "deactivating")
+            && !self.get("SubState").starts_with("auto-restart")
     }
 }
 
@@ -99,13 +101,29 @@ pub(super) async fn show_one(unit: &str, stop: &Stop) -> Option<Unit> {
 }
 
 /// Returns the latest job for a unit in this boot, if the journal has it.
-pub(super) async fn last_job(unit: &str, stop: &Stop) -> Option<Job> {
-    let unit = format!("UNIT={unit}");
+pub(super) async fn last_job(name: &str, stop: &Stop) -> Option<Job> {
+    let unit = format!("UNIT={name}");
     let jobs = ["JOB_TYPE=start", "JOB_TYPE=stop", "JOB_TYPE=restart"];
     let entry = journal(&[&["--boot", "_PID=1", &unit], &jobs[..]].concat(), 1, stop).await;
     let entry = entry.last()?;
+    // The first half of a restart is logged as a stop.
+    let queued = [
+        "systemctl",
+        "--no-pager",
+        "--no-legend",
+        "list-jobs",
+        "--",
+        name,
+    ];
+    let is_stop = entry["JOB_TYPE"] == "stop"
+        && !output(&queued, stop)
+            .await
+            .is_some_and(|jobs| jobs.contains(" restart "));
     Some(Job {
-        is_stop: entry["JOB_TYPE"] == "stop",
+        is_stop,
+        has_failed: entry["JOB_RESULT"]
+            .as_str()
+            .is_some_and(|result| result != "done"),
         at: time_of(entry)?,
     })
 }
@@ -113,7 +131,7 @@ pub(super) async fn last_job(unit: &str, stop: &Stop) -> Option<Job> {
 /// Returns the latest journal entries that match, oldest first.
 pub(super) async fn journal(matches: &[&str], lines: u32, stop: &Stop) -> Vec<Value> {
     let lines = format!("--lines={lines}");
-    let fields = "--output-fields=MESSAGE,JOB_TYPE";
+    let fields = "--output-fields=MESSAGE,JOB_TYPE,JOB_RESULT";
     let mut argv = vec![
         "journalctl",
         "--quiet",

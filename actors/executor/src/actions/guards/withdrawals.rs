@@ -48,11 +48,13 @@ fn requested(unit: &Unit, job: Option<Job>, is_server: bool) -> Option<Requested
         _ if !unit.is_down() || unit.get("LoadState") == "not-found" => None,
         _ if unit.get("LoadState") == "masked" => Some(Requested::Masked),
         Some(job) if job.is_stop => Some(Requested::Stopped(job.at)),
+        // The latest request was to start it.
+        Some(job) if job.has_failed => None,
         None if is_inactive && unit.get("UnitFileState") == "disabled" => {
             let has_trigger = unit.list("TriggeredBy").next().is_some();
             (!has_trigger).then_some(Requested::Disabled)
         }
-        _ if is_on_demand || was_skipped => None,
+        _ if is_on_demand || was_skipped || unit.get("ActiveState") == "deactivating" => None,
         None if is_inactive => Some(Requested::Unexplained),
         _ if has_started && ended == (KILLED, 15) => Some(Requested::ShutDown),
         _ if is_server && ended.1 == 0 && (is_inactive || has_started && ended.0 == EXITED) => {
@@ -197,7 +199,7 @@ impl Guards<'_> {
             let is_unknown = self.pids(subject).await.is_empty();
             return is_unknown.then(|| format!("systemd does not report why {name} is down"));
         };
-        let is_server = subject.fact("software").is_some() && subject.facts.contains_key("port");
+        let is_server = subject.fact("software").is_some();
         if let Some(why) = self.describe(&unit, is_server, past, true).await {
             return Some(why);
         }
@@ -265,7 +267,10 @@ impl Guards<'_> {
             ),
             _ if past.stops_since.is_some() => return None,
             Some(Requested::ShutDown | Requested::Unexplained) if past.is_touched => return None,
-            _ if is_mount && unit.get("ActiveState") == "inactive" => {
+            _ if is_mount
+                && unit.get("ActiveState") == "inactive"
+                && !job.is_some_and(|j| j.has_failed) =>
+            {
                 ("is not mounted".into(), &["umount"], None)
             }
             Some(Requested::ShutDown) => (
@@ -350,7 +355,15 @@ mod tests {
     fn of(properties: &str, is_stop: Option<bool>, is_server: bool) -> Option<Requested> {
         let at = Timestamp::from_secs(1);
         let unit = Unit::parse(&properties.replace(' ', "\n"));
-        requested(&unit, is_stop.map(|is_stop| Job { is_stop, at }), is_server)
+        requested(
+            &unit,
+            is_stop.map(|is_stop| Job {
+                is_stop,
+                has_failed: false,
+                at,
+            }),
+            is_server,
+        )
     }
 
     #[test]
