@@ -80,13 +80,13 @@ pub(super) fn effects(line: &[String]) -> Vec<Effect> {
     effects
 }
 
-/// Replaces `{}` by what the `find` expression before it shows. Returns false if only directories match.
+/// Replaces `{}` by what the `find` expression before it shows. Returns false if no regular file matches.
 fn narrow(effect: &mut Effect, before: &[&str]) -> bool {
     let Effect::MakeExecutable(paths) = effect else {
         return true;
     };
     if let Some(kind) = before.windows(2).rfind(|pair| pair[0] == "-type") {
-        return kind[1] != "d";
+        return matches!(kind[1], "f" | "l");
     }
     if before.windows(2).any(|pair| pair == ["-maxdepth", "0"]) {
         let starts = before.iter().skip_while(|word| base_name(word) != "find");
