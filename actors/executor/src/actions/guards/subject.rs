@@ -145,7 +145,11 @@ impl Guards<'_> {
             let pid = |rest: &str| rest.split(',').next()?.parse::<i32>().ok();
             roots.extend(listed.split("pid=").skip(1).filter_map(pid));
         }
-        roots.retain(|pid| *pid > 1 && *pid != std::process::id() as i32);
+        // The descendants of an init process or supervisor that also runs this node are not one service.
+        let node = std::process::id() as i32;
+        let own: Vec<i32> =
+            std::iter::successors(Some(node), |pid| process::parent(*pid)).collect();
+        roots.retain(|pid| *pid > 1 && !own.contains(pid));
         blocking(move || process::with_descendants(&roots))
             .await
             .unwrap_or_default()
