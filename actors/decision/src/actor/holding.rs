@@ -83,5 +83,5 @@ fn fail_gate(decision: &mut Decision, window: &Window) {
     decision.route = Route::Escalate;
     decision.gates.push(gate(window));
     decision.rationale =
-        format!("Held for maintenance, so nothing runs and nobody is notified: {window}.");
+        format!("Held for maintenance, so there is no run or notification: {window}.");
 }

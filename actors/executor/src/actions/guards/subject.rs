@@ -24,7 +24,7 @@ impl Subject {
         self.facts.get(name)?.as_str()
     }
 
-    /// Returns whether the operator wants it running whoever stopped it.
+    /// Returns whether the operator wants it running even after a deliberate stop.
     pub(super) fn keeps_running(&self) -> bool {
         self.facts.get("keep_running") == Some(&Value::Bool(true))
     }

@@ -34,7 +34,7 @@ struct Past {
     stops_since: Option<Timestamp>,
 }
 
-/// Classifies a unit that is down. `is_server` means that it never exits unless it is told to.
+/// Classifies a unit that is down. `is_server` means that it exits only on request.
 fn requested(unit: &Unit, job: Option<Job>, is_server: bool) -> Option<Requested> {
     let is_inactive = unit.get("ActiveState") == "inactive";
     let has_started = unit.number("ActiveEnterTimestampMonotonic") > 0
