@@ -3,9 +3,11 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
+use crate::cluster::backup;
 use crate::config::Config;
-use crate::store::{HostStore, Part};
-use crate::{backtest, backup, replay};
+use crate::offline::backtest;
+use crate::offline::replay;
+use crate::storage::store::{HostStore, Part};
 use hale_decision::external::Vectors;
 use hale_decision::replay as decisions;
 use hale_hostile::Parser;
@@ -112,7 +114,7 @@ fn read_backup(bytes: &[u8]) {
 }
 
 /// The files of a state by their names, and the rows of its journal.
-type State = (BTreeMap<String, Vec<u8>>, Vec<crate::store::Row>);
+type State = (BTreeMap<String, Vec<u8>>, Vec<crate::storage::store::Row>);
 
 static STORE: LazyLock<State> = LazyLock::new(|| {
     let dir = tempfile::tempdir().unwrap();
@@ -181,7 +183,7 @@ fn incidents(bytes: &[u8]) {
 }
 
 fn embeddings_answer(bytes: &[u8]) {
-    if let Ok(answer) = crate::embeddings::vectors(bytes) {
+    if let Ok(answer) = crate::config::embeddings::vectors(bytes) {
         let is_finite = answer.iter().flatten().all(|v| v.is_finite());
         let texts = (0..answer.len()).map(|n| n.to_string()).collect();
         assert!(Vectors::default().insert(texts, answer).is_err() || is_finite);

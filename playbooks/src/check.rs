@@ -366,7 +366,7 @@ impl Checked {
                 "a size in bytes".to_owned(),
                 "write a number, or `64KiB`, `10MiB`".to_owned(),
             ),
-            Want::Span(max) => (
+            Want::Duration(max) => (
                 node.text()
                     .and_then(quantity::duration)
                     .is_some_and(|d| d.as_secs() <= max),
@@ -435,7 +435,7 @@ pub(crate) fn is_name(text: &str) -> bool {
 /// A duration's form in seconds: a number within the same bound.
 fn seconds(field: &Field) -> Want {
     match field.want {
-        Want::Span(max) => Want::Decimal(0.0, max as f64),
+        Want::Duration(max) => Want::Decimal(0.0, max as f64),
         other => other,
     }
 }

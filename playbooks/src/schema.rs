@@ -47,7 +47,7 @@ fn fields<'a>(of: impl Iterator<Item = &'a Field>) -> Value {
             wanted.insert("description".into(), field.about.into());
         }
         properties.insert(field.name.into(), wanted);
-        if let Want::Span(max) = field.want {
+        if let Want::Duration(max) = field.want {
             let name = format!("{}_seconds", field.name);
             let about = format!("`{}` as a number of seconds.", field.name);
             let seconds =
@@ -77,7 +77,7 @@ fn want(want_: Want) -> Value {
         Want::Bytes => {
             json!({ "type": ["integer", "string"], "minimum": 0, "pattern": r"^[0-9.]+ ?([kKMG]i?)?B?$" })
         }
-        Want::Span(_) => json!({ "type": "string", "pattern": r"^([0-9.]+(ms|s|m|h|d) ?)+$" }),
+        Want::Duration(_) => json!({ "type": "string", "pattern": r"^([0-9.]+(ms|s|m|h|d) ?)+$" }),
         Want::Condition(_) => {
             json!({ "type": ["string", "boolean"], "maxLength": crate::expr::MAX_EXPR_BYTES })
         }

@@ -19,7 +19,7 @@ pub(crate) enum Want {
     /// A number of bytes, or a text like `64KiB`.
     Bytes,
     /// A text like `90s`, at most so many seconds. The same field with `_seconds` takes a number.
-    Span(u64),
+    Duration(u64),
     /// A CEL expression that sees these names beside the usual ones.
     Condition(&'static [&'static str]),
     /// A text with `${…}`.
@@ -171,7 +171,7 @@ const METADATA: &[Field] = &[
     ),
     may(
         "max_duration",
-        Want::Span(MAX_RUN_SECONDS),
+        Want::Duration(MAX_RUN_SECONDS),
         "The longest a whole run may take. Default 10m.",
     ),
     may(
@@ -289,7 +289,7 @@ pub(crate) const COMMON: &[Field] = &[
     ),
     may(
         "timeout",
-        Want::Span(MAX_STEP_SECONDS),
+        Want::Duration(MAX_STEP_SECONDS),
         "The longest one attempt may take. Default 30s.",
     ),
     may(
@@ -299,7 +299,7 @@ pub(crate) const COMMON: &[Field] = &[
     ),
     may(
         "max_wait",
-        Want::Span(MAX_STEP_SECONDS),
+        Want::Duration(MAX_STEP_SECONDS),
         "How long `fail_action: wait` tries at most.",
     ),
     may(
@@ -309,12 +309,12 @@ pub(crate) const COMMON: &[Field] = &[
     ),
     may(
         "retry_delay",
-        Want::Span(300),
+        Want::Duration(300),
         "The time between attempts; verifications are tried sooner and more often at first, as long in all. Default 1s.",
     ),
     may(
         "hold",
-        Want::Span(MAX_STEP_SECONDS),
+        Want::Duration(MAX_STEP_SECONDS),
         "In verification: it must hold this long without a break.",
     ),
     may(
@@ -382,7 +382,7 @@ pub(crate) fn field_named<'a>(
     let stem = name.strip_suffix("_seconds");
     fields.into_iter().find_map(|f| match f.want {
         _ if f.name == name => Some((f, false)),
-        Want::Span(_) if stem == Some(f.name) => Some((f, true)),
+        Want::Duration(_) if stem == Some(f.name) => Some((f, true)),
         _ => None,
     })
 }

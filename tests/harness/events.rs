@@ -1,7 +1,7 @@
 //! What a node tells live, as typed happenings.
 
 use super::http::Client;
-use hale_model::{Happening, Stage};
+use hale_model::{Stage, TimelineEvent};
 use std::io::BufRead;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 /// Follows a node's `/v1/events`. What was seen is kept, so that nothing is missed however late it
 /// is asked for.
 pub struct Events {
-    lines: Receiver<Result<Happening, String>>,
-    seen: Vec<(Instant, Happening)>,
+    lines: Receiver<Result<TimelineEvent, String>>,
+    seen: Vec<(Instant, TimelineEvent)>,
 }
 
 impl Events {
@@ -44,7 +44,7 @@ impl Events {
     ///
     /// # Panics
     /// If the node sent what is no happening.
-    pub fn seen(&mut self) -> &[(Instant, Happening)] {
+    pub fn seen(&mut self) -> &[(Instant, TimelineEvent)] {
         while self.take(Duration::ZERO).is_some() {}
         &self.seen
     }
@@ -67,8 +67,8 @@ impl Events {
         &mut self,
         what: &str,
         bound: Duration,
-        fits: impl Fn(&Happening) -> bool,
-    ) -> Happening {
+        fits: impl Fn(&TimelineEvent) -> bool,
+    ) -> TimelineEvent {
         self.wait_timed(what, bound, fits).1
     }
 
@@ -78,8 +78,8 @@ impl Events {
         &mut self,
         what: &str,
         bound: Duration,
-        fits: impl Fn(&Happening) -> bool,
-    ) -> (Instant, Happening) {
+        fits: impl Fn(&TimelineEvent) -> bool,
+    ) -> (Instant, TimelineEvent) {
         let until = Instant::now() + bound;
         let mut looked = 0;
         loop {
@@ -101,7 +101,7 @@ impl Events {
 
     /// The record of a service's incident.
     #[track_caller]
-    pub fn recorded(&mut self, service: &str, bound: Duration) -> Happening {
+    pub fn recorded(&mut self, service: &str, bound: Duration) -> TimelineEvent {
         self.wait(&format!("a record of {service}"), bound, |h| {
             h.stage == Stage::Recorded && is_of(h, service)
         })
@@ -109,7 +109,7 @@ impl Events {
 
     /// The first happening of a stage of a service's incident.
     #[track_caller]
-    pub fn stage(&mut self, service: &str, stage: Stage, bound: Duration) -> Happening {
+    pub fn stage(&mut self, service: &str, stage: Stage, bound: Duration) -> TimelineEvent {
         self.wait(&format!("{} of {service}", stage.as_str()), bound, |h| {
             h.stage == stage && is_of(h, service)
         })
@@ -131,7 +131,7 @@ impl Events {
     }
 }
 
-fn is_of(happening: &Happening, service: &str) -> bool {
+fn is_of(happening: &TimelineEvent, service: &str) -> bool {
     happening
         .service
         .as_ref()

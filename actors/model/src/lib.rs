@@ -11,10 +11,10 @@ pub mod canonical;
 pub mod chain;
 pub mod crypto;
 pub mod decision;
+pub mod duration;
 pub mod execution;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
-pub mod happening;
 pub mod id;
 pub mod incident;
 pub mod ledger;
@@ -26,12 +26,13 @@ pub mod record;
 pub mod redact;
 pub mod series;
 pub mod time;
+pub mod timeline;
 pub mod wire;
 
 pub use crypto::{Digest, Hasher, Keypair, NodeId, Signature};
 pub use decision::{Confidence, Decision, Diagnosis, Enough, Finding, Gate, Match, Route, Share};
+pub use duration::ConfigDuration;
 pub use execution::{ExecutionReport, LogLine, Outcome, OutcomeStatus, Plan, StepStatus};
-pub use happening::{Happening, Stage};
 pub use id::{
     ApprovalId, ExecutionId, Fence, HostName, IncidentId, PlaybookName, ServiceName, TokenId,
 };
@@ -40,3 +41,4 @@ pub use mode::NodeMode;
 pub use reading::{Anomaly, BaselineStats, Direction, Observed, Reading, Severity};
 pub use series::{Batch, Bounds, Event, EventSource, Harm, Level, Sample, SeriesKey, SeriesKind};
 pub use time::Timestamp;
+pub use timeline::{Stage, TimelineEvent};

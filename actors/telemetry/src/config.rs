@@ -4,8 +4,8 @@
 mod check;
 
 use crate::error::Error;
-use crate::span::Span;
 use core::net::SocketAddr;
+use hale_model::ConfigDuration;
 use hale_model::{HostName, Level, ServiceName};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -14,14 +14,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// The shortest interval: below it, reading /proc is most of what a host would do.
-pub const MIN_INTERVAL: Span = Span(Duration::from_millis(100));
+pub const MIN_INTERVAL: ConfigDuration = ConfigDuration(Duration::from_millis(100));
 
 /// The section `telemetry` of a node's configuration.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TelemetryConfig {
     /// How often the host is read, `100ms` and up.
-    pub interval: Span,
+    pub interval: ConfigDuration,
     /// The host's name; the machine's own if unset.
     pub host: Option<HostName>,
     /// `production`, `staging`, …
@@ -57,7 +57,7 @@ pub struct TelemetryConfig {
 impl Default for TelemetryConfig {
     fn default() -> Self {
         Self {
-            interval: Span::secs(30),
+            interval: ConfigDuration::secs(30),
             host: None,
             environment: "default".to_owned(),
             tags: BTreeMap::new(),
@@ -114,10 +114,10 @@ pub struct PostgresConfig {
     /// The service it is.
     pub service: Option<ServiceName>,
     /// How long it may take to answer.
-    pub timeout: Span,
+    pub timeout: ConfigDuration,
     /// How long a query of an application may run before that is told. If unset, only what is longer
     /// than usual is.
-    pub longest_query: Option<Span>,
+    pub longest_query: Option<ConfigDuration>,
 }
 
 impl Default for PostgresConfig {
@@ -132,7 +132,7 @@ impl Default for PostgresConfig {
             password_env: None,
             password_file: None,
             service: ServiceName::new("postgresql").ok(),
-            timeout: Span::secs(3),
+            timeout: ConfigDuration::secs(3),
             longest_query: None,
         }
     }
@@ -152,7 +152,7 @@ pub struct MysqlConfig {
     /// The service it is.
     pub service: Option<ServiceName>,
     /// How long it may take to answer.
-    pub timeout: Span,
+    pub timeout: ConfigDuration,
     /// Whether it was found on the host, and nobody asked for it to be watched.
     #[serde(skip)]
     pub is_found: bool,
@@ -165,7 +165,7 @@ impl Default for MysqlConfig {
             client: "mysql".to_owned(),
             connect: Vec::new(),
             service: ServiceName::new("mariadb").ok(),
-            timeout: Span::secs(3),
+            timeout: ConfigDuration::secs(3),
             is_found: false,
         }
     }
@@ -186,7 +186,7 @@ pub struct RedisConfig {
     /// The service it is.
     pub service: Option<ServiceName>,
     /// How long it may take to answer.
-    pub timeout: Span,
+    pub timeout: ConfigDuration,
 }
 
 impl Default for RedisConfig {
@@ -197,7 +197,7 @@ impl Default for RedisConfig {
             password_env: None,
             password_file: None,
             service: ServiceName::new("redis").ok(),
-            timeout: Span::secs(2),
+            timeout: ConfigDuration::secs(2),
         }
     }
 }
@@ -249,10 +249,10 @@ pub struct HealthConfig {
     pub expect_status: Option<u16>,
     /// How often it asks; in each round if unset, and not more often.
     #[serde(default)]
-    pub interval: Option<Span>,
+    pub interval: Option<ConfigDuration>,
     /// How long it may take.
     #[serde(default = "check::two_seconds")]
-    pub timeout: Span,
+    pub timeout: ConfigDuration,
     /// In how many rounds in a row it has to fail before that is told. One that waits in vain for longer
     /// than a round fails in all that it takes.
     #[serde(default = "check::two")]
@@ -306,10 +306,10 @@ pub struct CheckConfig {
     /// How often it runs, and not more often than the host is read: if unset as often, but for at most once
     /// a second and at least every ten. One that fails runs again a second later.
     #[serde(default)]
-    pub interval: Option<Span>,
+    pub interval: Option<ConfigDuration>,
     /// How long it may take.
     #[serde(default = "check::five_seconds")]
-    pub timeout: Span,
+    pub timeout: ConfigDuration,
 }
 
 /// A directory whose size is watched.

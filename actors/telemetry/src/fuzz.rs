@@ -8,8 +8,9 @@ use crate::fold::{Folder, MAX_MESSAGE_BYTES, Origin};
 use crate::lines::Splitter;
 use crate::sensors::{health, kernel, redis};
 use crate::template::MAX_TEMPLATE_BYTES;
-use crate::{Span, severity, snapshot, statsd};
+use crate::{severity, snapshot, statsd};
 use hale_hostile::Parser;
+use hale_model::ConfigDuration;
 use hale_model::{HostName, Level, ServiceName, Timestamp, redact};
 
 /// All of them.
@@ -136,7 +137,7 @@ fn answers(bytes: &[u8]) {
         }];
         let _ = kernel::victim(&message, &services);
     }
-    if let Ok(span) = text.parse::<Span>() {
+    if let Ok(span) = text.parse::<ConfigDuration>() {
         assert_eq!(span.to_string().parse(), Ok(span));
     }
 }

@@ -21,7 +21,6 @@ pub mod rates;
 pub mod sensors;
 pub mod severity;
 pub mod snapshot;
-pub mod span;
 pub mod statsd;
 pub mod template;
 
@@ -29,4 +28,3 @@ pub use actor::{Arguments, Message, Stats, Telemetry};
 pub use config::TelemetryConfig;
 pub use consumers::ConsumersQuery;
 pub use error::Error;
-pub use span::Span;

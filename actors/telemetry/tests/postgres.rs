@@ -8,8 +8,8 @@
 mod cluster;
 
 use cluster::Cluster;
+use hale_model::ConfigDuration;
 use hale_model::{EventSource, Level, ServiceName, Timestamp};
-use hale_telemetry::Span;
 use hale_telemetry::config::{PostgresConfig, Secret};
 use hale_telemetry::consumers::ConsumersQuery;
 use hale_telemetry::sensors::postgres::Postgres;
@@ -46,7 +46,7 @@ async fn a_query_that_runs_for_longer_than_it_may_is_told() {
     };
     let config = PostgresConfig {
         url: Some(Secret::new(cluster.url("postgres"))),
-        longest_query: Some(Span::secs(1)),
+        longest_query: Some(ConfigDuration::secs(1)),
         ..PostgresConfig::default()
     };
     let mut sensor = Postgres::new(config, Arc::default());
@@ -287,7 +287,7 @@ async fn a_server_that_accepts_and_never_answers_is_told_in_time() {
     let config = PostgresConfig {
         host: "127.0.0.1".into(),
         port: silent.local_addr().unwrap().port(),
-        timeout: Span(Duration::from_millis(200)),
+        timeout: ConfigDuration(Duration::from_millis(200)),
         ..PostgresConfig::default()
     };
     let mut sensor = Postgres::new(config, Arc::default());

@@ -1,7 +1,7 @@
 //! What happens, live: a bounded ring that any number of followers read at their own pace. A slow
 //! follower never holds up the node; it misses what the ring forgot and sees so by the gap in `seq`.
 
-use hale_model::Happening;
+use hale_model::TimelineEvent;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
@@ -15,7 +15,7 @@ pub struct Feed(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    ring: Mutex<VecDeque<Arc<Happening>>>,
+    ring: Mutex<VecDeque<Arc<TimelineEvent>>>,
     /// The number of the last one told.
     last: watch::Sender<u64>,
 }
@@ -37,10 +37,10 @@ impl Feed {
     }
 
     /// Tells one. Its `seq` is given here, whatever it was before; returned as it was told.
-    pub fn tell(&self, happening: Happening) -> Arc<Happening> {
+    pub fn tell(&self, happening: TimelineEvent) -> Arc<TimelineEvent> {
         let mut ring = self.ring();
         let seq = *self.0.last.borrow() + 1;
-        let told = Arc::new(Happening { seq, ..happening });
+        let told = Arc::new(TimelineEvent { seq, ..happening });
         if ring.len() == REMEMBERED {
             ring.pop_front();
         }
@@ -55,14 +55,14 @@ impl Feed {
     }
 
     /// At most `limit` of those remembered that came after number `seq`, oldest first.
-    pub fn after(&self, seq: u64, limit: usize) -> Vec<Arc<Happening>> {
+    pub fn after(&self, seq: u64, limit: usize) -> Vec<Arc<TimelineEvent>> {
         let ring = self.ring();
         let start = ring.partition_point(|h| h.seq <= seq);
         ring.range(start..).take(limit).cloned().collect()
     }
 
     /// Waits for those that come after number `seq`: at least one, at most `limit`.
-    pub async fn next(&self, seq: u64, limit: usize) -> Vec<Arc<Happening>> {
+    pub async fn next(&self, seq: u64, limit: usize) -> Vec<Arc<TimelineEvent>> {
         let mut last = self.0.last.subscribe();
         loop {
             let found = self.after(seq, limit);
@@ -74,7 +74,7 @@ impl Feed {
         }
     }
 
-    fn ring(&self) -> MutexGuard<'_, VecDeque<Arc<Happening>>> {
+    fn ring(&self) -> MutexGuard<'_, VecDeque<Arc<TimelineEvent>>> {
         // A push or a read can't leave it half done: what a panicking thread left is whole.
         self.0.ring.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -85,8 +85,8 @@ mod tests {
     use super::*;
     use hale_model::{HostName, Stage, Timestamp};
 
-    fn happening() -> Happening {
-        Happening {
+    fn happening() -> TimelineEvent {
+        TimelineEvent {
             seq: 0,
             at: Timestamp::from_secs(1),
             stage: Stage::Detected,

@@ -19,7 +19,7 @@ use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use hale_model::ledger::EntryKind;
-use hale_model::{Happening, SeriesKey};
+use hale_model::{SeriesKey, TimelineEvent};
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -306,7 +306,7 @@ pub(crate) async fn events(c: Call) -> Answered {
     ))
 }
 
-fn lines(batch: &[Arc<Happening>], sse: bool) -> Vec<u8> {
+fn lines(batch: &[Arc<TimelineEvent>], sse: bool) -> Vec<u8> {
     if batch.is_empty() {
         return if sse {
             b":\n\n".to_vec()

@@ -13,8 +13,8 @@ use hale_model::execution::{Mode, Outcome, OutcomeStatus, Plan};
 use hale_model::ledger::{Approval, ApprovalState, EntryKind, EntryRef, History, Window};
 use hale_model::record::Record;
 use hale_model::{
-    ApprovalId, Digest, ExecutionId, Fence, Happening, HostName, Incident, IncidentId,
-    IncidentState, NodeId, NodeMode, PlaybookName, ServiceName, Severity, Signature, Timestamp,
+    ApprovalId, Digest, ExecutionId, Fence, HostName, Incident, IncidentId, IncidentState, NodeId,
+    NodeMode, PlaybookName, ServiceName, Severity, Signature, TimelineEvent, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -244,7 +244,7 @@ pub struct Why {
     /// What was decided: the text, the matches, the confidence's parts, the gates.
     pub decision: Option<Decision>,
     /// What happened, in order, as far as this node remembers.
-    pub story: Vec<Happening>,
+    pub story: Vec<TimelineEvent>,
     /// How it ended.
     pub outcome: Option<Outcome>,
     /// Its record in the chain.

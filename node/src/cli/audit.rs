@@ -9,7 +9,7 @@ use hale_api::{ChainProblem, EntryView, Status, Verification};
 use hale_audit::recovery::Cause;
 use hale_audit::verify::{Check, ExportVerifier, RecoveryNote, Report, Trust};
 use hale_model::ledger::Window;
-use hale_model::{Happening, NodeId};
+use hale_model::{NodeId, TimelineEvent};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -387,7 +387,7 @@ async fn tail(args: &TailArgs, client: &Client, out: &Out) -> Result<ExitCode, C
     let mut lines = Lines::default();
     while let Some(piece) = stream.next().await? {
         for line in lines.feed(&piece) {
-            let Ok(h) = serde_json::from_slice::<Happening>(&line) else {
+            let Ok(h) = serde_json::from_slice::<TimelineEvent>(&line) else {
                 continue;
             };
             let of_other = |id: &str| h.incident.as_ref().is_none_or(|i| i.as_str() != id);

@@ -2,7 +2,7 @@
 
 use super::CliError;
 use super::out::{Look, Out, Table, many, number, plain, span};
-use crate::backtest::{self, Asked, Report, Settings, Source};
+use crate::offline::backtest::{self, Asked, Report, Settings, Source};
 use clap::{ArgGroup, Args};
 use hale_baseline::BaselineConfig;
 use hale_model::{Severity, Timestamp};

@@ -3,7 +3,7 @@
 use super::client::Stream;
 use super::out::{Look, Out, ago, count, many};
 use super::{CliError, Client};
-use crate::backup::Backup;
+use crate::cluster::backup::Backup;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
@@ -191,7 +191,8 @@ impl Part {
     fn verified(&self) -> Result<Backup, CliError> {
         let unread = |e| failed(&self.path, e);
         let file = File::open(&self.path).map_err(unread)?;
-        let read = crate::backup::read(io::BufReader::with_capacity(1 << 20, file), |_| Ok(()));
+        let read =
+            crate::cluster::backup::read(io::BufReader::with_capacity(1 << 20, file), |_| Ok(()));
         read.map_err(|e| {
             CliError::offline(e, "hale backup again, or of another member with --addr")
         })

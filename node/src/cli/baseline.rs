@@ -3,7 +3,7 @@
 use super::client::part;
 use super::out::{Out, many};
 use super::{CliError, Client, who};
-use crate::replay::Options;
+use crate::offline::replay::Options;
 use clap::{Args, Subcommand};
 use hale_api::{ExcludeRequest, Excluded};
 use hale_baseline::{Profile, Sensitivity};

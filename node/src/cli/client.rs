@@ -48,7 +48,7 @@ impl Client {
                 let dir = globals
                     .data_dir
                     .clone()
-                    .unwrap_or_else(crate::identity::default_data_dir);
+                    .unwrap_or_else(crate::storage::data_dir::default_data_dir);
                 let known = announced(&dir)?;
                 (
                     addr.clone().unwrap_or(known.addr),

@@ -5,9 +5,9 @@ use super::out::{Look, Out, Table, plain, until};
 use super::{CliError, Client, who};
 use clap::{Args, Subcommand};
 use hale_api::{ByRequest, StartWindowRequest, StartedWindow};
+use hale_model::ConfigDuration;
 use hale_model::ledger::{MAX_WINDOW, Window};
 use hale_model::{HostName, ServiceName};
-use hale_telemetry::Span;
 use reqwest::Method;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -83,7 +83,7 @@ pub(crate) struct EndArgs {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    let span: Span = text.parse().map_err(|e| format!("{e}"))?;
+    let span: ConfigDuration = text.parse().map_err(|e| format!("{e}"))?;
     match (Duration::from_secs(1)..=MAX_WINDOW).contains(&span.0) {
         true => Ok(span.0),
         false => Err("a window lasts from 1s to 30d".into()),

@@ -9,6 +9,7 @@ mod baseline;
 mod budget;
 mod chart;
 mod client;
+pub(crate) mod entry;
 mod error;
 mod freeze;
 mod incidents;
@@ -29,7 +30,6 @@ mod why_not;
 pub(crate) use baseline::BaselineCommand;
 use client::Client;
 pub(crate) use error::CliError;
-pub(crate) use out::with_causes;
 
 use clap::{Args, Parser, Subcommand};
 use out::Out;
@@ -134,7 +134,7 @@ the line that `hale init` prints has it.")]
     #[command(subcommand, hide = true)]
     DemoService(DemoServiceCommand),
     /// Run one playbook command for the node, inside a transient systemd unit
-    #[command(name = crate::step_helper::SUBCOMMAND, hide = true)]
+    #[command(name = crate::pipeline::step_helper::SUBCOMMAND, hide = true)]
     StepHelper {
         /// The unit's name
         unit: String,
@@ -238,7 +238,7 @@ pub(crate) struct NodeArgs {
     pub(crate) listen: Option<SocketAddr>,
     /// How often the sensors are read: 100ms, 1s, 30s [default: 30s]
     #[arg(long, value_name = "DURATION")]
-    pub(crate) interval: Option<hale_telemetry::Span>,
+    pub(crate) interval: Option<hale_model::ConfigDuration>,
     /// The host's name [default: the machine's own]
     #[arg(long, value_name = "NAME", env = "HALE_HOST")]
     pub(crate) host: Option<String>,
@@ -350,24 +350,7 @@ Examples:
   hale decision replay --incidents incidents.jsonl rankings.jsonl
   hale decision replay --incidents incidents.jsonl --playbooks ours.jsonl rankings.jsonl
   hale decision replay --incidents incidents.jsonl --config hale.toml rankings.jsonl")]
-    Replay(DecisionReplayArgs),
-}
-
-/// `hale decision replay`.
-#[derive(Debug, Args)]
-pub(crate) struct DecisionReplayArgs {
-    /// The incidents, one JSON object a line
-    #[arg(long, value_name = "FILE")]
-    pub(crate) incidents: PathBuf,
-    /// The playbooks, one JSON object a line [default: those in this binary]
-    #[arg(long, value_name = "FILE")]
-    pub(crate) playbooks: Option<PathBuf>,
-    /// Decide as a node with this configuration: with its playbooks and its embeddings endpoint
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: Option<PathBuf>,
-    /// Where the rankings are written
-    #[arg(value_name = "OUT")]
-    pub(crate) output: PathBuf,
+    Replay(crate::offline::replay::decisions::DecisionReplayArgs),
 }
 
 /// The demo's own service.

@@ -2,6 +2,7 @@
 //! program does. What a node sent can't steer the terminal.
 
 use super::CliError;
+use crate::support::with_causes;
 use hale_model::Timestamp;
 use serde::Serialize;
 use std::error::Error;
@@ -144,17 +145,6 @@ impl Out {
         }
         io::stderr().lock().write_all(text.as_bytes()).ok();
     }
-}
-
-/// What went wrong, with its causes, in one line.
-pub(crate) fn with_causes(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(inner) = cause {
-        let _ = write!(text, ": {inner}");
-        cause = inner.source();
-    }
-    text
 }
 
 fn raw(text: &str, end: bool) -> Result<(), CliError> {

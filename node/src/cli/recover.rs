@@ -2,8 +2,8 @@
 
 use super::out::{Look, Out, Table, ago, count, many, plain};
 use super::{CliError, Globals};
-use crate::cluster::book::Book;
-use crate::identity::{self, DataDir};
+use crate::cluster::address_book::Book;
+use crate::storage::data_dir::{self, DataDir};
 use clap::Args;
 use hale_audit::archive::Options;
 use hale_consensus::recovery::{self, Recovered, RecoveryError, Survey};
@@ -55,7 +55,7 @@ pub(super) fn run(args: RecoverArgs, globals: &Globals, out: &Out) -> Result<Exi
     let dir = globals
         .data_dir
         .clone()
-        .unwrap_or_else(identity::default_data_dir);
+        .unwrap_or_else(data_dir::default_data_dir);
     let held = Held::open(&dir)?;
     let me = held.key.node_id();
     let ledger = held.data.join("ledger");
@@ -76,7 +76,7 @@ pub(super) fn run(args: RecoverArgs, globals: &Globals, out: &Out) -> Result<Exi
         args.yes,
         "hale recover --as-sole-voter --yes",
     )?;
-    let now = crate::answers::now();
+    let now = crate::support::now();
     let done = recovery::recover(&ledger, &held.key, held.cluster, &held.chain, now);
     done_with(&done.map_err(failed)?, &survey, &dir, out)
 }

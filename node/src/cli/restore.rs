@@ -3,9 +3,11 @@
 use super::out::{Look, Out, many};
 use super::recover::confirmed;
 use super::{CliError, Globals, backup};
-use crate::backup::restore::{self, NewNode, RestoreError};
-use crate::cluster::book::Settings;
-use crate::{cluster, daemon, identity};
+use crate::cluster;
+use crate::cluster::address_book::Settings;
+use crate::cluster::backup::restore::{self, NewNode, RestoreError};
+use crate::daemon;
+use crate::storage::data_dir;
 use clap::Args;
 use hale_consensus::recovery::Recovered;
 use hale_model::HostName;
@@ -55,7 +57,7 @@ pub(super) fn run(args: RestoreArgs, globals: &Globals, out: &Out) -> Result<Exi
     let dir = globals
         .data_dir
         .clone()
-        .unwrap_or_else(identity::default_data_dir);
+        .unwrap_or_else(data_dir::default_data_dir);
     restore::is_free(&dir).map_err(failed)?;
     let found = restore::open(&args.file).map_err(failed)?;
     let node = match (&args.key_file, &args.host) {
@@ -89,7 +91,7 @@ pub(super) fn run(args: RestoreArgs, globals: &Globals, out: &Out) -> Result<Exi
         &dir,
         node,
         (&settings, advertise),
-        crate::answers::now(),
+        crate::support::now(),
     );
     done_with(&done.map_err(failed)?, &dir, out)
 }

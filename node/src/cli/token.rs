@@ -5,7 +5,7 @@ use super::out::{Look, Out, Table, ago, many, plain, until};
 use super::{CliError, Client, who};
 use clap::{Args, Subcommand};
 use hale_api::{ByRequest, CreateTokenRequest, MAX_TOKEN_USES, NewToken, TokenState, TokenView};
-use hale_telemetry::Span;
+use hale_model::ConfigDuration;
 use reqwest::Method;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -39,7 +39,7 @@ up, expires or is revoked.")]
 pub(crate) struct CreateArgs {
     /// For how long it lets others in: 10m, 1h, 7d; at most 30d
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = ttl)]
-    ttl: Span,
+    ttl: ConfigDuration,
     /// How many hosts it lets in
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=MAX_TOKEN_USES))]
     uses: u64,
@@ -62,10 +62,10 @@ pub(crate) struct RevokeArgs {
 }
 
 /// Whole seconds, from one to a month.
-fn ttl(text: &str) -> Result<Span, String> {
-    let span: Span = text.parse().map_err(|e| format!("{e}"))?;
-    let most = Span::secs(hale_api::MAX_TOKEN_SECONDS);
-    let fits = (Span::secs(1)..=most).contains(&span);
+fn ttl(text: &str) -> Result<ConfigDuration, String> {
+    let span: ConfigDuration = text.parse().map_err(|e| format!("{e}"))?;
+    let most = ConfigDuration::secs(hale_api::MAX_TOKEN_SECONDS);
+    let fits = (ConfigDuration::secs(1)..=most).contains(&span);
     if fits {
         Ok(span)
     } else {
@@ -98,7 +98,7 @@ async fn create(args: CreateArgs, client: &Client, out: &Out) -> Result<ExitCode
         "{} lets {} in, for {}",
         out.paint(Look::Bold, &new.view.id),
         many(new.view.uses_left, "host", "hosts"),
-        Span(good)
+        ConfigDuration(good)
     ))?;
     out.fact("token", &out.paint(Look::Plain, &new.token))?;
     let once = "shown this once; type on the new host:";

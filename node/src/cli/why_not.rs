@@ -39,7 +39,7 @@ pub(crate) struct WhyNotArgs {
 }
 
 fn moment(text: &str) -> Result<Timestamp, String> {
-    if let Ok(ago) = text.parse::<hale_telemetry::span::Span>() {
+    if let Ok(ago) = text.parse::<hale_model::ConfigDuration>() {
         let now = hale_telemetry::sensors::now().as_millis();
         let ago = i64::try_from(ago.0.as_millis()).unwrap_or(i64::MAX);
         return Ok(Timestamp::from_millis(now.saturating_sub(ago)));

@@ -2,7 +2,7 @@
 //! owns it; what it sees is written to [`Members`].
 
 use super::members::Members;
-use super::wires::Wires;
+use super::raft_transport::Wires;
 use hale_membership::{Contact, Effect, Event, Membership};
 use hale_model::{NodeId, wire};
 use hale_transport::{Lane, Peer};

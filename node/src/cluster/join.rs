@@ -2,9 +2,9 @@
 //! [`hale_membership::join`]; here are the connections, the ledger and the files.
 
 use super::Shared;
-use super::book::{Book, Settings, own_ip};
-use crate::answers::now;
-use crate::identity::{DataDir, IdentityError};
+use super::address_book::{Book, Settings, own_ip};
+use crate::storage::data_dir::{DataDir, IdentityError};
+use crate::support::now;
 use hale_audit::enrolment::Enrolment;
 use hale_consensus::Copy;
 use hale_membership::join::{

@@ -2,7 +2,7 @@
 //! at once.
 
 use super::Shared;
-use crate::answers::now;
+use crate::support::now;
 use hale_api::Problem;
 use hale_audit::removal;
 use hale_consensus::Consensus;

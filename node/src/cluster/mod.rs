@@ -2,18 +2,19 @@
 //! words carried by it. It runs on threads of its own, and the ledger's group with it, so that a
 //! busy node still answers heartbeats.
 
-pub(crate) mod book;
+pub(crate) mod address_book;
+pub(crate) mod backup;
 pub(crate) mod gossip;
 pub(crate) mod join;
 mod leaving;
+mod maintenance;
 pub(crate) mod members;
+mod raft_transport;
 pub(crate) mod remote;
 mod serving;
-mod tending;
-mod wires;
 
-use crate::identity::{DataDir, IdentityError};
-use book::{Book, Settings, own_ip};
+use crate::storage::data_dir::{DataDir, IdentityError};
+use address_book::{Book, Settings, own_ip};
 use gossip::Gossip;
 use hale_api::Internal;
 use hale_consensus::Consensus;
@@ -23,6 +24,7 @@ use hale_model::port::port;
 use hale_model::{Digest, HostName, Keypair, NodeId};
 use hale_transport::{Arrivals, Config, Endpoint, Limits, TransportError, Trust};
 use members::Members;
+use raft_transport::Wires;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,7 +32,6 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{Semaphore, mpsc, watch};
-use wires::Wires;
 
 /// Where a node of a cluster listens unless told otherwise.
 pub(crate) const DEFAULT_BIND: SocketAddr =
@@ -302,7 +303,7 @@ impl Opened {
         let Arrivals { streams, datagrams } = self.arrivals;
         on.spawn(take_packets(datagrams, shared.gossip.clone()));
         on.spawn(serving::run(streams, Arc::downgrade(&shared)));
-        tending::spawn(on, &shared, telling);
+        maintenance::spawn(on, &shared, telling);
         Ok(Cluster {
             shared,
             threads: self.threads,

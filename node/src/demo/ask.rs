@@ -1,7 +1,7 @@
 //! What the demo asks of a node, as any other client does.
 
 use crate::demo::DemoError;
-use hale_model::Happening;
+use hale_model::TimelineEvent;
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -134,7 +134,7 @@ pub(super) struct Events {
 
 impl Events {
     /// The next happening. Nothing is lost if it is given up.
-    pub(super) async fn next(&mut self) -> Result<Happening, DemoError> {
+    pub(super) async fn next(&mut self) -> Result<TimelineEvent, DemoError> {
         loop {
             if let Some(end) = self.buffer.iter().position(|b| *b == b'\n') {
                 let line: Vec<u8> = self.buffer.drain(..=end).collect();

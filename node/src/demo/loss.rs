@@ -6,7 +6,7 @@ use crate::demo::ask::Asker;
 use crate::demo::forming::listed;
 use crate::demo::screen::{Look, Screen};
 use crate::demo::world::World;
-use hale_model::{Happening, Stage};
+use hale_model::{Stage, TimelineEvent};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -154,7 +154,7 @@ pub(super) fn tell_led(led: Option<&Led>, screen: &mut Screen, broken: Instant) 
 pub(super) async fn come_back(
     world: &mut World,
     mut loss: Loss,
-    story: &[(Happening, f64)],
+    story: &[(TimelineEvent, f64)],
     screen: &mut Screen,
     broken: Instant,
 ) -> Result<Survival, DemoError> {
@@ -206,7 +206,7 @@ pub(super) async fn come_back(
 async fn keepers(
     world: &World,
     victim: usize,
-    story: &[(Happening, f64)],
+    story: &[(TimelineEvent, f64)],
 ) -> Result<(u64, u64), String> {
     let last = |stage| story.iter().rev().find(|(h, _)| h.stage == stage);
     let number = |stage, name: &str| last(stage).and_then(|(h, _)| h.detail[name].as_u64());

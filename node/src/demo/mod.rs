@@ -179,7 +179,7 @@ async fn heal(
         screen.fault(fault.name(), fault.story());
     }
     let broken = Instant::now();
-    let began_at = crate::answers::now();
+    let began_at = crate::support::now();
     fault.break_it(world).await?;
     let mut told = story::Telling {
         world,

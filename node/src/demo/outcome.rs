@@ -5,7 +5,7 @@ use crate::demo::fleet::Fleet;
 use crate::demo::forming::seats;
 use crate::demo::loss::Survival;
 use crate::demo::world::World;
-use hale_model::{Happening, Stage};
+use hale_model::{Stage, TimelineEvent};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -19,7 +19,7 @@ pub(super) struct Healing {
     pub(super) fault: &'static str,
     pub(super) healed: bool,
     /// What was told of it, each with the seconds since it was broken.
-    pub(super) story: Vec<(Happening, f64)>,
+    pub(super) story: Vec<(TimelineEvent, f64)>,
     /// What the demo itself saw from outside afterwards.
     pub(super) proof: String,
 }
@@ -129,7 +129,7 @@ impl Healing {
             let found = self.story.iter().find(|(h, _)| h.stage == stage);
             found.map(|(_, seconds)| *seconds)
         };
-        let story: Vec<&Happening> = self.story.iter().map(|(h, _)| h).collect();
+        let story: Vec<&TimelineEvent> = self.story.iter().map(|(h, _)| h).collect();
         json!({
             "fault": self.fault,
             "healed": self.healed,

@@ -3,7 +3,7 @@
 use crate::demo::fleet::Fleet;
 use crate::demo::loss::Survival;
 use crate::demo::outcome::Chains;
-use hale_model::{Happening, Stage};
+use hale_model::{Stage, TimelineEvent};
 use serde_json::Value;
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
@@ -143,7 +143,7 @@ impl Screen {
         ));
     }
 
-    pub(super) fn happening(&mut self, h: &Happening, seconds: f64) {
+    pub(super) fn happening(&mut self, h: &TimelineEvent, seconds: f64) {
         let colour = match h.stage {
             Stage::Escalated | Stage::Undone => RED,
             Stage::Asked => YELLOW,

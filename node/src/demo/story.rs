@@ -6,7 +6,7 @@ use crate::demo::ask::Events;
 use crate::demo::loss::{self, Loss};
 use crate::demo::screen::Screen;
 use crate::demo::world::World;
-use hale_model::{Happening, IncidentId, Stage, Timestamp};
+use hale_model::{IncidentId, Stage, TimelineEvent, Timestamp};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -33,7 +33,7 @@ pub(super) struct Telling<'a> {
 /// What was told.
 pub(super) struct Told {
     /// Each with the seconds since it was broken.
-    pub(super) story: Vec<(Happening, f64)>,
+    pub(super) story: Vec<(TimelineEvent, f64)>,
     /// The leader that was killed.
     pub(super) loss: Option<Loss>,
 }
@@ -95,7 +95,7 @@ impl Telling<'_> {
         }
     }
 
-    fn belongs(&self, happening: &Happening, ours: &mut Vec<IncidentId>) -> bool {
+    fn belongs(&self, happening: &TimelineEvent, ours: &mut Vec<IncidentId>) -> bool {
         let service = happening.service.as_ref().map(|s| s.as_str());
         if service != Some(self.service) {
             return false;

@@ -1,8 +1,8 @@
 //! The effect of maintenance windows on this host's decisions.
 
 use super::Line;
-use crate::answers::now;
-use crate::telling;
+use crate::pipeline::timeline;
+use crate::support::now;
 use hale_decision::actor::Decided;
 use hale_model::ServiceName;
 use hale_model::ledger::Window;
@@ -25,7 +25,7 @@ impl Line {
     /// Reports a held decision to the log and the event feed, and to nothing else.
     pub(super) fn report_held(&self, Decided { incident, decision }: &Decided) {
         tracing::info!(incident = %incident.id, "{}", decision.rationale);
-        for event in telling::held(incident, decision) {
+        for event in timeline::held(incident, decision) {
             self.parts.feed.tell(event);
         }
     }

@@ -2,7 +2,7 @@
 //! person has closed them.
 
 use super::Line;
-use crate::answers::now;
+use crate::support::now;
 use hale_decision::actor::Message;
 use hale_decision::confidence;
 use hale_model::ledger::{Command, EntryKind, NOTE_SCHEMA, Note};

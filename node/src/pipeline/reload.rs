@@ -73,7 +73,7 @@ impl Line {
         }
         texts.retain(|name, digest| former.get(name) != Some(digest));
         for (playbook, digest) in &texts {
-            replaced.insert(playbook.clone(), crate::answers::now());
+            replaced.insert(playbook.clone(), crate::support::now());
             tracing::info!(%playbook, digest = digest.short(), "a new text is in use");
         }
         self.untold.texts(texts);

@@ -1,6 +1,6 @@
 //! Successful runs that wait for their incident to resolve. Only then do they count towards autonomy.
 
-use super::unrun::Seen;
+use super::autonomy::shadow::Seen;
 use hale_model::ledger::Sighting;
 use hale_model::{ExecutionReport, IncidentId, OutcomeStatus, Timestamp};
 use std::collections::BTreeMap;

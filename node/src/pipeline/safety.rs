@@ -1,7 +1,7 @@
 //! The node's answers to the executor's guards, and the circuit breakers' notifications.
 
 use super::{Line, through};
-use crate::answers::now;
+use crate::support::now;
 use hale_consensus::ledger::RULES_WITH_SAFETY;
 use hale_executor::actions::guards::{self, Checks};
 use hale_model::ledger::{Answer, Command, HOST_SHARE_BREAKER, LedgerError, Refusal};
@@ -105,8 +105,9 @@ impl Safety {
         runs.insert(run, at);
         // A full disk must not stop the run that frees it. The count is still kept in memory.
         let bytes = serde_json::to_vec(runs).unwrap_or_default();
-        let written =
-            tokio::task::spawn_blocking(move || crate::identity::write_private(&path, &bytes));
+        let written = tokio::task::spawn_blocking(move || {
+            crate::storage::data_dir::write_private(&path, &bytes)
+        });
         if let Ok(Err(error)) = written.await {
             tracing::warn!(%error, "the count of unattended runs will not survive a restart");
         }

@@ -188,7 +188,7 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
             ),
             may(
                 "grace",
-                Want::Span(600),
+                Want::Duration(600),
                 "With `signal`: how long they have to end. Default 5s.",
             ),
             may(
@@ -224,7 +224,7 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
             ),
             may(
                 "older_than",
-                Want::Span(10 * YEAR_SECONDS),
+                Want::Duration(10 * YEAR_SECONDS),
                 "Only files at least this old.",
             ),
             may("min_bytes", Want::Bytes, "Only files at least this large."),
@@ -238,7 +238,11 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
     ActionShape {
         kind: "wait",
         about: "Lets time pass.",
-        fields: &[must("duration", Want::Span(MAX_STEP_SECONDS), "How much.")],
+        fields: &[must(
+            "duration",
+            Want::Duration(MAX_STEP_SECONDS),
+            "How much.",
+        )],
     },
     ActionShape {
         kind: "log_check",
@@ -278,7 +282,7 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
             ),
             may(
                 "max_age",
-                Want::Span(MAX_STEP_SECONDS),
+                Want::Duration(MAX_STEP_SECONDS),
                 "How old the value may be. Default 2m.",
             ),
         ],
@@ -310,7 +314,7 @@ const PROCESS_MATCH: &[Field] = &[
     ),
     may(
         "min_age",
-        Want::Span(YEAR_SECONDS),
+        Want::Duration(YEAR_SECONDS),
         "Running for at least this long.",
     ),
     may(

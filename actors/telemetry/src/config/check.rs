@@ -4,7 +4,7 @@ use super::{
     CheckConfig, HealthConfig, LogConfig, MIN_INTERVAL, PostgresConfig, Probe, TelemetryConfig,
 };
 use crate::error::Error;
-use crate::span::Span;
+use hale_model::ConfigDuration;
 use hale_model::Level;
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ const MAX_TAGS: usize = 64;
 
 pub(super) fn all(config: &TelemetryConfig) -> Result<(), Error> {
     let interval = config.interval;
-    if interval < MIN_INTERVAL || interval > Span::secs(3600) {
+    if interval < MIN_INTERVAL || interval > ConfigDuration::secs(3600) {
         return Err(Error::config(
             "interval",
             format!("{interval} is out of range"),
@@ -93,11 +93,11 @@ fn own_check(i: usize, check: &CheckConfig) -> Result<(), Error> {
             "[\"/usr/lib/nagios/plugins/check_load\", \"-w\", \"5\"]",
         );
     }
-    let is_range = |i: Span| (MIN_INTERVAL..=Span::secs(86_400)).contains(&i);
+    let is_range = |i: ConfigDuration| (MIN_INTERVAL..=ConfigDuration::secs(86_400)).contains(&i);
     if check.interval.is_some_and(|i| !is_range(i)) {
         return wrong("interval", "it is out of range", "a duration up to \"1d\"");
     }
-    if check.timeout < MIN_INTERVAL || check.timeout > Span::secs(60) {
+    if check.timeout < MIN_INTERVAL || check.timeout > ConfigDuration::secs(60) {
         return wrong("timeout", "it is out of range", "a duration up to \"1m\"");
     }
     Ok(())
@@ -215,8 +215,8 @@ impl HealthConfig {
     /// If none or several of its targets are set, or the target makes no sense.
     pub fn probe(&self, i: usize) -> Result<Probe, Error> {
         let at = |field: &str| format!("health[{i}].{field}");
-        if self.timeout > Span::secs(60)
-            || self.timeout < Span(std::time::Duration::from_millis(10))
+        if self.timeout > ConfigDuration::secs(60)
+            || self.timeout < ConfigDuration(std::time::Duration::from_millis(10))
         {
             return Err(Error::config(
                 at("timeout"),
@@ -292,12 +292,12 @@ pub(super) fn warning() -> Level {
     Level::Warning
 }
 
-pub(super) fn two_seconds() -> Span {
-    Span::secs(2)
+pub(super) fn two_seconds() -> ConfigDuration {
+    ConfigDuration::secs(2)
 }
 
-pub(super) fn five_seconds() -> Span {
-    Span::secs(5)
+pub(super) fn five_seconds() -> ConfigDuration {
+    ConfigDuration::secs(5)
 }
 
 pub(super) fn two() -> u32 {
@@ -326,7 +326,7 @@ mod tests {
     fn an_empty_configuration_is_fine_and_has_defaults() {
         let config: TelemetryConfig = serde_json::from_str("{}").unwrap();
         config.validate().unwrap();
-        assert_eq!(config.interval, Span::secs(30));
+        assert_eq!(config.interval, ConfigDuration::secs(30));
         assert_eq!(
             PostgresConfig::default().service,
             ServiceName::new("postgresql").ok()

@@ -108,7 +108,10 @@ impl Check {
         let result = match asked {
             Ok(result) => result,
             Err(_) if has_no_neighbour(&self.probe) => Err("no route to host".to_owned()),
-            Err(_) => Err(format!("no answer within {}", crate::Span(self.timeout))),
+            Err(_) => Err(format!(
+                "no answer within {}",
+                hale_model::ConfigDuration(self.timeout)
+            )),
         };
         (result, began.elapsed())
     }

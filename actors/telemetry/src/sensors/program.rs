@@ -74,7 +74,7 @@ pub(crate) async fn run(argv: &[String], timeout: Duration) -> Result<Said, Stri
         Ok(Err(e)) => Err(format!("{program} can't be read: {e}")),
         Err(_) => Err(format!(
             "{program} did not end within {}",
-            crate::Span(timeout)
+            hale_model::ConfigDuration(timeout)
         )),
     }
 }

@@ -241,8 +241,8 @@ pub(crate) fn freeze(frozen: bool, by: Option<String>) -> FreezeState {
     }
 }
 
-pub(crate) fn happening(text: &str) -> Happening {
-    Happening {
+pub(crate) fn happening(text: &str) -> TimelineEvent {
+    TimelineEvent {
         seq: 1,
         at: at(),
         stage: Stage::Detected,

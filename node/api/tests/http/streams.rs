@@ -44,7 +44,7 @@ async fn a_follower_hears_what_happens_as_it_happens() {
     let mut events = follow(&node, "text/event-stream").await;
     node.fake.feed.tell(happening("after"));
     let line = until(&mut lines, "seq").await;
-    let told: hale_model::Happening = serde_json::from_str(&line).unwrap();
+    let told: hale_model::TimelineEvent = serde_json::from_str(&line).unwrap();
     assert_eq!((told.seq, told.text.as_str()), (2, "after"));
     assert_eq!(until(&mut events, "id: ").await, "id: 2\n");
     assert!(until(&mut events, "data: ").await.contains("\"after\""));

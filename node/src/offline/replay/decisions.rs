@@ -1,0 +1,205 @@
+//! `hale decision replay`: the playbooks that are found for recorded incidents, and how long that takes.
+
+use crate::config::embeddings::{EmbeddingsConfig, EmbeddingsError};
+use crate::config::{Config, ConfigError};
+use crate::library::Library;
+use crate::offline::recorded::{RecordedError, at};
+use hale_decision::actor::{BATCH, Endpoint};
+use hale_decision::external::{Cosines, Unusable, Vectors};
+use hale_decision::query::Query;
+use hale_decision::rank::{Ranker, Stage};
+use hale_decision::replay::{self, IncidentLine, Replay};
+use indicatif::ProgressBar;
+use std::fmt::Write as _;
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Instant;
+
+/// `hale decision replay`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct DecisionReplayArgs {
+    /// The incidents, one JSON object a line
+    #[arg(long, value_name = "FILE")]
+    pub(crate) incidents: PathBuf,
+    /// The playbooks, one JSON object a line [default: those in this binary]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) playbooks: Option<PathBuf>,
+    /// Decide as a node with this configuration: with its playbooks and its embeddings endpoint
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    /// Where the rankings are written
+    #[arg(value_name = "OUT")]
+    pub(crate) output: PathBuf,
+}
+
+/// So many incidents are glanced at before the first is looked at closely.
+const AT_ONCE: usize = 256;
+
+/// Why incidents can't be replayed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DecisionsError {
+    /// A file can't be read or written.
+    #[error(transparent)]
+    File(#[from] RecordedError),
+    /// What is in them.
+    #[error("the incidents can't be replayed")]
+    Content(#[from] replay::ReplayError),
+    /// The configuration.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// What it says of the endpoint.
+    #[error(transparent)]
+    Embeddings(#[from] EmbeddingsError),
+    /// A node would go on without it; figures of two models would tell of neither.
+    #[error("the embeddings endpoint fails: {0}")]
+    Endpoint(String),
+    /// What it answers.
+    #[error("the embeddings endpoint's vectors can't be used")]
+    Vectors(#[from] Unusable),
+}
+
+/// How many incidents were decided, and how long that took.
+#[derive(Debug, Default)]
+struct Decided {
+    incidents: usize,
+    /// Of each first look, and of all that followed where that was not sure, in microseconds.
+    glances: Vec<u64>,
+    both: Vec<u64>,
+}
+
+/// An endpoint that has embedded the playbooks.
+struct Other {
+    endpoint: Endpoint,
+    vectors: Vectors,
+}
+
+/// `hale decision replay --incidents IN [--playbooks CATALOGUE] [--config FILE] OUT`.
+pub(crate) async fn command(
+    args: &DecisionReplayArgs,
+    json: bool,
+) -> Result<ExitCode, DecisionsError> {
+    let read = |path: &Path| fs::read_to_string(path).map_err(at(path));
+    let config = args.config.as_deref().map(Config::read).transpose()?;
+    let config = config.unwrap_or_default();
+    let entries = match &args.playbooks {
+        Some(path) => replay::catalogue(&read(path)?)?,
+        None => Library::load(&config.playbooks).0.entries(),
+    };
+    let incidents = replay::incidents(&read(&args.incidents)?)?;
+    let (replay, bar) = (Replay::new(entries)?, super::bar(json));
+    let other = match &config.decision.embeddings {
+        Some(embeddings) => Some(Other::of(embeddings, replay.ranker(), &bar).await?),
+        None => None,
+    };
+    let (lines, decided) = decide(&replay, other.as_ref(), &incidents, &bar).await?;
+    bar.finish_and_clear();
+    fs::write(&args.output, lines).map_err(at(&args.output))?;
+    tell(decided, &args.output, json);
+    Ok(ExitCode::SUCCESS)
+}
+
+impl Other {
+    async fn of(
+        config: &EmbeddingsConfig,
+        ranker: &Ranker,
+        bar: &ProgressBar,
+    ) -> Result<Self, DecisionsError> {
+        let (endpoint, mut vectors) = (config.endpoint()?, Vectors::default());
+        let missing = vectors.missing(ranker);
+        bar.inc_length(missing.len() as u64);
+        for texts in missing.chunks(BATCH) {
+            let answer = (endpoint.embed)(texts.to_vec()).await;
+            vectors.insert(texts.to_vec(), answer.map_err(DecisionsError::Endpoint)?)?;
+            bar.inc(texts.len() as u64);
+        }
+        Ok(Self { endpoint, vectors })
+    }
+
+    async fn cosines(&self, ranker: &Ranker, query: &Query) -> Result<Cosines, DecisionsError> {
+        let answer = (self.endpoint.embed)(vec![ranker.text_to_embed(query)]).await;
+        let answer = answer.map_err(DecisionsError::Endpoint)?;
+        Ok(self.vectors.cosines(ranker, answer)?)
+    }
+}
+
+/// A line for each incident.
+async fn decide(
+    replay: &Replay,
+    other: Option<&Other>,
+    incidents: &[IncidentLine],
+    bar: &ProgressBar,
+) -> Result<(String, Decided), DecisionsError> {
+    bar.inc_length(incidents.len() as u64);
+    let mut out = String::new();
+    let mut decided = Decided {
+        incidents: incidents.len(),
+        ..Decided::default()
+    };
+    for some in incidents.chunks(AT_ONCE) {
+        // First all glances: the network, which needs all the processor's caches, would slow each.
+        let timed = |incident| {
+            let began = Instant::now();
+            (replay.glance(incident), micros(began))
+        };
+        let glances: Vec<_> = some.iter().map(timed).collect();
+        for (incident, (glance, first)) in some.iter().zip(glances) {
+            let began = Instant::now();
+            let ranked = match other.filter(|_| glance.is_none()) {
+                Some(other) => {
+                    let cosines = other.cosines(replay.ranker(), &incident.into()).await?;
+                    replay.decide_by(incident, &cosines)
+                }
+                None => replay.decide_after(incident, glance),
+            };
+            let both = first + micros(began);
+            decided.glances.push(first);
+            if ranked.stage == Stage::Embedding {
+                decided.both.push(both);
+            }
+            let mut line = serde_json::to_value(&ranked).unwrap_or_default();
+            line["glance_us"] = first.into();
+            line["latency_us"] = both.into();
+            let _ = writeln!(out, "{line}");
+            bar.inc(1);
+        }
+    }
+    Ok((out, decided))
+}
+
+fn micros(since: Instant) -> u64 {
+    u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX)
+}
+
+/// The median; nothing of nothing.
+fn median(mut times: Vec<u64>) -> Option<u64> {
+    times.sort_unstable();
+    times.get(times.len() / 2).copied()
+}
+
+fn tell(decided: Decided, output: &Path, json: bool) {
+    let at_a_glance = decided.incidents - decided.both.len();
+    let [glance, both] = [decided.glances, decided.both].map(median);
+    let line = if json {
+        serde_json::json!({
+            "incidents": decided.incidents, "output": output, "at_a_glance": at_a_glance,
+            "median_glance_us": glance, "median_both_us": both,
+        })
+        .to_string()
+    } else {
+        let took = |median: Option<u64>| match median {
+            Some(us) if us >= 1000 => format!("{:.1} ms", us as f64 / 1000.0),
+            Some(us) => format!("{us} µs"),
+            None => "-".into(),
+        };
+        format!(
+            "{} incidents replayed into {}\n{at_a_glance} were decided at a glance, which takes {} (median); with the network it takes {}",
+            decided.incidents,
+            output.display(),
+            took(glance),
+            took(both)
+        )
+    };
+    writeln!(std::io::stdout(), "{line}").ok();
+}

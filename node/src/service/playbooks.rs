@@ -1,0 +1,111 @@
+//! The playbooks as operators see them: with their proof, their levels and their history.
+
+use super::Inner;
+use crate::library::Known;
+use crate::pipeline::autonomy::levels::Levels;
+use hale_api::{Consistency, PlaybookRow, PlaybookView, Problem, ServiceLevel};
+use hale_model::ledger::History;
+use hale_model::{NodeMode, PlaybookName, Route};
+use hale_playbooks::effects::Effect;
+use hale_playbooks::{Env, Step};
+
+impl Inner {
+    pub(crate) async fn playbooks(&self, fresh: Consistency) -> Result<Vec<PlaybookRow>, Problem> {
+        self.levels(fresh, |levels| {
+            levels
+                .library
+                .all()
+                .map(|known| row(levels, known))
+                .collect()
+        })
+        .await
+    }
+
+    pub(crate) async fn playbook(
+        &self,
+        name: &PlaybookName,
+        fresh: Consistency,
+    ) -> Result<PlaybookView, Problem> {
+        let found = self.levels(fresh, |levels| {
+            let known = levels.library.get(name)?;
+            Some((row(levels, known), known.clone()))
+        });
+        let unknown = || Problem::not_found("playbook", name, "hale playbook ls");
+        let (row, known) = found.await?.ok_or_else(unknown)?;
+        Ok(PlaybookView {
+            row,
+            definition: serde_json::to_value(&*known.playbook).unwrap_or_default(),
+            text: known.text.to_string(),
+        })
+    }
+
+    async fn levels<T>(
+        &self,
+        fresh: Consistency,
+        view: impl FnOnce(Levels<'_>) -> T,
+    ) -> Result<T, Problem> {
+        let (config, library) = (&self.config, &*self.library.now());
+        self.ledger(fresh, |ledger| {
+            view(Levels {
+                config,
+                library,
+                ledger,
+            })
+        })
+        .await
+    }
+}
+
+fn row(levels: Levels<'_>, known: &Known) -> PlaybookRow {
+    let p = &known.playbook;
+    let mut services = levels.ledger.services_of(&p.name);
+    services.retain(|service| levels.history(&p.name, *service) != History::default());
+    let lowest = services
+        .iter()
+        .min_by_key(|service| levels.of(&p.name, **service).0);
+    let on = |service| {
+        let (level, policy) = levels.of(&p.name, service);
+        ServiceLevel {
+            service: service.cloned(),
+            level: level.as_str().into(),
+            reason: policy.level,
+            history: levels.history(&p.name, service),
+        }
+    };
+    let service = lowest.copied().flatten();
+    let (lowest, permit) = (on(service), levels.permit(&p.name, service));
+    let unattended = lowest.level == "auto"
+        && permit.mode >= NodeMode::Safe
+        && p.idempotent
+        && p.max_route == Route::Execute
+        && (permit.may_reverse || !p.always_reverses());
+    let needs_approval = |step: &&Step| {
+        let (env, is_reversal) = (Env::new(), |e: &Effect| matches!(e, Effect::Reverse(_)));
+        !permit.may_change && step.is_change(&env)
+            || !permit.may_reverse && step.effects(&env).iter().any(is_reversal)
+    };
+    let held = p.steps.iter().filter(|_| unattended).filter(needs_approval);
+    let levels: Vec<ServiceLevel> = services.into_iter().map(on).collect();
+    PlaybookRow {
+        name: p.name.clone(),
+        version: p.version.clone(),
+        description: p.description.clone(),
+        tags: p.tags.clone(),
+        services: p.services.clone(),
+        idempotent: p.idempotent,
+        max_route: p.max_route,
+        impact: p.effective_impact().as_str().into(),
+        unattended,
+        steps_needing_approval: held.map(|step| step.name.clone()).collect(),
+        proof: known.proof().as_str().into(),
+        level: lowest.level,
+        level_reason: lowest.reason,
+        digest: p.digest,
+        source: known.source.clone(),
+        history: levels
+            .iter()
+            .map(|l| l.history)
+            .fold(History::default(), History::plus),
+        levels,
+    }
+}
