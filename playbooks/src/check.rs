@@ -368,7 +368,7 @@ impl Checked {
             ),
             Want::Duration(max) => (
                 node.text()
-                    .and_then(quantity::duration)
+                    .and_then(hale_model::duration::parse)
                     .is_some_and(|d| d.as_secs() <= max),
                 format!("a duration of at most {max} s"),
                 format!("write `90s` or `5m`, or `{name}_seconds: 90`; at most {max} s"),

@@ -86,7 +86,7 @@ fn condition(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return;
     };
-    let _ = (quantity::duration(text), quantity::bytes(text));
+    let _ = (hale_model::duration::parse(text), quantity::bytes(text));
     if let Ok(expr) = Expr::parse(text) {
         assert_eq!(expr.as_str(), text);
         let _ = (expr.paths(), expr.evaluate(&env()), expr.holds(&Env::new()));

@@ -7,7 +7,6 @@ use crate::check::{Checked, Reading, is_name};
 use crate::expr::Template;
 use crate::finding::{Findings, Place, nearest};
 use crate::node::{Kind, Node};
-use crate::quantity;
 use crate::settle;
 use crate::typed::parameter;
 use std::collections::BTreeMap;
@@ -254,7 +253,7 @@ fn probes(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
             .iter()
             .find_map(|n| probe.get(n));
         let seconds = slow.and_then(|n| match n.text() {
-            Some(text) => quantity::duration(text).map(|d| d.as_secs_f64()),
+            Some(text) => hale_model::duration::parse(text).map(|d| d.as_secs_f64()),
             None => n.json().as_f64(),
         });
         if let (Some(node), Some(true)) = (slow, seconds.map(|s| s > MAX_PROBE_SECONDS)) {

@@ -194,7 +194,7 @@ fn typed(kind: ParameterType, value: &Value) -> Result<Value, String> {
         (ParameterType::Duration, Value::Number(n)) if n.as_f64().is_some_and(|s| s >= 0.0) => {
             return Ok(value.clone());
         }
-        (ParameterType::Duration, Value::String(text)) => match quantity::duration(text) {
+        (ParameterType::Duration, Value::String(text)) => match hale_model::duration::parse(text) {
             Some(d) => return Ok(quantity::seconds(d)),
             None => "a duration like `90s` or a number of seconds",
         },

@@ -10,7 +10,6 @@ use crate::language::{
     UnitOperation, Weight,
 };
 use crate::node::{Kind, Node};
-use crate::quantity;
 use hale_model::{Digest, Direction, PlaybookName, Route, canonical};
 use serde_json::Value;
 use std::time::Duration;
@@ -384,7 +383,7 @@ fn numbers<T: TryFrom<i64>>(node: &Node, name: &str) -> Option<Vec<T>> {
 /// A duration, as a text or with `_seconds` as a number.
 fn span(node: &Node, name: &str) -> Option<Duration> {
     if let Some(text) = text(node, name) {
-        return quantity::duration(&text);
+        return hale_model::duration::parse(&text);
     }
     let seconds = node.get(&format!("{name}_seconds"))?.json().as_f64()?;
     Duration::try_from_secs_f64(seconds).ok()

@@ -12,16 +12,16 @@ use std::time::Duration;
 #[serde(default, deny_unknown_fields)]
 pub struct ExecutorConfig {
     /// How long a lease runs unless it is renewed: `30s`. A run renews it at a third of that.
-    #[serde(deserialize_with = "span")]
+    #[serde(deserialize_with = "duration")]
     pub lease_ttl: Duration,
     /// How long a run waits for a lease that another holds, before it is escalated.
-    #[serde(deserialize_with = "span")]
+    #[serde(deserialize_with = "duration")]
     pub queue_wait: Duration,
     /// How long a run that lost its lease, or was found after a restart, tries to have it again.
-    #[serde(deserialize_with = "span")]
+    #[serde(deserialize_with = "duration")]
     pub regain_wait: Duration,
     /// How long a human has to answer.
-    #[serde(deserialize_with = "span")]
+    #[serde(deserialize_with = "duration")]
     pub approval_ttl: Duration,
     /// How many runs there are at a time, on scopes that don't conflict.
     pub max_runs: usize,
@@ -79,52 +79,6 @@ impl Default for ExecutorConfig {
     }
 }
 
-/// `250ms`, `30s`, `5m`, `2h`.
-fn span<'de, D: Deserializer<'de>>(d: D) -> Result<Duration, D::Error> {
-    let text = String::deserialize(d)?;
-    parse_span(&text).ok_or_else(|| {
-        serde::de::Error::custom(format!(
-            "`{text}` is not a duration; write it like 30s, 5m, 2h"
-        ))
-    })
-}
-
-pub(crate) fn parse_span(text: &str) -> Option<Duration> {
-    let digits = text.find(|c: char| !c.is_ascii_digit())?;
-    let (number, unit) = text.split_at(digits);
-    let ms_per_unit = match unit {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return None,
-    };
-    number
-        .parse::<u64>()
-        .ok()?
-        .checked_mul(ms_per_unit)
-        .map(Duration::from_millis)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_duration_is_a_number_with_its_unit() {
-        assert_eq!(parse_span("250ms"), Some(Duration::from_millis(250)));
-        assert_eq!(parse_span("2h"), Some(Duration::from_secs(7200)));
-        for bad in [
-            "",
-            "30",
-            "s",
-            "-1s",
-            "1.5s",
-            "99999999999999999999h",
-            "18446744073709551615d",
-        ] {
-            assert_eq!(parse_span(bad), None, "{bad}");
-        }
-    }
+fn duration<'de, D: Deserializer<'de>>(d: D) -> Result<Duration, D::Error> {
+    hale_model::ConfigDuration::deserialize(d).map(|duration| duration.0)
 }

@@ -91,5 +91,4 @@ fn printed(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let _ = process::parse(42, &text);
     let _ = systemd_unit::properties(&json!({ "stdout": text }));
-    let _ = crate::config::parse_span(&text);
 }
