@@ -20,7 +20,7 @@ pub use endpoint::{Answer, BATCH, Endpoint};
 use hale_model::ledger::{History, Window};
 use hale_model::port::Port;
 use hale_model::{
-    Consumer, Decision, Diagnosis, Digest, Enough, Incident, IncidentId, Observed, PlaybookName,
+    Consumer, Decision, Diagnosis, Digest, EarlyStop, Incident, IncidentId, Observed, PlaybookName,
     Route, SeriesKey, ServiceName, Timestamp,
 };
 use hale_playbooks::Playbook;
@@ -78,7 +78,7 @@ pub struct DiagnosisAsked {
     /// Whose probes.
     pub playbooks: Vec<PlaybookName>,
     /// When the rest need not be waited for.
-    pub enough: Enough,
+    pub enough: EarlyStop,
 }
 
 /// A value to keep (`Some`) or to forget (`None`) under a key.

@@ -5,7 +5,7 @@ use crate::catalogue::Entry;
 use crate::confidence::similarity_of_first;
 use crate::query::Query;
 use crate::rank::{Ranker, Ranking};
-use hale_model::{Enough, Finding, PlaybookName};
+use hale_model::{EarlyStop, Finding, PlaybookName};
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
@@ -19,14 +19,14 @@ const AS_SURE: f64 = 0.01;
 /// The likeliest need not wait for the probes of others where all of its own have answered and speak
 /// for it, and where it would still lead, and be as sure, if every probe that is open found what it
 /// looks for. `probed` are the entries whose probes look.
-pub fn enough<R>(ranker: R, query: &Query, ranking: &Ranking, probed: &[usize]) -> Enough
+pub fn enough<R>(ranker: R, query: &Query, ranking: &Ranking, probed: &[usize]) -> EarlyStop
 where
     R: Deref<Target = Ranker> + Send + Sync + 'static,
 {
     let (query, ranking) = (query.clone(), ranking.clone());
     let name = |entry: &usize| (ranker.entries()[*entry].name.clone(), *entry);
     let entries: BTreeMap<PlaybookName, usize> = probed.iter().map(name).collect();
-    Enough::new(move |found, open| {
+    EarlyStop::new(move |found, open| {
         let open: Vec<usize> = open
             .iter()
             .filter_map(|n| entries.get(n).copied())

@@ -17,8 +17,8 @@ use driver::Handle;
 use hale_model::ledger::{Answer, Approval, Command, Lease, LedgerError, Refusal};
 use hale_model::port::Port;
 use hale_model::{
-    ApprovalId, Decision, Diagnosis, Enough, ExecutionId, HostName, Incident, IncidentId, Keypair,
-    PlaybookName, Reading,
+    ApprovalId, Decision, Diagnosis, EarlyStop, ExecutionId, HostName, Incident, IncidentId,
+    Keypair, PlaybookName, Reading,
 };
 use hale_playbooks::Playbook;
 pub use manual::{DryRun, DryStep, Manual, ManualAnswer};
@@ -99,7 +99,7 @@ pub enum Message {
     Diagnose(
         Box<Incident>,
         Vec<PlaybookName>,
-        Enough,
+        EarlyStop,
         RpcReplyPort<Diagnosis>,
     ),
     /// What runs at the moment.

@@ -9,8 +9,8 @@ use hale_executor::actor::{Manual, ManualAnswer, Message};
 use hale_model::execution::Mode;
 use hale_model::ledger::{ApprovalState, Disposition};
 use hale_model::{
-    Digest, Enough, Fence, Finding, IncidentState, OutcomeStatus, PlaybookName, Route, ServiceName,
-    Share, Stage, StepStatus,
+    Digest, EarlyStop, Fence, Finding, IncidentState, OutcomeStatus, PlaybookName, Route,
+    ServiceName, Share, Stage, StepStatus,
 };
 use hale_playbooks::Expr;
 use hale_playbooks::language::{Action, FailAction, Probe, Step, Weight};
@@ -376,8 +376,8 @@ async fn probes_look_at_the_host_all_at_once_and_change_nothing() {
     );
 }
 
-fn waits_for_all() -> Enough {
-    Enough::new(|_, _| false)
+fn waits_for_all() -> EarlyStop {
+    EarlyStop::new(|_, _| false)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -395,7 +395,7 @@ async fn probes_that_would_change_nothing_are_not_waited_for() {
     let late = format!("sleep 2; echo late >> {left}");
     slow.diagnose = vec![probe("takes_long", &["sh", "-c", &late])];
     let world = World::start(vec![quick, slow]).await;
-    let enough = Enough::new(|found, open| {
+    let enough = EarlyStop::new(|found, open| {
         let has_found = |(name, f): &(PlaybookName, Vec<_>)| {
             name.as_str() == "revive" && f.iter().any(|f: &Finding| f.found == Some(true))
         };
@@ -433,7 +433,14 @@ async fn a_probe_whose_expectation_has_no_value_says_why() {
     let names = vec![misspelt.name.clone()];
     let world = World::start(vec![misspelt]).await;
     let answer = world.actor.call(
-        |r| Message::Diagnose(Box::new(incident(1)), names, Enough::new(|_, _| false), r),
+        |r| {
+            Message::Diagnose(
+                Box::new(incident(1)),
+                names,
+                EarlyStop::new(|_, _| false),
+                r,
+            )
+        },
         Some(Duration::from_secs(20)),
     );
     let told = answer.await.unwrap().success_or(()).unwrap();
@@ -459,7 +466,7 @@ async fn probes_that_would_change_nothing_are_not_even_begun() {
     let other = |n: usize| probe(format!("other_{n}"), &["sh", "-c", &begins]);
     others.diagnose = (0..many).map(other).collect();
     let world = World::start(vec![first, others]).await;
-    let enough = Enough::new(|found, _| found[0].1.iter().any(|f| f.found == Some(true)));
+    let enough = EarlyStop::new(|found, _| found[0].1.iter().any(|f| f.found == Some(true)));
     let names = ["revive", "other"].map(|n| PlaybookName::new(n).unwrap());
     let answer = world.actor.call(
         |r| Message::Diagnose(Box::new(incident(1)), names.to_vec(), enough, r),

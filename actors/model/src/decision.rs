@@ -81,9 +81,9 @@ type IsEnough = dyn Fn(&[(PlaybookName, Vec<Finding>)], &[PlaybookName]) -> bool
 
 /// Tells of what some probes have found whether the others have to be waited for.
 #[derive(Clone)]
-pub struct Enough(Arc<IsEnough>);
+pub struct EarlyStop(Arc<IsEnough>);
 
-impl Enough {
+impl EarlyStop {
     /// As `is_enough` says; it is given what was found so far, and the playbook of each probe that
     /// has not answered.
     pub fn new(
@@ -101,9 +101,9 @@ impl Enough {
     }
 }
 
-impl fmt::Debug for Enough {
+impl fmt::Debug for EarlyStop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Enough")
+        f.write_str("EarlyStop")
     }
 }
 

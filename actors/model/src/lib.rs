@@ -30,7 +30,9 @@ pub mod timeline;
 pub mod wire;
 
 pub use crypto::{Digest, Hasher, Keypair, NodeId, Signature};
-pub use decision::{Confidence, Decision, Diagnosis, Enough, Finding, Gate, Match, Route, Share};
+pub use decision::{
+    Confidence, Decision, Diagnosis, EarlyStop, Finding, Gate, Match, Route, Share,
+};
 pub use duration::ConfigDuration;
 pub use execution::{ExecutionReport, LogLine, Outcome, OutcomeStatus, Plan, StepStatus};
 pub use id::{

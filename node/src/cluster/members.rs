@@ -9,7 +9,7 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 use std::time::Instant;
 
 #[derive(Default)]
-struct Inner {
+struct NodeState {
     members: Vec<Member>,
     /// Since when each is alive.
     since: BTreeMap<NodeId, Instant>,
@@ -18,10 +18,10 @@ struct Inner {
 
 /// The members as gossip last saw them.
 #[derive(Default)]
-pub(crate) struct Members(RwLock<Inner>);
+pub(crate) struct Members(RwLock<NodeState>);
 
 impl Members {
-    fn read(&self) -> RwLockReadGuard<'_, Inner> {
+    fn read(&self) -> RwLockReadGuard<'_, NodeState> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 

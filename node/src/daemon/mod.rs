@@ -8,7 +8,7 @@ use crate::config::{Config, ConfigError};
 use crate::library::{Current, Library};
 use crate::pipeline::cache::Memory;
 use crate::pipeline::{self, Pipeline, PipelineError};
-use crate::service::Inner;
+use crate::service::NodeState;
 use crate::service::backend::NodeBackend;
 use crate::storage::ballast::Ballast;
 use crate::storage::data_dir::{self, DataDir, IdentityError};
@@ -446,7 +446,7 @@ impl Node {
         };
         let pipeline = Pipeline::start(parts).await?;
         let (stop_api, stopping) = watch::channel(false);
-        let inner = Arc::new(Inner {
+        let inner = Arc::new(NodeState {
             config,
             host: host.clone(),
             key,

@@ -53,9 +53,9 @@ pub(crate) enum NotifyError {
 
 /// Tells what matters. Cloning shares it; without a webhook it tells nobody.
 #[derive(Clone)]
-pub(crate) struct Notifier(Option<Arc<Inner>>);
+pub(crate) struct Notifier(Option<Arc<NodeState>>);
 
-struct Inner {
+struct NodeState {
     queue: mpsc::Sender<String>,
     dropped: AtomicU64,
     stopping: watch::Sender<bool>,
@@ -80,7 +80,7 @@ impl Notifier {
         let (queue, waiting) = mpsc::channel(QUEUE);
         let (stopping, stop) = watch::channel(false);
         let task = tokio::spawn(Sender { http, url, stop }.run(waiting));
-        let inner = Inner {
+        let inner = NodeState {
             queue,
             dropped: AtomicU64::new(0),
             stopping,

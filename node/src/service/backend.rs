@@ -3,7 +3,7 @@
 use crate::cluster::backup;
 use crate::cluster::remote::Request;
 use crate::service::audit;
-use crate::service::{ASK, Inner, silent};
+use crate::service::{ASK, NodeState, silent};
 use crate::support::now;
 use hale_api::{
     AnswerRequest, Backend, BaselineQuery, BudgetView, ByRequest, CloseNoteRequest, Code,
@@ -32,13 +32,13 @@ const BACKUP_QUEUE: usize = 4;
 /// The node behind its API: for operators one that asks other nodes too, for other nodes one that
 /// answers by itself.
 pub(crate) struct NodeBackend {
-    node: Arc<Inner>,
+    node: Arc<NodeState>,
     may_ask_others: bool,
 }
 
 impl NodeBackend {
     /// What operators talk to.
-    pub(crate) fn forwarding(node: &Arc<Inner>) -> Self {
+    pub(crate) fn forwarding(node: &Arc<NodeState>) -> Self {
         Self {
             node: Arc::clone(node),
             may_ask_others: true,
@@ -46,7 +46,7 @@ impl NodeBackend {
     }
 
     /// What other nodes talk to: a question is forwarded once.
-    pub(crate) fn local(node: &Arc<Inner>) -> Self {
+    pub(crate) fn local(node: &Arc<NodeState>) -> Self {
         Self {
             node: Arc::clone(node),
             may_ask_others: false,
@@ -55,7 +55,10 @@ impl NodeBackend {
 }
 
 /// Each call takes its own share of the node and runs by itself.
-fn later<T: Send + 'static, F>(inner: &Arc<Inner>, f: impl FnOnce(Arc<Inner>) -> F) -> Reply<T>
+fn later<T: Send + 'static, F>(
+    inner: &Arc<NodeState>,
+    f: impl FnOnce(Arc<NodeState>) -> F,
+) -> Reply<T>
 where
     F: Future<Output = Result<T, Problem>> + Send + 'static,
 {
@@ -323,7 +326,7 @@ impl Backend for NodeBackend {
 
     fn freeze_state(&self, consistency: Consistency) -> Reply<FreezeState> {
         later(&self.node, |n| async move {
-            let state = n.ledger(consistency, Inner::freeze_state).await?;
+            let state = n.ledger(consistency, NodeState::freeze_state).await?;
             Ok(n.dated(state).await)
         })
     }

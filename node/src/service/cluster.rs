@@ -1,7 +1,7 @@
 //! The answers to what operators ask of the cluster: who is in it, who votes, who may join, and
 //! what is changed of it.
 
-use super::Inner;
+use super::NodeState;
 use crate::cluster::remote::Request;
 use crate::support::now;
 use hale_api::{
@@ -29,7 +29,7 @@ pub(crate) fn alone() -> Problem {
     )
 }
 
-impl Inner {
+impl NodeState {
     /// Who is on the roster as the ledger says, and how each is as gossip says.
     pub(crate) async fn members(&self, fresh: Consistency) -> Result<Vec<MemberView>, Problem> {
         let roster: Vec<(NodeId, HostName)> = self

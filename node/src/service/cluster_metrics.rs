@@ -1,12 +1,12 @@
 //! Metrics of this node among others: gossip, transport, live questions, the group's seats, leases.
 
 use crate::cluster::Shared;
-use crate::service::Inner;
+use crate::service::NodeState;
 use hale_api::metrics::{Family, Kind};
 use hale_membership::State;
 
 /// All of them; only the ledger's where the node runs alone.
-pub(crate) fn families(n: &Inner, out: &mut Vec<Family>) {
+pub(crate) fn families(n: &NodeState, out: &mut Vec<Family>) {
     group(n, out);
     let Some(cluster) = &n.cluster else { return };
     gossip(cluster, out);
@@ -22,7 +22,7 @@ fn by(kind: Kind, name: &str, help: &str, label: &str, points: &[(&str, u64)]) -
     })
 }
 
-fn group(n: &Inner, out: &mut Vec<Family>) {
+fn group(n: &NodeState, out: &mut Vec<Family>) {
     let m = n.consensus.metrics();
     let (waiting, tokens, roster) = n.consensus.read_stale(|l| {
         (

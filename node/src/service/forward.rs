@@ -2,7 +2,7 @@
 //! node holds no chain. A question is forwarded once.
 
 use crate::cluster::remote::{Answered, Request};
-use crate::service::{Inner, alone, silent};
+use crate::service::{NodeState, alone, silent};
 use hale_api::{
     Code, ExecutionView, Gathered, HostView, IncidentFilter, IncidentQuery, IncidentRow, Problem,
 };
@@ -23,7 +23,7 @@ const EACH: Duration = Duration::from_secs(3);
 /// How many are asked at a time.
 const AT_A_TIME: usize = 32;
 
-impl Inner {
+impl NodeState {
     /// The node of another host; none if the host is this one.
     pub(crate) fn node_of(&self, host: &HostName) -> Result<Option<NodeId>, Problem> {
         if *host == self.host {

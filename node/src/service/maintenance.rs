@@ -1,6 +1,6 @@
 //! Lists, starts and ends maintenance windows.
 
-use super::{Inner, now};
+use super::{NodeState, now};
 use hale_api::{ByRequest, Consistency, Problem, StartWindowRequest, StartedWindow};
 use hale_consensus::Ledger;
 use hale_consensus::ledger::RULES_WITH_SAFETY;
@@ -9,7 +9,7 @@ use hale_model::redact;
 use serde_json::json;
 use std::time::Duration;
 
-impl Inner {
+impl NodeState {
     /// Returns the active windows of the cluster, oldest first.
     pub(crate) async fn windows(&self, fresh: Consistency) -> Result<Vec<Window>, Problem> {
         self.ledger(fresh, active_windows).await

@@ -1,6 +1,6 @@
 //! A playbook started by hand, or only shown.
 
-use crate::service::Inner;
+use crate::service::NodeState;
 use hale_api::{PlannedStep, Problem, RunRequest, RunView};
 use hale_executor::actor::{DryRun, Manual, ManualAnswer, Message};
 use hale_executor::journal::Phase;
@@ -12,7 +12,7 @@ const DRY_RUN: Duration = Duration::from_secs(25);
 
 /// Plans the playbook and shows the plan; begins it unless only the plan was asked for.
 pub(crate) async fn run(
-    n: &Inner,
+    n: &NodeState,
     name: PlaybookName,
     request: RunRequest,
 ) -> Result<RunView, Problem> {
@@ -62,7 +62,7 @@ pub(crate) async fn run(
     }
 }
 
-async fn ask(n: &Inner, manual: Manual) -> Result<ManualAnswer, Problem> {
+async fn ask(n: &NodeState, manual: Manual) -> Result<ManualAnswer, Problem> {
     let ask = |reply| Message::RunManual(Box::new(manual), reply);
     match n.slots.executor.ask(DRY_RUN, ask).await {
         Some(Ok(answer)) => Ok(answer),

@@ -52,7 +52,7 @@ const PAGE_SCAN: u64 = 2048;
 const FREEZE_PAGES: u32 = 16;
 
 /// All that answers are made of.
-pub(crate) struct Inner {
+pub(crate) struct NodeState {
     pub(crate) config: Config,
     pub(crate) host: HostName,
     pub(crate) key: Keypair,
@@ -80,7 +80,7 @@ pub(crate) fn silent(who: &str) -> Problem {
     )
 }
 
-impl Inner {
+impl NodeState {
     /// A view of the ledger, as fresh as asked for.
     pub(crate) async fn ledger<T>(
         &self,

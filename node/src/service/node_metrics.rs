@@ -1,13 +1,13 @@
 //! The node's own metrics: what it costs, what it decided, how its ledger does.
 
-use crate::service::Inner;
+use crate::service::NodeState;
 use hale_api::metrics::{Family, Kind, of_samples};
 use std::time::Duration;
 
 const ASK: Duration = Duration::from_secs(2);
 
 /// All families but those of the API itself.
-pub(crate) async fn families(n: &Inner) -> Vec<Family> {
+pub(crate) async fn families(n: &NodeState) -> Vec<Family> {
     let round = n.memory.last_round();
     let samples: Vec<_> = round
         .samples
@@ -78,7 +78,7 @@ fn own_cost(out: &mut Vec<Family>) {
     ));
 }
 
-async fn telemetry(n: &Inner, out: &mut Vec<Family>) {
+async fn telemetry(n: &NodeState, out: &mut Vec<Family>) {
     let Some(stats) = n
         .slots
         .telemetry
@@ -109,7 +109,7 @@ async fn telemetry(n: &Inner, out: &mut Vec<Family>) {
     out.push(dropped);
 }
 
-async fn judgement(n: &Inner, out: &mut Vec<Family>) {
+async fn judgement(n: &NodeState, out: &mut Vec<Family>) {
     if let Some(counts) = n
         .slots
         .baseline
@@ -186,7 +186,7 @@ async fn judgement(n: &Inner, out: &mut Vec<Family>) {
     out.push(runs);
 }
 
-fn ledger(n: &Inner, out: &mut Vec<Family>) {
+fn ledger(n: &NodeState, out: &mut Vec<Family>) {
     let m = n.consensus.metrics();
     let g = Family::gauge;
     let c = Family::counter;

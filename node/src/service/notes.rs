@@ -1,13 +1,13 @@
 //! Root-cause notes: which there are, and closing one.
 
-use super::{Inner, now};
+use super::{NodeState, now};
 use hale_api::{CloseNoteRequest, Consistency, Problem};
 use hale_model::ledger::{Closing, Command, EntryKind, Note};
 use hale_model::{IncidentId, redact};
 use serde_json::json;
 use std::cmp::Reverse;
 
-impl Inner {
+impl NodeState {
     pub(crate) async fn notes(&self, fresh: Consistency) -> Result<Vec<Note>, Problem> {
         let mut notes: Vec<Note> = self.ledger(fresh, |l| l.notes().cloned().collect()).await?;
         notes.sort_by_key(|n| (n.closed.is_some(), Reverse(n.at)));

@@ -3,7 +3,7 @@
 
 use crate::cluster::remote::Request;
 use crate::pipeline::ASK;
-use crate::service::{Inner, silent};
+use crate::service::{NodeState, silent};
 use hale_api::{
     Consistency, MAX_STATES, MemberState, MemberView, Problem, StateView, States, StatesRequest,
 };
@@ -20,7 +20,7 @@ const ROLE: &str = "role";
 const LOOK: Duration = Duration::from_secs(30);
 
 /// Asks as long as the node runs.
-pub(crate) async fn learn(node: Weak<Inner>) {
+pub(crate) async fn learn(node: Weak<NodeState>) {
     loop {
         tokio::time::sleep(LOOK).await;
         let Some(node) = node.upgrade() else { return };
@@ -30,7 +30,7 @@ pub(crate) async fn learn(node: Weak<Inner>) {
     }
 }
 
-async fn ask(node: &Arc<Inner>) -> Result<(), Problem> {
+async fn ask(node: &Arc<NodeState>) -> Result<(), Problem> {
     let sisters = sisters(node).await?;
     if sisters.is_empty() {
         return Ok(());
@@ -81,7 +81,7 @@ async fn ask(node: &Arc<Inner>) -> Result<(), Problem> {
 
 /// Others of this host's role that are alive: those that come after it by name, and then the first
 /// again, so that not all hosts ask the same few.
-async fn sisters(node: &Inner) -> Result<Vec<(HostName, NodeId)>, Problem> {
+async fn sisters(node: &NodeState) -> Result<Vec<(HostName, NodeId)>, Problem> {
     if node.cluster.is_none() {
         return Ok(vec![]);
     }
@@ -101,7 +101,7 @@ async fn sisters(node: &Inner) -> Result<Vec<(HostName, NodeId)>, Problem> {
 }
 
 /// What this host knows, for a sister that asks.
-pub(crate) async fn states(node: &Inner, request: StatesRequest) -> Result<States, Problem> {
+pub(crate) async fn states(node: &NodeState, request: StatesRequest) -> Result<States, Problem> {
     let of = request.series.iter().filter_map(|s| SeriesKey::parse(s));
     let of: Vec<SeriesKey> = of.take(MAX_STATES).collect();
     let ask = |reply| Message::States(of, reply);

@@ -1,6 +1,6 @@
 //! The playbooks as operators see them: with their proof, their levels and their history.
 
-use super::Inner;
+use super::NodeState;
 use crate::library::Known;
 use crate::pipeline::autonomy::levels::Levels;
 use hale_api::{Consistency, PlaybookRow, PlaybookView, Problem, ServiceLevel};
@@ -9,7 +9,7 @@ use hale_model::{NodeMode, PlaybookName, Route};
 use hale_playbooks::effects::Effect;
 use hale_playbooks::{Env, Step};
 
-impl Inner {
+impl NodeState {
     pub(crate) async fn playbooks(&self, fresh: Consistency) -> Result<Vec<PlaybookRow>, Problem> {
         self.levels(fresh, |levels| {
             levels

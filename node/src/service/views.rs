@@ -2,7 +2,7 @@
 
 use crate::pipeline::ASK;
 use crate::pipeline::cache::reading_of;
-use crate::service::Inner;
+use crate::service::NodeState;
 use hale_api::{EpisodeView, ExecutionView, ExplanationView, PointView};
 use hale_baseline::SeriesDetail;
 use hale_executor::journal::Phase;
@@ -45,7 +45,7 @@ pub(crate) fn series_of(host: HostName, detail: &SeriesDetail) -> Option<hale_ap
 }
 
 /// What runs now, as operators see it.
-pub(crate) async fn executions(n: &Inner) -> Option<Vec<ExecutionView>> {
+pub(crate) async fn executions(n: &NodeState) -> Option<Vec<ExecutionView>> {
     let running = n
         .slots
         .executor

@@ -11,7 +11,9 @@ use crate::enough::enough;
 use crate::query::Query;
 use crate::rank::{Ranker, Ranking, Stage};
 use hale_model::ledger::History;
-use hale_model::{Consumer, Decision, Enough, Finding, Incident, PlaybookName, Route, ServiceName};
+use hale_model::{
+    Consumer, Decision, EarlyStop, Finding, Incident, PlaybookName, Route, ServiceName,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -274,7 +276,7 @@ async fn findings(
     incident: &Incident,
     ranker: &Ranker,
     probed: Vec<usize>,
-    enough: Enough,
+    enough: EarlyStop,
     ports: &Ports,
 ) -> (BTreeMap<usize, Vec<Finding>>, Looked) {
     let name = |entry: &usize| ranker.entries()[*entry].name.clone();

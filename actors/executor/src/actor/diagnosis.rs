@@ -13,7 +13,7 @@ use crate::env;
 use crate::journal::Phase;
 use crate::run::Perform;
 use hale_model::{
-    Diagnosis, Enough, ExecutionId, Finding, Incident, LogLine, PlaybookName, StepStatus,
+    Diagnosis, EarlyStop, ExecutionId, Finding, Incident, LogLine, PlaybookName, StepStatus,
 };
 use hale_playbooks::language::{FailAction, Probe, Step, Weight};
 use hale_playbooks::{Env, EvalError, Playbook};
@@ -54,7 +54,7 @@ impl State {
         &self,
         incident: Incident,
         playbooks: &[PlaybookName],
-        enough: Enough,
+        enough: EarlyStop,
         reply: RpcReplyPort<Diagnosis>,
     ) {
         let known = playbooks.iter().filter_map(|name| self.playbooks.get(name));
@@ -70,7 +70,7 @@ async fn diagnose(
     shared: &Arc<Shared>,
     incident: &Incident,
     playbooks: &[Arc<Playbook>],
-    enough: &Enough,
+    enough: &EarlyStop,
 ) -> Diagnosis {
     let incident = crate::plan::settled(crate::plan::sayable(incident.clone()));
     let context = Context {
