@@ -1,4 +1,4 @@
-//! The rules of the house that a program can check. Each says what to do instead.
+//! Structural rules of the repository. Each failure says how to comply.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -7,15 +7,16 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Which of our crates each crate may import. Dependencies only point down:
-/// node → {transport, membership, consensus, api, gateway} → actors → playbooks → model.
+/// The workspace crates that each crate may import. Dependencies only point down:
+/// node → {transport, membership, consensus, api, gateway} → actors → {playbooks, host} → model.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("actors/model", &[]),
+    ("actors/host", &["model"]),
     ("playbooks", &["model"]),
-    ("actors/telemetry", &["model", "playbooks"]),
+    ("actors/telemetry", &["model", "host", "playbooks"]),
     ("actors/baseline", &["model", "playbooks"]),
     ("actors/decision", &["model", "playbooks"]),
-    ("actors/executor", &["model", "playbooks"]),
+    ("actors/executor", &["model", "host", "playbooks"]),
     ("actors/audit", &["model", "playbooks"]),
     ("node/transport", &["model"]),
     ("node/membership", &["model"]),
@@ -24,7 +25,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("node/gateway", &["model", "transport"]),
 ];
 
-/// Each foreign crate's one home: a file or a folder. Tests may name what they test against.
+/// The files or folders that may use each third-party crate. Tests are exempt.
 const HOMES: &[(&str, &[&str])] = &[
     ("bincode", &["actors/model/src/wire.rs"]),
     (
@@ -32,7 +33,10 @@ const HOMES: &[(&str, &[&str])] = &[
         &["actors/model/src/canonical.rs"],
     ),
     ("ed25519_dalek", &["actors/model/src/crypto.rs"]),
-    ("curve25519_dalek", &["actors/model/src/crypto/together.rs"]),
+    (
+        "curve25519_dalek",
+        &["actors/model/src/crypto/batch_verify.rs"],
+    ),
     (
         "sha2",
         &["actors/model/src/crypto.rs", "actors/model/src/crypto/"],
@@ -52,45 +56,51 @@ const HOMES: &[(&str, &[&str])] = &[
         &[
             "node/transport/",
             "node/gateway/src/listener.rs",
-            "node/src/lib.rs",
-            "node/src/tls.rs",
+            "node/src/support/tls.rs",
             "chaos/src/commands/real.rs",
         ],
     ),
     ("foca", &["node/membership/"]),
     ("ractor_cluster", &["node/gateway/"]),
     ("openraft", &["node/consensus/"]),
-    ("raft_log", &["node/consensus/src/store/legacy.rs"]),
     ("crc32fast", &["node/consensus/src/store/wal/frame.rs"]),
     (
         "sled",
         &[
             "node/consensus/src/store.rs",
             "node/consensus/src/store/",
-            "node/src/store.rs",
+            "node/src/storage/",
         ],
     ),
     ("axum", &["node/api/"]),
+    ("clap_complete", &["node/src/cli/"]),
+    ("clap_mangen", &["node/src/cli/"]),
+    ("schemars", &["actors/model/", "node/api/"]),
     ("clap", &["node/src/", "chaos/"]),
     ("indicatif", &["node/src/", "chaos/src/commands/"]),
     ("tappers", &["chaos/src/real/line.rs"]),
     ("todc_utils", &["chaos/src/linear.rs"]),
-    ("toml", &["node/src/config.rs"]),
-    ("tracing_subscriber", &["node/src/logging.rs"]),
+    ("toml", &["node/src/config/"]),
+    ("tracing_subscriber", &["node/src/support/logging.rs"]),
 ];
 
-/// In an actor crate only these may do I/O, run tasks, read a clock or ask for randomness.
+/// The only paths in an actor crate that may do I/O, spawn tasks, read a clock or use randomness.
 const IMPURE: &[&str] = &[
+    "actors/host/",
     "src/actor.rs",
     "src/actor/",
     "src/sensors/",
+    "src/discovery/",
     "src/actions/",
+    "src/guards/",
     "src/archive/",
 ];
 const IMPURE_NAMES: &str = r"\b(tokio|ractor|reqwest)::|std::(fs|net|process|thread|env)\b|Instant::now|SystemTime|getrandom|rand::|Timestamp::now";
 
-/// A file longer than this is asked which two things it is.
+/// A longer file probably has two jobs.
 const MAX_LINES: usize = 700;
+/// The most top-level modules that `node/src` may have.
+const MAX_NODE_MODULES: usize = 14;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -113,7 +123,7 @@ fn files(under: &Path, ending: &str, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Every Rust file of the product as (path from the root, text).
+/// Returns the path (relative to the root) and text of every Rust file.
 fn sources() -> Vec<(String, String)> {
     let mut found = vec![];
     files(&root(), ".rs", &mut found);
@@ -131,13 +141,13 @@ fn sources() -> Vec<(String, String)> {
         .collect()
 }
 
-/// The text of a file that may be anything: a rule about words does not depend on every byte.
+/// Reads a file that may not be valid UTF-8.
 fn read(path: &Path) -> String {
     String::from_utf8_lossy(&fs::read(path).unwrap()).into_owned()
 }
 
-/// Whether a file is a test by where it stands. Modules that a `#[cfg(test)]` declares are found by
-/// [`test_modules`].
+/// Returns whether the path is that of a test. [`test_modules`] finds the modules that are declared
+/// under `#[cfg(test)]`.
 fn is_test_file(path: &str) -> bool {
     path.starts_with("tests/")
         || path.contains("/tests/")
@@ -147,8 +157,7 @@ fn is_test_file(path: &str) -> bool {
         || path.ends_with("_tests.rs")
 }
 
-/// The files that only tests compile: those of modules declared under `#[cfg(test)]`, as they are
-/// named without `.rs` or `/mod.rs`.
+/// Returns the modules declared under `#[cfg(test)]`, as paths without `.rs` or `/mod.rs`.
 fn test_modules(sources: &[(String, String)]) -> BTreeSet<String> {
     let declared =
         Regex::new(r"#\[cfg\((?:test|any\(test, fuzzing\))\)\]\s*(?:#\[[^\]]*\]\s*)*(?:pub(?:\([^)]*\))? )?mod (\w+);")
@@ -172,7 +181,7 @@ fn test_modules(sources: &[(String, String)]) -> BTreeSet<String> {
     found
 }
 
-/// The sources that ship: no test files, no modules of tests.
+/// Returns the sources without test files and test modules.
 fn shipped_sources() -> Vec<(String, String)> {
     let all = sources();
     let tests = test_modules(&all);
@@ -188,7 +197,7 @@ fn shipped_sources() -> Vec<(String, String)> {
         .collect()
 }
 
-/// The lines that ship, with their numbers: no comments, no test modules.
+/// Returns the numbered lines of shipped code, without comments and test modules.
 fn shipped(text: &str) -> Vec<(usize, String)> {
     let mut out = vec![];
     let mut lines = text.lines().enumerate().peekable();
@@ -218,7 +227,7 @@ fn report(rule: &str, wrong: &[String]) {
 }
 
 #[test]
-fn siblings_do_not_know_each_other_and_dependencies_point_down() {
+fn crate_dependencies_point_down() {
     let mut wrong = vec![];
     for (dir, may) in MAY_IMPORT {
         let manifest = fs::read_to_string(root().join(dir).join("Cargo.toml")).unwrap();
@@ -233,9 +242,103 @@ fn siblings_do_not_know_each_other_and_dependencies_point_down() {
         }
     }
     report(
-        "take what you need through a port that node/src/pipeline.rs gives:",
+        "use a port that node/src/pipeline/ supplies instead:",
         &wrong,
     );
+}
+
+/// Returns the top-level modules that a file of `node/src` imports, by `crate::` or by enough
+/// `super::` to reach the crate's root.
+fn imported_modules(path: &str, text: &str) -> BTreeSet<String> {
+    let code: Vec<_> = shipped(text).into_iter().map(|(_, line)| line).collect();
+    let code = code.join("\n");
+    let module = path.trim_end_matches(".rs").trim_end_matches("/mod");
+    let depth = module.split('/').count();
+    let to_root = Regex::new(&format!(r"\b(?:crate::|(?:super::){{{depth}}})")).unwrap();
+    let name = Regex::new(r"^\s*(\w+|\*)").unwrap();
+    let mut found = BTreeSet::new();
+    for prefix in to_root.find_iter(&code) {
+        let rest = &code[prefix.end()..];
+        let mut starts = vec![0];
+        let mut nesting = 0;
+        for (at, c) in rest.char_indices() {
+            nesting += i32::from(c == '{') - i32::from(c == '}');
+            if nesting == 0 {
+                break;
+            }
+            if nesting == 1 && matches!(c, '{' | ',') {
+                starts.push(at + 1);
+            }
+        }
+        let names = starts.iter().filter_map(|at| name.captures(&rest[*at..]));
+        found.extend(names.map(|c| c[1].to_owned()));
+    }
+    found
+}
+
+#[test]
+fn imports_are_found_in_every_spelling() {
+    let check = |path, text, expected: &[&str]| {
+        assert_eq!(Vec::from_iter(imported_modules(path, text)), expected);
+    };
+    check("a/b.rs", "let x = crate::cli::run();", &["cli"]);
+    check("a/b.rs", "use crate::{\nb::{c, d},\ne};", &["b", "e"]);
+    check("a/mod.rs", "use super::cli::Out;", &["cli"]);
+    check("a/b.rs", "use super::super::*;", &["*"]);
+    check("a/b.rs", "use super::sibling; // crate::cli", &[]);
+}
+
+#[test]
+fn node_modules_import_only_the_layers_below_them() {
+    // The table in the crate's documentation lists the layers from the top down.
+    let lib = read(&root().join("node/src/lib.rs"));
+    let names = |pattern: &str| -> Vec<String> {
+        let pattern = Regex::new(pattern).unwrap();
+        pattern.captures_iter(&lib).map(|c| c[1].into()).collect()
+    };
+    let layers = names(r"(?m)^//! \| `(\w+)` \|");
+    let declared = BTreeSet::from_iter(names(r"(?m)^(?:pub\S* )?mod (\w+)"));
+    assert_eq!(BTreeSet::from_iter(layers.clone()), declared);
+    assert!(layers.len() <= MAX_NODE_MODULES, "too many: {layers:?}");
+
+    let mut wrong = vec![];
+    for (path, text) in shipped_sources() {
+        let Some(inner) = path.strip_prefix("node/src/") else {
+            continue;
+        };
+        let top = inner.split(['/', '.']).next().unwrap();
+        let Some(layer) = layers.iter().position(|l| l == top) else {
+            continue;
+        };
+        for imported in imported_modules(inner, &text) {
+            if !layers[layer..].contains(&imported) {
+                wrong.push(format!("{path} imports crate::{imported}"));
+            }
+        }
+    }
+    report(
+        "move the item to a lower layer or pass it in; node/src/lib.rs lists the order:",
+        &wrong,
+    );
+}
+
+#[test]
+fn only_the_host_crate_starts_processes() {
+    let starts = Regex::new(r#"\bCommand::new\(|"(systemctl|journalctl|systemd-run)""#).unwrap();
+    let mut wrong = vec![];
+    for (path, text) in shipped_sources() {
+        let is_node = path.starts_with("actors/") || path.starts_with("node/");
+        // The demo starts and stops its own servers.
+        if !is_node || path.starts_with("actors/host/") || path.starts_with("node/src/demo/") {
+            continue;
+        }
+        for (n, line) in shipped(&text) {
+            if starts.is_match(&line) {
+                wrong.push(format!("{path}:{n}: {}", line.trim()));
+            }
+        }
+    }
+    report("use the runner and the clients of hale-host:", &wrong);
 }
 
 #[test]
@@ -248,20 +351,20 @@ fn the_core_is_pure() {
             continue;
         }
         for (n, line) in shipped(&text) {
-            // The keys' home is the one place that asks the system for randomness.
+            // Key generation is the only use of the system's randomness.
             if impure.is_match(&line) && !path.ends_with("model/src/crypto.rs") {
                 wrong.push(format!("{path}:{n}: {}", line.trim()));
             }
         }
     }
     report(
-        "take time, bytes and randomness as parameters; I/O belongs in actor.rs, sensors/, actions/, archive/:",
+        "pass time, bytes and randomness as parameters; I/O belongs in the paths listed in IMPURE:",
         &wrong,
     );
 }
 
 #[test]
-fn every_foreign_crate_has_one_home() {
+fn every_third_party_crate_has_one_home() {
     let mut wrong = vec![];
     let sources = shipped_sources();
     for (krate, homes) in HOMES {
@@ -290,31 +393,31 @@ fn every_foreign_crate_has_one_home() {
 }
 
 #[test]
-fn no_file_is_two_things() {
+fn files_stay_below_the_line_limit() {
     let wrong: Vec<_> = sources()
         .iter()
         .filter(|(_, text)| text.lines().count() > MAX_LINES)
         .map(|(path, text)| format!("{path}: {} lines", text.lines().count()))
         .collect();
     report(
-        &format!("files over {MAX_LINES} lines are asking which two things they are:"),
+        &format!("split files over {MAX_LINES} lines by job:"),
         &wrong,
     );
 }
 
 #[test]
-fn nothing_shipped_gives_up() {
-    let gives_up =
+fn shipped_code_does_not_panic() {
+    let panics =
         Regex::new(r"\.unwrap\(\)|\.expect\(|\bpanic!\(|\btodo!|\bunimplemented!|\bdbg!").unwrap();
     let mut wrong = vec![];
     for (path, text) in shipped_sources() {
         for (n, line) in shipped(&text) {
-            if gives_up.is_match(&line) {
+            if panics.is_match(&line) {
                 wrong.push(format!("{path}:{n}: {}", line.trim()));
             }
         }
     }
-    report("return an error that says what to do next:", &wrong);
+    report("return an error instead of panicking:", &wrong);
 }
 
 #[test]
@@ -325,20 +428,20 @@ fn every_exception_from_a_lint_has_a_reason() {
     for (path, text) in sources() {
         for found in exception.captures_iter(&text) {
             let above = text[..found.get(0).unwrap().start()].trim_end();
-            let is_told = above
+            let has_comment = above
                 .lines()
                 .last()
                 .is_some_and(|l| l.trim_start().starts_with("//"));
-            if !found[1].contains("reason") && !is_told {
+            if !found[1].contains("reason") && !has_comment {
                 wrong.push(format!("{path}:{}", above.lines().count() + 1));
             }
         }
     }
-    report("say why: `#[allow(…, reason = \"…\")]`:", &wrong);
+    report("give a reason: `#[allow(…, reason = \"…\")]`:", &wrong);
 }
 
 #[test]
-fn comments_speak_of_the_software_alone() {
+fn comments_describe_only_the_software() {
     let history = Regex::new(
         r"(?i-u)\bissue #?\d|\bTODO\b|\bFIXME\b|\bXXX\b|/work/|acceptance test|the founder|helper-\d",
     )
@@ -351,14 +454,17 @@ fn comments_speak_of_the_software_alone() {
     for path in found.iter().filter(|p| !p.ends_with("tests/tidy.rs")) {
         let text = read(path);
         for (i, line) in text.lines().enumerate() {
-            // The lint of that name is no note.
+            // This line configures the lint of the same name.
             if history.is_match(line) && line != "todo = \"warn\"" {
                 let short = path.strip_prefix(root()).unwrap().display();
                 wrong.push(format!("{short}:{}: {}", i + 1, line.trim()));
             }
         }
     }
-    report("finish it, or leave it out:", &wrong);
+    report(
+        "remove notes about unfinished work and the project's history:",
+        &wrong,
+    );
 }
 
 #[test]
@@ -370,13 +476,13 @@ fn every_dependency_is_explained_in_the_architecture() {
     let wrong: Vec<_> = section
         .lines()
         .filter_map(|l| l.split_once(" = ").map(|(name, _)| name.trim()))
-        // The house's own crates are in the code map, which a rule of its own checks.
+        // The next test checks the workspace's own crates.
         .filter(|name| !name.starts_with('#') && !name.starts_with("hale-"))
         .filter(|name| !text.contains(&format!("`{name}`")))
         .map(str::to_owned)
         .collect();
     report(
-        "write in ARCHITECTURE.md what it is for, why this one, and its home:",
+        "add the dependency and its purpose to ARCHITECTURE.md:",
         &wrong,
     );
 }
@@ -406,11 +512,11 @@ fn every_crate_is_in_the_architecture_and_takes_the_lints() {
             .unwrap()
             .contains("[lints]\nworkspace = true")
         {
-            wrong.insert(format!("{dir} does not take the workspace's lints"));
+            wrong.insert(format!("{dir} does not inherit the workspace's lints"));
         }
     }
     report(
-        "a visitor has to find it:",
+        "list every crate in ARCHITECTURE.md and inherit the lints:",
         &wrong.into_iter().collect::<Vec<_>>(),
     );
 }
