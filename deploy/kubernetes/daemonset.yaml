@@ -1,5 +1,5 @@
-# One Hale node on every Kubernetes node, watching the machine and not the pod: it shares the
-# host's processes and network and reads its logs.
+# Runs Hale on every Kubernetes node. It monitors the host, not the pod, so it shares the host's
+# PID and network namespaces and mounts its logs.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -14,9 +14,9 @@ data:
   hale.toml: |
     [node]
     environment = "production"
-    # The cluster is founded once, on one machine, before the DaemonSet is applied
-    # (`hale init --data-dir /var/lib/hale`); the other pods join through the seeds. The token comes
-    # from `hale token create --uses N` there and lives in the secret hale-join.
+    # Before you apply the DaemonSet, run `hale init --data-dir /var/lib/hale` on one host. The
+    # other pods join through the seeds. Create their token on that host with
+    # `hale token create --uses N`, and store it in the Secret hale-join under the key `token`.
     [cluster]
     bind = "0.0.0.0:7118"
     seeds = ["node-1.example.internal:7118", "node-2.example.internal:7118"]

@@ -1,4 +1,4 @@
-# Alerts on Hale itself: what it can't heal is itself.
+# Prometheus alerts for Hale, which cannot remediate its own failures.
 groups:
   - name: hale
     rules:
@@ -7,77 +7,77 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "Hale on {{ $labels.instance }} does not answer"
-          description: "Nobody heals this host. `systemctl status hale`, then `hale status`."
+          summary: "Hale on {{ $labels.instance }} is down"
+          description: "Incidents on this host are not remediated. Run `systemctl status hale`, then `hale status`."
       - alert: HaleNoLeader
         expr: max by (instance) (hale_raft_leader) == 0 and max(hale_raft_leader) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The ledger has no leader"
-          description: "Nothing can be leased or recorded. `hale voters` on any node shows the group; `hale recover --help` guides out of a quorum that is lost for good."
+          summary: "The Hale cluster has no Raft leader"
+          description: "No playbook can run and nothing can be recorded. Run `hale voters` on any node. If the quorum is lost permanently, see `hale recover --help`."
       - alert: HaleMemberDown
         expr: max(hale_members{state="down"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} members of the cluster are down"
-          description: "`hale members` names them; `hale remove HOST` takes one out that does not come back."
+          summary: "{{ $value }} Hale cluster members are down"
+          description: "Run `hale members` to list them, and `hale remove HOST` for a host that will not return."
       - alert: HaleFewVoters
         expr: max(hale_raft_voters) < 3 and max(hale_roster) >= 3
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The ledger has fewer than three voters"
-          description: "`hale voters` tells what the seats wait for."
+          summary: "The Hale cluster has fewer than 3 Raft voters"
+          description: "Run `hale voters` to see why no voter is being added."
       - alert: HaleLedgerStale
         expr: hale_ledger_age_seconds > 30
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "Hale on {{ $labels.instance }} has not heard of the ledger for {{ $value }} s"
-          description: "It watches and decides, and acts once it hears again. Is UDP 7118 open?"
+          summary: "Hale on {{ $labels.instance }} has had no update from the Raft group for {{ $value }} s"
+          description: "The node detects incidents but cannot run playbooks. Check that UDP port 7118 is open."
       - alert: HaleRefuses
         expr: sum by (instance, reason) (increase(hale_transport_refused_total{reason=~"key|join|foreign_cluster"}[15m])) > 20
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "Somebody knocks at {{ $labels.instance }}'s port: {{ $labels.reason }}"
+          summary: "Hale on {{ $labels.instance }} is rejecting cluster connections: {{ $labels.reason }}"
       - alert: HaleSensorsStandStill
         expr: increase(hale_rounds_total[5m]) == 0
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "Hale on {{ $labels.instance }} reads no sensors"
+          summary: "Hale on {{ $labels.instance }} has stopped collecting telemetry"
       - alert: HaleDropsData
         expr: sum by (instance, reason) (increase(hale_dropped_total[15m])) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "Hale on {{ $labels.instance }} drops data: {{ $labels.reason }}"
-          description: "A limit is reached; raise [telemetry.limits] or send less."
+          summary: "Hale on {{ $labels.instance }} is dropping data: {{ $labels.reason }}"
+          description: "A limit was reached. Raise it in [telemetry.limits] or send less data."
       - alert: HaleGrantStaysOpen
         expr: hale_leases_open > 0
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "A grant is open for more than an hour"
-          description: "`hale leases` shows it."
+          summary: "Leases have been open for more than 1 hour"
+          description: "Run `hale leases` to list them."
       - alert: HalePlaybookFails
         expr: sum by (playbook) (increase(hale_executions_total{outcome="failed"}[1d])) >= 2
         labels: { severity: warning }
         annotations:
-          summary: "Playbook {{ $labels.playbook }} failed twice today"
-          description: "`hale incidents --state all` shows them, `hale why ID` tells the gates."
+          summary: "Playbook {{ $labels.playbook }} failed at least twice in 24 hours"
+          description: "Run `hale incidents --state all` to list the incidents, and `hale why ID` for details."
       - alert: HaleLedgerDiskSlow
         expr: hale_ledger_sync_p99_seconds > 0.25
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The ledger's disk on {{ $labels.instance }} takes {{ $value }} s to sync"
+          summary: "Raft log syncs on {{ $labels.instance }} take {{ $value }} s (p99)"
       - alert: HaleFrozen
         expr: max(hale_frozen) == 1
         for: 4h
         labels: { severity: warning }
         annotations:
-          summary: "Execution is frozen for four hours; `hale thaw` lifts it"
+          summary: "Remediation has been frozen for 4 hours; run `hale thaw` to resume it"
