@@ -1,2 +1,0 @@
-import web
-web.serve(8434, lambda p: "board")
