@@ -1,5 +1,5 @@
-//! The gallery: real faults of real software that a real node has to resolve alone, or must leave
-//! alone. `tests/gallery/README.md` tells what a case is made of.
+//! The gallery: faults of real software in containers, which a real node must either resolve or
+//! leave alone. `tests/gallery/README.md` describes the cases.
 //!
 //! As a test it checks the runner and validates the cases; `tests/gallery/run` runs them.
 
@@ -13,6 +13,8 @@ mod config;
 mod course;
 #[path = "gallery/host.rs"]
 mod host;
+#[path = "gallery/layout.rs"]
+mod layout;
 #[path = "gallery/mode.rs"]
 mod mode;
 #[path = "gallery/negation.rs"]
@@ -31,6 +33,8 @@ mod selftest;
 mod stop;
 #[path = "gallery/story.rs"]
 mod story;
+#[path = "gallery/validate.rs"]
+mod validate;
 #[path = "gallery/verdict.rs"]
 mod verdict;
 
@@ -38,28 +42,27 @@ use case::Case;
 use host::{Host, Parts};
 use options::Options;
 use plan::Run;
-use report::{Report, say};
-use std::collections::BTreeSet;
+use report::{Report, Results, say};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
 use std::time::Instant;
 
-/// How often a case is begun at most: on a busy machine a host that is well may look as if it were not.
-const ATTEMPTS: usize = 3;
+/// How often a case is started at most. On a busy machine a healthy host can appear unhealthy.
+const MAX_ATTEMPTS: usize = 3;
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let well = match args.split_first() {
+    let passed = match args.split_first() {
         Some((_, rest)) if rest.iter().any(|a| a == "--help") => {
             say(options::USAGE);
             Ok(true)
         }
         Some((first, rest)) if first == "run" => Options::parse(rest).and_then(|o| run(&o)),
-        // The test harness's own arguments mean nothing here.
+        // The arguments of the test harness are ignored.
         _ => check(),
     };
-    match well {
+    match passed {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(why) => {
@@ -69,104 +72,55 @@ fn main() -> ExitCode {
     }
 }
 
-/// Tests the runner and validates every case. Needs no root.
+/// Tests the runner and validates the cases and fixtures. Needs no root.
 fn check() -> Result<bool, String> {
-    let began = Instant::now();
-    let playbooks = playbooks(&library())?;
+    let started = Instant::now();
     let (mut passed, mut failed) = (0, 0);
-    for (name, test) in selftest::ALL {
-        if std::panic::catch_unwind(test).is_ok() {
-            passed += 1;
-            say(&format!("test runner::{name} ... ok"));
-        } else {
-            failed += 1;
-            say(&format!("test runner::{name} ... FAILED"));
-        }
-    }
-    for dir in case::directories(&case::home(), &[])? {
-        let faults = match Case::read(&dir) {
-            Ok(case) => case.faults(&playbooks),
-            Err(why) => vec![why],
-        };
-        let name = dir
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
-        if faults.is_empty() {
+    let mut record = |name: &str, problems: Vec<String>| {
+        if problems.is_empty() {
             passed += 1;
             say(&format!("test {name} ... ok"));
         } else {
             failed += 1;
-            say(&format!(
-                "test {name} ... FAILED\n  {}",
-                faults.join("\n  ")
-            ));
+            let problems = problems.join("\n  ");
+            say(&format!("test {name} ... FAILED\n  {problems}"));
         }
+    };
+    for (name, test) in selftest::ALL {
+        let panic = std::panic::catch_unwind(test).err();
+        let problems = panic.iter().map(|_| "panicked".to_owned()).collect();
+        record(&format!("runner::{name}"), problems);
     }
-    for name in unproven(&library())? {
-        failed += 1;
-        say(&format!(
-            "test {name} ... FAILED\n  it says `proof: proven`, and no case resolves it"
-        ));
-    }
-    Ok(report::result(passed, failed, began.elapsed()))
-}
-
-/// The playbooks that say that they are proven, without a case that has to be resolved by them.
-fn unproven(library: &Path) -> Result<Vec<String>, String> {
-    let mut resolved = BTreeSet::new();
-    for dir in case::directories(&case::home(), &[])? {
-        if let Ok(case) = Case::read(&dir)
-            && case.told.expect == case::Expect::Resolved
-        {
-            resolved.extend(case.told.playbook.into_iter().chain(case.told.also));
-        }
-    }
-    let mut left = vec![library.to_owned()];
-    let mut unproven = vec![];
-    while let Some(below) = left.pop() {
-        let entries = std::fs::read_dir(&below).map_err(|e| format!("{}: {e}", below.display()))?;
-        for path in entries.flatten().map(|e| e.path()) {
-            if path.is_dir() {
-                left.push(path);
-                continue;
+    let library = Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks/library");
+    let playbooks = validate::playbooks(&library)?;
+    let root = layout::default_cases();
+    let names = layout::case_names(&root)?;
+    let mut cases = vec![];
+    for name in &names {
+        match Case::read(&root, name) {
+            Ok(case) => {
+                record(name, validate::case(&case, &playbooks));
+                cases.push(case);
             }
-            let text = std::fs::read_to_string(&path).unwrap_or_default();
-            let name = path.file_stem().unwrap_or_default().to_string_lossy();
-            if text.contains("\n  proof: proven\n") && !resolved.contains(&*name) {
-                unproven.push(name.into_owned());
-            }
+            Err(why) => record(name, vec![why]),
         }
     }
-    Ok(unproven)
+    record("gallery::size", validate::size(names.len()));
+    record("gallery::proofs", validate::unproven(&cases, &playbooks));
+    record(
+        "gallery::fixtures",
+        validate::unused_fixtures(&root, &cases)?,
+    );
+    record("gallery::copies", validate::copies(&root)?);
+    Ok(report::result(passed, failed, started.elapsed()))
 }
 
-fn library() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks/library")
-}
-
-/// The names of the playbooks in a directory and below it: as their files are named.
-fn playbooks(below: &Path) -> Result<BTreeSet<String>, String> {
-    let mut names = BTreeSet::new();
-    let entries = std::fs::read_dir(below).map_err(|e| format!("{}: {e}", below.display()))?;
-    for path in entries.flatten().map(|e| e.path()) {
-        if path.is_dir() {
-            names.extend(playbooks(&path)?);
-        } else if let Some(name) = path.file_stem() {
-            names.insert(name.to_string_lossy().into_owned());
-        }
-    }
-    Ok(names)
-}
-
-/// Carries out the cases that are asked for. Returns whether all is well.
+/// Runs the selected cases. Returns whether all of them passed.
 fn run(options: &Options) -> Result<bool, String> {
-    let began = Instant::now();
-    let cases = case::directories(&options.cases, &options.names)?;
-    let cases: Result<Vec<Case>, String> = cases.iter().map(|d| Case::read(d)).collect();
-    let mut cases = cases?;
-    cases.retain(|c| !options.smoke || c.told.smoke);
+    let names = layout::select(&layout::case_names(&options.cases)?, &options.names)?;
+    let read = |name: &String| Case::read(&options.cases, name).map_err(|e| format!("{name}: {e}"));
+    let mut cases = names.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+    cases.retain(|c| !options.smoke || c.spec.smoke);
     if let Some(sample) = options.sample {
         plan::sample(&mut cases, sample);
         say(&format!(
@@ -176,26 +130,24 @@ fn run(options: &Options) -> Result<bool, String> {
     }
     stop::listen();
     host::sweep();
-    let reports = match parts(options) {
+    let results = Results::new(options);
+    match parts(options) {
         Ok(parts) => {
             let has_modes = mode::is_supported_by(&parts.hale)?;
             if !has_modes {
                 let hale = parts.hale.display();
                 say(&format!("{hale} has no modes; each case runs once"));
             }
-            carry_out(
-                &plan::runs(&cases, &options.modes, has_modes)?,
-                &parts,
-                options,
-            )
+            let runs = plan::runs(&cases, &options.modes, has_modes)?;
+            run_all(&runs, &parts, options, &results);
         }
-        Err(why) if stop::is_asked() => return Err(why),
-        Err(why) => skip_all(&cases, &why, options),
-    };
-    Ok(report::summary(&reports, began.elapsed(), options) && !stop::is_asked())
+        Err(why) if stop::is_interrupted() => return Err(why),
+        Err(why) => skip_all(&cases, &why, options, &results),
+    }
+    Ok(results.finish(!stop::is_interrupted()))
 }
 
-/// What hosts are made from, or why there are no hosts on this machine.
+/// Returns the inputs of a host, or the reason why this machine cannot boot one.
 fn parts(options: &Options) -> Result<Parts, String> {
     if !rustix::process::geteuid().is_root() {
         return Err("containers need root".into());
@@ -203,94 +155,96 @@ fn parts(options: &Options) -> Result<Parts, String> {
     let hale = hale_tests::binary();
     let hale = hale
         .canonicalize()
-        .map_err(|e| format!("{}: {e}", hale.display()))?;
+        .map_err(|e| format!("cannot open the binary {}: {e}", hale.display()))?;
     let parts = Parts {
         image: image()?,
         hale,
         library: options.library.clone(),
     };
-    match Host::boot(&parts, &case::home(), "64m") {
+    match Host::boot(&parts, &layout::default_cases(), "64m") {
         Ok(_) => Ok(parts),
         Err(why) => {
-            if !stop::is_asked() {
+            if !stop::is_interrupted() {
                 say(&why);
             }
-            Err("no container boots on this machine".into())
+            Err("cannot boot a container on this machine".into())
         }
     }
 }
 
-/// The root file system of the hosts; it is made if it is not there.
+/// Returns the hosts' root file system, and builds it if it is missing.
 fn image() -> Result<PathBuf, String> {
     let here = Path::new(env!("CARGO_MANIFEST_DIR")).join("gallery/image");
     let mut command = Command::new(here);
-    let made = command
+    let output = command
         .stdin(Stdio::null())
         .output()
-        .map_err(|e| format!("no image: {e}"))?;
-    let said = String::from_utf8_lossy(&made.stderr);
-    if !said.is_empty() {
-        say(said.trim());
+        .map_err(|e| format!("cannot run tests/gallery/image: {e}"))?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    if !stderr.is_empty() {
+        say(stderr.trim());
     }
-    if !made.status.success() {
-        return Err(said
+    if !output.status.success() {
+        return Err(stderr
             .lines()
             .next()
-            .unwrap_or("the image can't be made")
+            .unwrap_or("cannot build the image")
             .to_owned());
     }
-    Ok(PathBuf::from(String::from_utf8_lossy(&made.stdout).trim()))
+    Ok(PathBuf::from(
+        String::from_utf8_lossy(&output.stdout).trim(),
+    ))
 }
 
-fn skip_all(cases: &[Case], why: &str, options: &Options) -> Vec<Report> {
-    let skip = |case| {
+fn skip_all(cases: &[Case], why: &str, options: &Options, results: &Results<'_>) {
+    for case in cases {
         let mut report = Report::of(Run { case, mode: None });
         report.skip(why.to_owned(), options.ci);
         report.print();
-        report
-    };
-    cases.iter().map(skip).collect()
+        results.add(report);
+    }
 }
 
-/// Carries out the cases, several at a time, each on a thread of its own: it joins its host's
-/// network for good, and its host ends with it.
-fn carry_out(runs: &[Run<'_>], parts: &Parts, options: &Options) -> Vec<Report> {
+/// Runs the cases in parallel. Each attempt has its own thread, because the thread joins its host's
+/// network namespace permanently and the host is killed when the thread exits.
+fn run_all(runs: &[Run<'_>], parts: &Parts, options: &Options, results: &Results<'_>) {
     let waiting = Mutex::new(runs.iter());
-    let done = Mutex::new(vec![]);
     std::thread::scope(|all| {
         for _ in 0..options.jobs {
             all.spawn(|| {
                 while let Some(run) = next(&waiting) {
-                    let report = carry_out_one(run, parts, options);
+                    let report = run_with_retries(run, parts, options);
+                    // With `--keep` the report was printed before the interrupt. Otherwise a case
+                    // that fails during an interrupt was cut short and has no result.
                     if !options.keep {
+                        if stop::is_interrupted() && report.is_failed() {
+                            break;
+                        }
                         report.print();
                     }
-                    done.lock().unwrap().push(report);
+                    results.add(report);
                 }
             });
         }
     });
-    let mut done = done.into_inner().unwrap();
-    done.sort_by(|a: &Report, b| (&a.name, a.mode).cmp(&(&b.name, b.mode)));
-    done
 }
 
 fn next<'a>(waiting: &Mutex<std::slice::Iter<'_, Run<'a>>>) -> Option<Run<'a>> {
-    if stop::is_asked() {
+    if stop::is_interrupted() {
         return None;
     }
     waiting.lock().unwrap().next().copied()
 }
 
-/// Carries out one case, again if the node was disturbed before the fault had come.
-fn carry_out_one(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
-    for _ in 1..ATTEMPTS {
+/// Runs one case, and retries it if the node notified an operator before the fault.
+fn run_with_retries(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
+    for _ in 1..MAX_ATTEMPTS {
         let report = attempt(run, parts, options);
-        if !report.disturbed || stop::is_asked() {
+        if !report.disturbed || stop::is_interrupted() {
             return report;
         }
         let why = report.why.unwrap_or_default();
-        say(&format!("again  {:<34} {why}", run.case.name));
+        say(&format!("retry  {:<48} {why}", run.case.name));
     }
     attempt(run, parts, options)
 }
@@ -299,7 +253,7 @@ fn attempt(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
     let ended = std::thread::scope(|one| one.spawn(|| course::run(run, parts, options)).join());
     ended.unwrap_or_else(|_| {
         let mut report = Report::of(run);
-        report.fail("the driver panicked".into());
+        report.fail("the runner panicked".into());
         report
     })
 }

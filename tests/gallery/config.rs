@@ -1,4 +1,4 @@
-//! The configuration of a case's node: what the case says, and what the gallery adds.
+//! Builds a node's configuration from the case's `hale.toml` and the gallery's defaults.
 
 use super::case::Case;
 use super::mode::Mode;
@@ -6,12 +6,12 @@ use super::plan::Run;
 use std::fs;
 use toml::{Table, Value};
 
-/// In a container these show the machine outside.
-const OF_THE_MACHINE: [&str; 2] = ["system.*", "process.*"];
+/// In a container these series mostly describe the outer machine.
+const MACHINE_SERIES: [&str; 2] = ["system.*", "process.*"];
 
 fn read(case: &Case) -> Result<Table, String> {
-    let path = case.dir.join("hale.toml");
-    let text = fs::read_to_string(path).map_err(|e| format!("hale.toml: {e}"))?;
+    let path = case.files.get("hale.toml").ok_or("hale.toml is missing")?;
+    let text = fs::read_to_string(path).map_err(|e| format!("cannot read hale.toml: {e}"))?;
     toml::from_str(&text).map_err(|e| format!("hale.toml: {e}"))
 }
 
@@ -28,7 +28,7 @@ pub(crate) fn of(run: Run<'_>, with_library: bool) -> Result<String, String> {
     let case = run.case;
     let mut all = read(case)?;
     if all.contains_key("node") {
-        return Err("hale.toml: [node] is the gallery's; tags belong into case.toml".into());
+        return Err("hale.toml: the gallery sets [node]; put tags in case.toml".into());
     }
     all.insert("node".into(), Value::Table(node(case)));
     section(&mut all, "telemetry")?
@@ -47,7 +47,7 @@ pub(crate) fn of(run: Run<'_>, with_library: bool) -> Result<String, String> {
         section(&mut all, "playbooks")?
             .entry("directory")
             .or_insert("/library".into());
-        // What is tried runs as it will once the gallery has proven it.
+        // A playbook under development runs as it will once it is proven.
         let decision = section(&mut all, "decision")?;
         let autonomy = decision.entry("autonomy");
         let autonomy = autonomy.or_insert_with(|| Value::Table(Table::new()));
@@ -70,10 +70,9 @@ fn remove_keys_unknown_to_0_5(all: &mut Table) -> Result<(), String> {
     Ok(())
 }
 
-/// Deviations alone count from shortly before the fault on: of a host known for a moment nobody can
-/// say what is normal.
+/// Ends the baseline warm-up shortly before the fault. Anomalies count only after the warm-up.
 fn learn_first(case: &Case) -> String {
-    format!("{}s", case.told.learn.as_secs().saturating_sub(3).max(1))
+    format!("{}s", case.spec.learn.as_secs().saturating_sub(3).max(1))
 }
 
 fn node(case: &Case) -> Table {
@@ -81,7 +80,7 @@ fn node(case: &Case) -> Table {
     node.insert("host".into(), "gallery".into());
     node.insert("environment".into(), "production".into());
     let tags = case
-        .told
+        .spec
         .tags
         .iter()
         .map(|(k, v)| (k.clone(), v.as_str().into()));
@@ -95,11 +94,11 @@ fn section<'a>(all: &'a mut Table, name: &str) -> Result<&'a mut Table, String> 
         .or_insert_with(|| Value::Table(Table::new()));
     section
         .as_table_mut()
-        .ok_or_else(|| format!("hale.toml: {name} is no section"))
+        .ok_or_else(|| format!("hale.toml: `{name}` must be a table"))
 }
 
-/// Of the overrides the first that fits a series holds: the case's own come first, then what it
-/// keeps of the machine's series, then the rest of those is ignored.
+/// Appends overrides for `host_series`, then ignores the machine's other series. The first matching
+/// override applies, so the case's own take precedence.
 fn ignore_the_machine(case: &Case, baseline: &mut Table) -> Result<(), String> {
     let sensitivity = baseline
         .get("sensitivity")
@@ -110,17 +109,17 @@ fn ignore_the_machine(case: &Case, baseline: &mut Table) -> Result<(), String> {
         .or_insert_with(|| Value::Array(vec![]));
     let overrides = overrides
         .as_array_mut()
-        .ok_or("hale.toml: baseline.overrides is no list")?;
+        .ok_or("hale.toml: `baseline.overrides` must be an array")?;
     let mut add = |series: &str, what: &str, value: Value| {
         let mut one = Table::new();
         one.insert("series".into(), series.into());
         one.insert(what.into(), value);
         overrides.push(Value::Table(one));
     };
-    for kept in &case.told.host_series {
+    for kept in &case.spec.host_series {
         add(kept, "sensitivity", sensitivity.clone());
     }
-    for ignored in OF_THE_MACHINE {
+    for ignored in MACHINE_SERIES {
         add(ignored, "ignore", Value::Boolean(true));
     }
     Ok(())

@@ -1,8 +1,9 @@
-//! A case's course: a host is booted and prepared, its node learns, the fault comes, and what the
-//! node does about it is watched.
+//! The course of a case: boots and prepares a host, warms up its node, injects the fault and
+//! watches the node's response.
 
 use super::case::{Case, Expect};
 use super::host::{Host, Parts};
+use super::layout;
 use super::node::Node;
 use super::options::Options;
 use super::plan::Run;
@@ -11,25 +12,26 @@ use super::stop;
 use super::story;
 use super::verdict::{self, Health, Seen, judge, seconds_between};
 use hale_model::Timestamp;
+use hale_tests::Scratch;
 use serde_json::Value;
 use std::time::{Duration, Instant, SystemTime};
 
-/// How long `prepare` may take.
-const PREPARE: Duration = Duration::from_secs(120);
-/// How long each of the other scripts may take.
-const SCRIPT: Duration = Duration::from_secs(60);
-/// How long a run that has begun may go on after the case's time.
-const RUN: Duration = Duration::from_secs(90);
-/// How long nothing may be done after a human was asked or told.
-pub(crate) const QUIET: Duration = Duration::from_secs(8);
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(120);
+/// Applies to each script other than `prepare`.
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a playbook run that has started may continue after the case's time limit.
+const RUN_TIMEOUT: Duration = Duration::from_secs(90);
+/// How long the node must take no action after an approval request or an escalation.
+pub(crate) const QUIET_PERIOD: Duration = Duration::from_secs(8);
 
-/// Why a case was not carried out to its end.
+/// The reason why a case did not run to its end.
 enum Broken {
-    /// The host lacks something that the case needs.
+    /// The host lacks a program that the case needs.
     Skipped(String),
-    /// A human was asked or told before the fault: the machine is busy, or the host is not well.
+    /// The node notified an operator before the fault: the machine is busy or the host is
+    /// unhealthy.
     Disturbed(String),
-    /// Something went wrong.
+    /// Any other error.
     Failed(String),
 }
 
@@ -39,12 +41,15 @@ impl From<String> for Broken {
     }
 }
 
-/// Carries out one case.
+/// Runs one case.
 pub(crate) fn run(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
-    let began = Instant::now();
+    let started = Instant::now();
     let case = run.case;
     let mut report = Report::of(run);
-    match Host::boot(parts, &case.dir, &case.told.disk) {
+    let scratch = Scratch::new();
+    let dir = scratch.path("case");
+    let composed = layout::compose(&case.files, &dir);
+    match composed.and_then(|()| Host::boot(parts, &dir, &case.spec.disk)) {
         Ok(host) => {
             match go(run, &host, parts, &mut report) {
                 Ok(()) => {}
@@ -56,24 +61,24 @@ pub(crate) fn run(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
                 }
             }
             let is_wanted = report.is_failed() || options.stories;
-            if is_wanted && report.skipped.is_none() && !stop::is_asked() {
+            if is_wanted && report.skipped.is_none() && !stop::is_interrupted() {
                 report.story = story::of(&host);
             }
-            report.took = began.elapsed();
+            report.took = started.elapsed();
             if options.keep && !report.disturbed {
                 stay(case, &host, &report);
             }
         }
-        Err(why) => report.fail(format!("the host does not boot: {why}")),
+        Err(why) => report.fail(format!("cannot boot the host: {why}")),
     }
-    report.took = began.elapsed();
+    report.took = started.elapsed();
     report
 }
 
 fn go(run: Run<'_>, host: &Host, parts: &Parts, report: &mut Report) -> Result<(), Broken> {
     let node = begin(run, host, parts)?;
     let fault = now();
-    must(host, "break", SCRIPT)?;
+    must(host, "break", SCRIPT_TIMEOUT)?;
     if let Err(error) = after_fault(run.case, host, &node, fault, report) {
         report.abort(&error, harm(run.case, host));
     }
@@ -90,36 +95,38 @@ fn after_fault(
 ) -> Result<(), String> {
     report.felt = failed(host, "check")?.is_some();
     let mut seen = watch(case, node)?;
-    report.tell(case, &seen, fault);
+    report.note_run(case, &seen, fault);
     report.detected = detected(node, fault)?;
     judged(case, host, &seen, report)?;
-    if case.told.expect == Expect::Resolved && !report.is_failed() {
-        if case.told.replay {
-            report.again = Some(again(case, host, node, &seen)?);
+    if case.spec.expect == Expect::Resolved && !report.is_failed() {
+        if case.spec.replay {
+            report.rerun = Some(rerun(case, host, node, &seen)?);
         }
-        seen.look(node)?;
+        seen.poll(node)?;
         judged(case, host, &seen, report)?;
         in_time(case, report);
     }
     Ok(())
 }
 
-/// All before the fault: the service works, and a node knows what is normal.
+/// Runs everything before the fault: starts the service and lets the node learn its baseline.
 fn begin<'a>(run: Run<'_>, host: &'a Host, parts: &Parts) -> Result<Node<'a>, Broken> {
     let case = run.case;
-    for tool in &case.told.tools {
-        let look = format!("command -v {tool}");
-        if !host.run(&["sh", "-c", &look], SCRIPT)?.success() {
-            return Err(Broken::Skipped(format!("the host has no {tool}")));
+    for tool in &case.spec.tools {
+        let lookup = format!("command -v {tool}");
+        if !host.run(&["sh", "-c", &lookup], SCRIPT_TIMEOUT)?.success() {
+            return Err(Broken::Skipped(format!(
+                "{tool} is not installed on the host"
+            )));
         }
     }
     host.join_network()?;
-    must(host, "prepare", PREPARE)?;
+    must(host, "prepare", PREPARE_TIMEOUT)?;
     let node = Node::start(host, run, parts.library.is_some())?;
-    stop::pass(case.told.learn)?;
-    must(host, "check", SCRIPT)?;
+    stop::sleep(case.spec.learn)?;
+    must(host, "check", SCRIPT_TIMEOUT)?;
     let mut early = Seen::default();
-    early.look(&node)?;
+    early.poll(&node)?;
     let Some(what) = early.anything() else {
         return Ok(node);
     };
@@ -135,7 +142,7 @@ fn now() -> Timestamp {
     Timestamp::from_millis(since.map_or(0, |s| s.as_millis() as i64))
 }
 
-/// Runs a script that has to end well.
+/// Runs a script that must succeed.
 fn must(host: &Host, script: &str, bound: Duration) -> Result<(), String> {
     let ended = host.script(script, bound)?;
     if ended.success() {
@@ -145,15 +152,15 @@ fn must(host: &Host, script: &str, bound: Duration) -> Result<(), String> {
         .code
         .map_or_else(|| "a signal".to_owned(), |c| c.to_string());
     Err(format!(
-        "`{script}` ended with {code}\n{}",
+        "`{script}` exited with {code}\n{}",
         ended.said.trim_end()
     ))
 }
 
-/// What a script said if it did not end well.
+/// Runs a script and returns its output if it fails.
 fn failed(host: &Host, script: &str) -> Result<Option<String>, String> {
-    let ended = host.script(script, SCRIPT)?;
-    Ok((!ended.success()).then(|| format!("`{script}` fails: {}", ended.said.trim())))
+    let ended = host.script(script, SCRIPT_TIMEOUT)?;
+    Ok((!ended.success()).then(|| format!("`{script}` failed: {}", ended.said.trim())))
 }
 
 /// Runs `unharmed`, if the case has it, and returns its output if it fails.
@@ -165,49 +172,53 @@ fn harm(case: &Case, host: &Host) -> Result<Option<String>, String> {
     }
 }
 
-/// Watches the node until the outcome is known, or the case's time is over.
+/// Watches the node until the outcome is known or the time limit has passed.
 fn watch(case: &Case, node: &Node<'_>) -> Result<Seen, String> {
-    let began = Instant::now();
+    let started = Instant::now();
     let mut seen = Seen::default();
     let mut since = None;
-    stop::wait_for("the outcome is known", case.told.within + RUN, || {
-        if let Err(why) = seen.look(node) {
-            return Some(Err(why));
-        }
-        if seen.is_as_expected(case) && since.is_none() {
-            since = Some(Instant::now());
-        }
-        // Who was asked or told could still be passed over.
-        let quiet = if case.told.expect == Expect::Resolved {
-            Duration::ZERO
-        } else {
-            QUIET
-        };
-        // One of several things that are amiss may be mended while another run is still at work, and after a
-        // person was told another may have begun.
-        let is_at_work = !seen.running.is_empty();
-        let is_known =
-            since.is_some_and(|s| s.elapsed() >= quiet) && !is_at_work || seen.is_spoiled(case);
-        let is_over = began.elapsed() >= case.told.within && seen.running.is_empty();
-        (is_known || is_over).then_some(Ok(()))
-    })??;
+    stop::wait_for(
+        "the outcome is known",
+        case.spec.within + RUN_TIMEOUT,
+        || {
+            if let Err(why) = seen.poll(node) {
+                return Some(Err(why));
+            }
+            if seen.is_as_expected(case) && since.is_none() {
+                since = Some(Instant::now());
+            }
+            // The node could still act after it has notified an operator.
+            let quiet = if case.spec.expect == Expect::Resolved {
+                Duration::ZERO
+            } else {
+                QUIET_PERIOD
+            };
+            // One of several faults may be fixed while another run is in progress, and a run may start
+            // after a notification.
+            let is_running = !seen.running.is_empty();
+            let is_known =
+                since.is_some_and(|s| s.elapsed() >= quiet) && !is_running || seen.is_spoiled(case);
+            let is_over = started.elapsed() >= case.spec.within && seen.running.is_empty();
+            (is_known || is_over).then_some(Ok(()))
+        },
+    )??;
     Ok(seen)
 }
 
 impl Seen {
-    /// Looks at the node once more.
-    fn look(&mut self, node: &Node<'_>) -> Result<(), String> {
+    /// Polls the node.
+    fn poll(&mut self, node: &Node<'_>) -> Result<(), String> {
         for approval in node.list("/v1/approvals", "approvals")? {
             self.approvals.insert(approval["id"].to_string(), approval);
         }
-        // First what runs: what has ended in between is among the records.
+        // Executions come first, so that one that finishes in between appears among the records.
         self.running = node.list("/v1/executions", "executions")?;
         self.records = node.records()?;
         Ok(())
     }
 }
 
-/// Looks at the host, and writes into the report how the case ended.
+/// Runs `check` and `unharmed`, and stores the verdict in the report.
 fn judged(case: &Case, host: &Host, seen: &Seen, report: &mut Report) -> Result<(), String> {
     let health = Health {
         check: failed(host, "check")?,
@@ -220,16 +231,20 @@ fn judged(case: &Case, host: &Host, seen: &Seen, report: &mut Report) -> Result<
 }
 
 fn in_time(case: &Case, report: &mut Report) {
-    let within = case.told.within.as_secs_f64();
+    let within = case.spec.within.as_secs_f64();
     if let Some(took) = report.fixed.filter(|f| *f > within && report.why.is_none()) {
-        report.why = Some(format!("it took {took:.1} s, longer than {within} s"));
+        report.why = Some(format!(
+            "resolved after {took:.1} s; the limit is {within} s"
+        ));
     }
 }
 
-/// Runs the playbook once more, by hand: it may find nothing to do, and must do no harm. Returns how
-/// that ended.
-fn again(case: &Case, host: &Host, node: &Node<'_>, seen: &Seen) -> Result<String, String> {
-    let record = seen.success(case).ok_or("there is no success to repeat")?;
+/// Runs the playbook again manually and returns its status. It may find nothing to do, but must do
+/// no harm.
+fn rerun(case: &Case, host: &Host, node: &Node<'_>, seen: &Seen) -> Result<String, String> {
+    let record = seen
+        .success(case)
+        .ok_or("cannot rerun the playbook: no run succeeded")?;
     let service = record["incident_context"]["tags"]["service"].as_str();
     let mut args = vec![
         "playbook",
@@ -240,14 +255,14 @@ fn again(case: &Case, host: &Host, node: &Node<'_>, seen: &Seen) -> Result<Strin
         "--json",
     ];
     args.extend(service.iter().flat_map(|s| ["--service", s]));
-    let said = node.cli(&args)?.said;
-    let run: Value = serde_json::from_str(&said)
-        .map_err(|_| format!("the playbook can't be run once more: {said}"))?;
+    let output = node.cli(&args)?.said;
+    let run: Value = serde_json::from_str(&output)
+        .map_err(|_| format!("cannot rerun the playbook: {output}"))?;
     let incident = &run["plan"]["incident"];
     if !incident.is_string() {
-        return Err(format!("the playbook can't be run once more: {said}"));
+        return Err(format!("cannot rerun the playbook: {output}"));
     }
-    let record = stop::wait_for("the playbook has run once more", RUN, || {
+    let record = stop::wait_for("the rerun has finished", RUN_TIMEOUT, || {
         let records = node.records().unwrap_or_default();
         records.into_iter().find(|r| r["incident_id"] == *incident)
     })?;
@@ -257,17 +272,15 @@ fn again(case: &Case, host: &Host, node: &Node<'_>, seen: &Seen) -> Result<Strin
         .to_owned();
     if !verdict::is_harmless(&record) {
         let reason = &record["outcome"]["reason"];
-        return Err(format!(
-            "run once more, the playbook ended as {status}: {reason}"
-        ));
+        return Err(format!("the rerun ended as {status}: {reason}"));
     }
     match failed(host, "check")? {
-        Some(why) => Err(format!("after the playbook was run once more, {why}")),
+        Some(why) => Err(format!("after the rerun, {why}")),
         None => Ok(status),
     }
 }
 
-/// Seconds from the fault to the first incident.
+/// Returns the seconds from the fault to the first incident.
 fn detected(node: &Node<'_>, fault: Timestamp) -> Result<Option<f64>, String> {
     let incidents = node.list("/v1/incidents?state=all&limit=100", "incidents")?;
     let since = incidents
@@ -277,11 +290,11 @@ fn detected(node: &Node<'_>, fault: Timestamp) -> Result<Option<f64>, String> {
 }
 
 impl Report {
-    /// Writes down what was done, and how long that took.
-    fn tell(&mut self, case: &Case, seen: &Seen, fault: Timestamp) {
-        let told = seen.success(case).or(seen.records.first());
+    /// Stores the playbook and the time that it took.
+    fn note_run(&mut self, case: &Case, seen: &Seen, fault: Timestamp) {
+        let record = seen.success(case).or(seen.records.first());
         let asked = seen.approvals.values().next();
-        self.playbook = match (told, asked) {
+        self.playbook = match (record, asked) {
             (Some(record), _) => Some(verdict::playbook(record).to_owned()),
             (None, Some(asked)) => asked["playbook"].as_str().map(str::to_owned),
             (None, None) => None,
@@ -292,9 +305,13 @@ impl Report {
     }
 }
 
-/// Leaves the host as it is until the gallery is stopped.
+/// Keeps the host running until the gallery is interrupted.
 fn stay(case: &Case, host: &Host, report: &Report) {
     report.print();
-    report::say(&format!("{}: {}  (Ctrl-C ends it)", case.name, host.door()));
-    while stop::pass(Duration::from_secs(60)).is_ok() {}
+    report::say(&format!(
+        "{}: {}  (press Ctrl-C to stop the host)",
+        case.name,
+        host.enter_command()
+    ));
+    while stop::sleep(Duration::from_secs(60)).is_ok() {}
 }

@@ -1,5 +1,4 @@
-//! A host of the gallery: a container with systemd and a network of its own. It is gone when its
-//! value is dropped.
+//! A gallery host: a container with systemd and a private network. Dropping it destroys it.
 
 use super::stop;
 use hale_tests::{Guarded, Scratch};
@@ -9,21 +8,21 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// How long a host may take to boot, on a busy machine.
-const BOOT: Duration = Duration::from_secs(60);
-/// How long a control group may take until it is empty.
-const EMPTY: Duration = Duration::from_secs(10);
+/// Allows for a busy machine.
+const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the host's control groups may take to become empty.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
 const CGROUPS: &str = "/sys/fs/cgroup";
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// What every host is made from.
+/// The inputs that all hosts share.
 #[derive(Debug, Clone)]
 pub(crate) struct Parts {
-    /// The root file system below the throw-away layer.
+    /// The root file system below the temporary overlay.
     pub(crate) image: PathBuf,
     /// The program under test.
     pub(crate) hale: PathBuf,
-    /// Playbooks that come before those in the program.
+    /// Playbooks that override the built-in ones.
     pub(crate) library: Option<PathBuf>,
 }
 
@@ -32,17 +31,17 @@ pub(crate) struct Parts {
 pub(crate) struct Host {
     name: String,
     leader: u32,
-    // Ended before the directory goes.
+    // Dropped before `scratch`, which holds its root directory.
     container: Guarded,
     scratch: Scratch,
 }
 
-/// How a program ended, and what it said.
+/// The result of a command.
 #[derive(Debug)]
 pub(crate) struct Ended {
-    /// Its exit code; none if a signal ended it.
+    /// `None` if a signal terminated it.
     pub(crate) code: Option<i32>,
-    /// What it wrote to standard output and standard error.
+    /// Standard output and standard error, interleaved.
     pub(crate) said: String,
 }
 
@@ -53,7 +52,7 @@ impl Ended {
 }
 
 impl Host {
-    /// Boots one with a disk of this size, and a directory as its `/case`.
+    /// Boots a host with a disk of this size and the directory `case` mounted at `/case`.
     pub(crate) fn boot(parts: &Parts, case: &Path, disk: &str) -> Result<Self, String> {
         static MADE: AtomicUsize = AtomicUsize::new(0);
         let n = MADE.fetch_add(1, Ordering::Relaxed);
@@ -82,33 +81,34 @@ impl Host {
         };
         host.leader = host.wait_for_leader()?;
         host.wait_for_systemd()?;
-        fs::create_dir(host.path("/gallery")).map_err(|e| format!("/gallery: {e}"))?;
+        fs::create_dir(host.path("/gallery"))
+            .map_err(|e| format!("cannot create /gallery: {e}"))?;
         Ok(host)
     }
 
     fn wait_for_leader(&mut self) -> Result<u32, String> {
         let mut ended = None;
-        let found = stop::wait_for("its systemd runs", BOOT, || {
+        let found = stop::wait_for("the container's systemd has started", BOOT_TIMEOUT, || {
             ended = self.container.ended();
             if ended.is_some() {
                 return Some(None);
             }
-            below(self.container.pid())
+            descendants(self.container.pid())
                 .into_iter()
                 .find(|p| is_systemd(*p))
                 .map(Some)
         });
         match found {
             Ok(Some(leader)) => Ok(leader),
-            Ok(None) => Err(format!("the container ended\n{}", self.console())),
+            Ok(None) => Err(format!("the container exited\n{}", self.console())),
             Err(why) => Err(format!("{why}\n{}", self.console())),
         }
     }
 
     fn wait_for_systemd(&self) -> Result<(), String> {
         let ask = ["systemctl", "is-system-running", "--wait"];
-        stop::wait_for("it has booted", BOOT, || {
-            let state = self.run(&ask, BOOT).ok()?;
+        stop::wait_for("the host has booted", BOOT_TIMEOUT, || {
+            let state = self.run(&ask, BOOT_TIMEOUT).ok()?;
             ["running", "degraded"]
                 .contains(&state.said.trim())
                 .then_some(())
@@ -119,12 +119,12 @@ impl Host {
         self.scratch.read("console")
     }
 
-    /// Where a path of the host is found from outside.
+    /// Translates a path in the host to a path on this machine.
     pub(crate) fn path(&self, inside: &str) -> PathBuf {
         PathBuf::from(format!("/proc/{}/root{inside}", self.leader))
     }
 
-    /// The end of a file of the host.
+    /// Returns the last lines of a file in the host.
     pub(crate) fn tail(&self, inside: &str, lines: usize) -> String {
         let text = fs::read(self.path(inside)).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
@@ -132,21 +132,21 @@ impl Host {
         all[all.len().saturating_sub(lines)..].join("\n")
     }
 
-    /// How to get into it by hand.
-    pub(crate) fn door(&self) -> String {
+    /// Returns the command that opens a shell in the host.
+    pub(crate) fn enter_command(&self) -> String {
         format!("nsenter --target {} --all", self.leader)
     }
 
-    /// From now on this thread, and what it starts, is in the host's network.
+    /// Moves this thread, and the processes that it starts, into the host's network namespace.
     pub(crate) fn join_network(&self) -> Result<(), String> {
         let path = format!("/proc/{}/ns/net", self.leader);
-        let space = fs::File::open(&path).map_err(|e| format!("{path}: {e}"))?;
+        let space = fs::File::open(&path).map_err(|e| format!("cannot open {path}: {e}"))?;
         let kind = rustix::thread::LinkNameSpaceType::Network;
         rustix::thread::move_into_link_name_space(std::os::fd::AsFd::as_fd(&space), Some(kind))
-            .map_err(|e| format!("{path}: {e}"))
+            .map_err(|e| format!("cannot join {path}: {e}"))
     }
 
-    /// Runs one of the case's scripts. An error if it does not end by itself within `bound`.
+    /// Runs one of the case's scripts. Fails if it does not exit within `bound`.
     pub(crate) fn script(&self, name: &str, bound: Duration) -> Result<Ended, String> {
         self.run(&[&format!("/case/{name}")], bound)
     }
@@ -155,7 +155,7 @@ impl Host {
     pub(crate) fn run(&self, argv: &[&str], bound: Duration) -> Result<Ended, String> {
         static RUN: AtomicUsize = AtomicUsize::new(0);
         let file = format!("said-{}", RUN.fetch_add(1, Ordering::Relaxed));
-        // What it leaves running in the background may hold its output open: a file does not wait.
+        // A file, not a pipe: a background process may keep the output open.
         let out = fs::File::create(self.scratch.path(&file)).map_err(|e| e.to_string())?;
         let mut command = Command::new("nsenter");
         command
@@ -173,14 +173,14 @@ impl Host {
             .stderr(out)
             .stdin(Stdio::null());
         let mut process = Guarded::spawn(&mut command);
-        let (what, begun) = (format!("{} has ended", argv[0]), std::time::Instant::now());
+        let (what, started) = (format!("{} has exited", argv[0]), std::time::Instant::now());
         let ended = stop::wait_for(&what, bound + Duration::from_secs(10), || process.ended());
         let said = self.scratch.read(&file);
         fs::remove_file(self.scratch.path(&file)).ok();
         match ended {
-            // A script may end with the same code, for a `timeout` of its own.
-            Ok(status) if status.code() == Some(124) && begun.elapsed() >= bound => Err(format!(
-                "{} took longer than {} s\n{said}",
+            // A script's own `timeout` exits with the same code.
+            Ok(status) if status.code() == Some(124) && started.elapsed() >= bound => Err(format!(
+                "{} timed out after {} s\n{said}",
                 argv[0],
                 bound.as_secs()
             )),
@@ -195,23 +195,23 @@ impl Host {
 
 impl Drop for Host {
     fn drop(&mut self) {
-        // It takes its process namespace along.
+        // This also kills every process in its PID namespace.
         self.container.kill();
-        let until = std::time::Instant::now() + EMPTY;
+        let until = std::time::Instant::now() + CLEANUP_TIMEOUT;
         while !remove_groups(&self.name) && std::time::Instant::now() < until {
             hale_tests::pause(Duration::from_millis(20));
         }
     }
 }
 
-/// A process's children, and theirs.
-fn below(pid: u32) -> Vec<u32> {
+/// Returns the descendants of a process.
+fn descendants(pid: u32) -> Vec<u32> {
     let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"));
     let children = children.unwrap_or_default();
     let mut all = vec![];
     for child in children.split_whitespace().filter_map(|c| c.parse().ok()) {
         all.push(child);
-        all.extend(below(child));
+        all.extend(descendants(child));
     }
     all
 }
@@ -220,7 +220,7 @@ fn is_systemd(pid: u32) -> bool {
     fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|c| c.trim() == "systemd")
 }
 
-/// Where hosts have their control groups: one directory in each hierarchy.
+/// Returns the parent of the hosts' control groups in each hierarchy.
 fn groups() -> Vec<PathBuf> {
     let below = fs::read_dir(CGROUPS)
         .into_iter()
@@ -234,13 +234,13 @@ fn groups() -> Vec<PathBuf> {
         .collect()
 }
 
-/// Whether all control groups of a host are gone.
+/// Removes a host's control groups and returns whether none is left.
 fn remove_groups(name: &str) -> bool {
     let mut all_gone = true;
     for group in groups() {
         remove_group(&group.join(name));
         all_gone &= !group.join(name).exists();
-        // Gone with the last host.
+        // Succeeds only for the last host.
         fs::remove_dir(&group).ok();
     }
     all_gone
@@ -255,7 +255,7 @@ fn remove_group(group: &Path) {
     fs::remove_dir(group).ok();
 }
 
-/// Removes the control groups that a gallery left which was killed.
+/// Removes the control groups left by a runner that was killed.
 pub(crate) fn sweep() {
     for group in groups() {
         for entry in fs::read_dir(&group).into_iter().flatten().flatten() {

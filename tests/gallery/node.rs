@@ -1,4 +1,4 @@
-//! The node of a host: `hale` under the unit that ships, and what it says over its API.
+//! A host's node: `hale` under the shipped unit, and a client for its API.
 
 use super::config;
 use super::host::{Ended, Host};
@@ -10,16 +10,14 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-/// How long a node may take until it is ready, on a busy machine.
-const READY: Duration = Duration::from_secs(60);
-/// How long it has to answer a question.
-const ANSWER: Duration = Duration::from_secs(10);
-/// How long a command of the CLI may take.
-const CLI: Duration = Duration::from_secs(40);
-/// Where its log is in the host.
+/// Allows for a busy machine.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+const CLI_TIMEOUT: Duration = Duration::from_secs(40);
+/// The path of the node's log in the host.
 pub(crate) const LOG: &str = "/gallery/node.log";
 
-/// A node, asked from a thread that has joined its host's network.
+/// A node. It is reachable only from a thread that has joined its host's network.
 #[derive(Debug)]
 pub(crate) struct Node<'a> {
     host: &'a Host,
@@ -27,16 +25,17 @@ pub(crate) struct Node<'a> {
 }
 
 impl<'a> Node<'a> {
-    /// Starts it and waits until it is ready.
+    /// Starts the node and waits until it is ready.
     pub(crate) fn start(host: &'a Host, run: Run<'_>, with_library: bool) -> Result<Self, String> {
         let write = |path: &str, text: &str| {
             let path = host.path(path);
             fs::create_dir_all(path.parent().unwrap_or(&path))
                 .and_then(|()| fs::write(&path, text))
-                .map_err(|e| format!("{}: {e}", path.display()))
+                .map_err(|e| format!("cannot write {}: {e}", path.display()))
         };
         let unit = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/systemd/hale.service");
-        let unit = fs::read_to_string(&unit).map_err(|e| format!("{}: {e}", unit.display()))?;
+        let unit = fs::read_to_string(&unit)
+            .map_err(|e| format!("cannot read {}: {e}", unit.display()))?;
         write("/etc/hale/hale.toml", &config::of(run, with_library)?)?;
         write("/etc/systemd/system/hale.service", &unit)?;
         write(
@@ -47,9 +46,9 @@ impl<'a> Node<'a> {
             &["systemctl", "daemon-reload"][..],
             &["systemctl", "start", "hale"],
         ] {
-            let ended = host.run(argv, READY)?;
+            let ended = host.run(argv, READY_TIMEOUT)?;
             if !ended.success() {
-                return Err(format!("the node does not start: {}", ended.said));
+                return Err(format!("cannot start the node: {}", ended.said));
             }
         }
         let addr = ([127, 0, 0, 1], 7117).into();
@@ -57,9 +56,9 @@ impl<'a> Node<'a> {
             host,
             client: Client { addr, token: None },
         };
-        stop::wait_for("the node is ready", READY, || {
-            let answer = node.client.send("GET", "/readyz", &[], b"").ok()?;
-            (answer.status == 200).then_some(())
+        stop::wait_for("the node is ready", READY_TIMEOUT, || {
+            let response = node.client.send("GET", "/readyz", &[], b"").ok()?;
+            (response.status == 200).then_some(())
         })?;
         let known = fs::read(host.path("/var/lib/hale/api.json")).map_err(|e| e.to_string())?;
         let known: Value = serde_json::from_slice(&known).map_err(|e| e.to_string())?;
@@ -67,31 +66,34 @@ impl<'a> Node<'a> {
         Ok(node)
     }
 
-    /// Asks, and expects JSON.
-    pub(crate) fn ask(&self, path: &str) -> Result<Value, String> {
-        // Where a fault keeps connections away, one of the next gets through.
-        let answer = stop::wait_for(&format!("the node answers {path}"), ANSWER, || {
-            self.client.send("GET", path, &[], b"").ok()
-        })?;
-        match answer.status {
-            200 => serde_json::from_slice(&answer.body).map_err(|e| format!("{path}: {e}")),
-            status => Err(format!("{path} answered {status}: {}", answer.text())),
+    /// Sends a GET request and parses the JSON response.
+    pub(crate) fn get(&self, path: &str) -> Result<Value, String> {
+        // Retries, because some faults drop connections.
+        let response = stop::wait_for(
+            &format!("the node responds to GET {path}"),
+            RESPONSE_TIMEOUT,
+            || self.client.send("GET", path, &[], b"").ok(),
+        )?;
+        match response.status {
+            200 => serde_json::from_slice(&response.body)
+                .map_err(|e| format!("GET {path} returned invalid JSON: {e}")),
+            status => Err(format!("GET {path} returned {status}: {}", response.text())),
         }
     }
 
-    /// What it lists under `name`.
+    /// Returns the array `name` of a response.
     pub(crate) fn list(&self, path: &str, name: &str) -> Result<Vec<Value>, String> {
-        Ok(self.ask(path)?[name]
+        Ok(self.get(path)?[name]
             .as_array()
             .cloned()
             .unwrap_or_default())
     }
 
-    /// The records on its chain, in order.
+    /// Returns the records of the audit log, in order.
     pub(crate) fn records(&self) -> Result<Vec<Value>, String> {
         let (mut records, mut from) = (vec![], Some(0));
         while let Some(start) = from {
-            let page = self.ask(&format!("/v1/audit/entries?from={start}&limit=500"))?;
+            let page = self.get(&format!("/v1/audit/entries?from={start}&limit=500"))?;
             let entries = page["entries"].as_array().cloned().unwrap_or_default();
             let of_records = entries.into_iter().filter(|e| e["kind"] == "record");
             records.extend(of_records.map(|mut e| e["body"].take()));
@@ -100,13 +102,13 @@ impl<'a> Node<'a> {
         Ok(records)
     }
 
-    /// Runs a command that an operator would type on the host.
+    /// Runs `hale` in the host, as an operator would.
     pub(crate) fn cli(&self, args: &[&str]) -> Result<Ended, String> {
-        self.host.run(&[&["hale"], args].concat(), CLI)
+        self.host.run(&[&["hale"], args].concat(), CLI_TIMEOUT)
     }
 }
 
-/// What differs from the unit that ships: where the program is, and where its log goes.
+/// Returns a drop-in that overrides the paths of the binary and the log in the shipped unit.
 fn drop_in() -> String {
     format!(
         "[Service]\nExecStart=\nExecStart=/usr/local/bin/hale node --config /etc/hale/hale.toml\n\

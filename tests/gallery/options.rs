@@ -1,27 +1,28 @@
-//! What may be typed after `tests/gallery/run`.
+//! The command line of `tests/gallery/run`.
 
-use super::case;
+use super::layout;
 use super::mode::Mode;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 pub(crate) const USAGE: &str = "\
 Usage: tests/gallery/run [NAME…] [OPTIONS]
 
-  NAME…               Run these cases (default: all)
+  NAME…               Run these cases: PRODUCT/FAULT, PRODUCT or a unique FAULT (default: all)
   --smoke             Run only the cases with `smoke = true`
   --sample N          Run a random sample of N of the selected cases, and print its seed
   --seed S            Draw the sample with this seed
   --mode MODE[,MODE]  Run each case in each of these modes, regardless of its own:
                       observe, ask, safe, auto
   --jobs N            Run N hosts at a time (default: 3)
-  --json FILE         Write the results as JSON
+  --json FILE         Write the results as JSON, updated after each case
   --keep              Leave each host running after its case, and print how to enter it
   --stories           Print the decisions, records and log of passing cases too
-  --cases DIR         Read the cases from DIR (default: tests/gallery/cases)
+  --cases DIR         Read the cases from DIR and their fixtures from DIR/../fixtures
+                      (default: tests/gallery/cases)
   --library DIR       Prefer the playbooks in DIR to the built-in ones, to try one without a build
 
 Environment:
@@ -35,7 +36,7 @@ pub(crate) struct Sample {
     pub(crate) seed: u64,
 }
 
-/// How the gallery is run.
+/// The options of a run.
 #[derive(Debug)]
 pub(crate) struct Options {
     pub(crate) names: Vec<String>,
@@ -54,7 +55,7 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// From the command line.
+    /// Parses the arguments.
     pub(crate) fn parse(args: &[String]) -> Result<Self, String> {
         let mut this = Self {
             names: vec![],
@@ -66,10 +67,10 @@ impl Options {
             sample: None,
             modes: BTreeSet::new(),
             ci: std::env::var("CI").is_ok_and(|ci| ci == "true"),
-            cases: case::home(),
+            cases: layout::default_cases(),
             library: None,
         };
-        // What `cargo test` starts does not run where the command was typed.
+        // `cargo test` changes the working directory, so the wrapper passes the original one.
         let from = PathBuf::from(std::env::var_os("GALLERY_FROM").unwrap_or_default());
         let (mut size, mut seed) = (None, None);
         let mut args = args.iter();
@@ -79,7 +80,7 @@ impl Options {
                     .ok_or_else(|| format!("{arg} needs a value\n{USAGE}"))
             };
             match arg.as_str() {
-                "--jobs" => this.jobs = value()?.parse().map_err(|_| USAGE)?,
+                "--jobs" => this.jobs = parse::<NonZeroUsize>(arg, value()?)?.get(),
                 "--json" => this.json = Some(from.join(value()?)),
                 "--keep" => this.keep = true,
                 "--stories" => this.stories = true,
@@ -91,20 +92,11 @@ impl Options {
                         this.modes.insert(parse(arg, mode)?);
                     }
                 }
-                "--cases" => this.cases = from.join(value()?),
-                "--library" => {
-                    let path = from.join(value()?);
-                    let path = path
-                        .canonicalize()
-                        .map_err(|e| format!("{}: {e}", path.display()))?;
-                    this.library = Some(path);
-                }
+                "--cases" => this.cases = directory(arg, &from.join(value()?))?,
+                "--library" => this.library = Some(directory(arg, &from.join(value()?))?),
                 name if !name.starts_with('-') => this.names.push(name.to_owned()),
-                _ => return Err(USAGE.into()),
+                _ => return Err(format!("unknown option {arg}\n{USAGE}")),
             }
-        }
-        if this.jobs == 0 {
-            return Err(USAGE.into());
         }
         if seed.is_some() && size.is_none() {
             return Err("--seed needs --sample N".into());
@@ -121,6 +113,11 @@ fn parse<T: FromStr<Err: std::fmt::Display>>(flag: &str, value: &str) -> Result<
     value
         .parse()
         .map_err(|e| format!("invalid value `{value}` for {flag}: {e}"))
+}
+
+fn directory(flag: &str, path: &Path) -> Result<PathBuf, String> {
+    path.canonicalize()
+        .map_err(|e| format!("cannot open {} for {flag}: {e}", path.display()))
 }
 
 /// Returns 32 random bits: short to type, and exact in every JSON parser.

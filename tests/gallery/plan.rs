@@ -2,7 +2,7 @@
 
 use super::case::{Case, Expect};
 use super::config;
-use super::course::QUIET;
+use super::course::QUIET_PERIOD;
 use super::mode::Mode;
 use super::options::Sample;
 use std::cmp::Reverse;
@@ -61,8 +61,8 @@ fn modes(case: &Case, requested: &BTreeSet<Mode>) -> Result<BTreeSet<Mode>, Stri
     if !requested.is_empty() {
         return Ok(requested.clone());
     }
-    if !case.told.modes.is_empty() {
-        return Ok(case.told.modes.clone());
+    if !case.spec.modes.is_empty() {
+        return Ok(case.spec.modes.clone());
     }
     Ok([config::mode(case)?.unwrap_or(Mode::Auto)].into())
 }
@@ -70,11 +70,11 @@ fn modes(case: &Case, requested: &BTreeSet<Mode>) -> Result<BTreeSet<Mode>, Stri
 /// Estimates the duration of a passing run. Only `nothing` waits for all of `within`; for the other
 /// outcomes it is a timeout with a wide margin.
 fn estimate(case: &Case) -> Duration {
-    let within = case.told.within;
-    let watched = match case.told.expect {
+    let within = case.spec.within;
+    let watched = match case.spec.expect {
         Expect::Nothing => within,
         Expect::Resolved => within / 3,
-        Expect::Asked | Expect::Escalated | Expect::Person => within / 3 + QUIET,
+        Expect::Asked | Expect::Escalated | Expect::Person => within / 3 + QUIET_PERIOD,
     };
-    case.told.learn + watched
+    case.spec.learn + watched
 }

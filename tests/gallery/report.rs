@@ -1,4 +1,4 @@
-//! What is told of each case and of all together.
+//! Reports each case and the totals, as text and as JSON.
 
 use super::case::Expect;
 use super::mode::Mode;
@@ -7,9 +7,10 @@ use super::plan::Run;
 use super::verdict::Outcome;
 use serde_json::{Value, json};
 use std::io::Write;
-use std::time::Duration;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
-/// How a case went.
+/// The result of one run of a case.
 #[derive(Debug, Clone)]
 pub(crate) struct Report {
     pub(crate) name: String,
@@ -17,13 +18,13 @@ pub(crate) struct Report {
     pub(crate) mode: Option<Mode>,
     pub(crate) expect: Expect,
     pub(crate) outcome: Outcome,
-    /// Why it is not as it has to be.
+    /// The reason why it failed.
     pub(crate) why: Option<String>,
-    /// Why it was not carried out.
+    /// The reason why it was skipped.
     pub(crate) skipped: Option<String>,
-    /// Whether a human was asked or told before the fault, and nothing was done.
+    /// Whether the node notified an operator before the fault, without acting.
     pub(crate) disturbed: bool,
-    /// The playbook that ran, or that is asked for.
+    /// The playbook that ran, or for which approval was requested.
     pub(crate) playbook: Option<String>,
     /// Whether `check` failed right after the fault.
     pub(crate) felt: bool,
@@ -31,21 +32,21 @@ pub(crate) struct Report {
     pub(crate) detected: Option<f64>,
     /// Seconds from the fault to the record.
     pub(crate) fixed: Option<f64>,
-    /// How the second run ended.
-    pub(crate) again: Option<String>,
-    /// How long all of it took.
+    /// The status of the manual rerun.
+    pub(crate) rerun: Option<String>,
+    /// The duration, including the host's boot.
     pub(crate) took: Duration,
-    /// What a developer needs if it failed.
+    /// Diagnostics for a failed case.
     pub(crate) story: String,
 }
 
 impl Report {
-    /// Of a case that was not carried out yet.
+    /// Returns the report of a case that has not run yet.
     pub(crate) fn of(Run { case, mode }: Run<'_>) -> Self {
         Self {
             name: case.name.clone(),
             mode,
-            expect: case.told.expect,
+            expect: case.spec.expect,
             outcome: Outcome::Nothing,
             why: None,
             skipped: None,
@@ -54,13 +55,13 @@ impl Report {
             felt: false,
             detected: None,
             fixed: None,
-            again: None,
+            rerun: None,
             took: Duration::ZERO,
             story: String::new(),
         }
     }
 
-    /// It could not be carried out to its end.
+    /// Records that the case could not run to its end.
     pub(crate) fn fail(&mut self, why: String) {
         self.outcome = Outcome::Failed;
         self.why = Some(why);
@@ -87,7 +88,6 @@ impl Report {
         self.skipped = Some(why);
     }
 
-    /// Whether it is not as it has to be.
     pub(crate) fn is_failed(&self) -> bool {
         self.why.is_some()
     }
@@ -100,21 +100,21 @@ impl Report {
         value.map_or_else(|| "-".into(), |s| format!("{s:.1} s"))
     }
 
-    /// Tells how it went, and everything if it failed.
+    /// Prints the result line, followed by the reason and diagnostics of a failure.
     pub(crate) fn print(&self) {
         if let (Some(why), None) = (&self.skipped, &self.why) {
             return say(&format!("SKIPPED gallery {}: {why}", self.name));
         }
         let verdict = if self.is_passed() { "ok    " } else { "FAILED" };
         let mut line = format!(
-            "{verdict} {:<34} {:<7} {:<10} {:<34} seen {:>7}  recorded {:>7}  again {:<9} {:>5.1} s",
+            "{verdict} {:<48} {:<7} {:<10} {:<34} detected {:>7}  recorded {:>7}  rerun {:<9} {:>5.1} s",
             self.name,
             self.mode.map_or("-", Mode::as_str),
             self.outcome.as_str(),
             self.playbook.as_deref().unwrap_or("-"),
             Self::seconds(self.detected),
             Self::seconds(self.fixed),
-            self.again.as_deref().unwrap_or("-"),
+            self.rerun.as_deref().unwrap_or("-"),
             self.took.as_secs_f64(),
         );
         if let Some(why) = &self.why {
@@ -139,56 +139,96 @@ impl Report {
             "felt_by_check": self.felt,
             "seconds_to_incident": self.detected,
             "seconds_to_record": self.fixed,
-            "run_again": self.again,
+            "run_again": self.rerun,
             "seconds": self.took.as_secs_f64(),
         })
     }
 }
 
-/// Writes lines at once, so that those of two cases don't mix.
+/// Prints text under one lock, so that the output of two cases does not interleave.
 pub(crate) fn say(text: &str) {
     let _ = writeln!(std::io::stdout().lock(), "{text}");
 }
 
-/// All cases together. Returns whether all is well.
-pub(crate) fn summary(reports: &[Report], took: Duration, options: &Options) -> bool {
-    let count = |outcome| {
-        let fits = |r: &&Report| r.skipped.is_none() && r.outcome == outcome;
-        reports.iter().filter(fits).count()
-    };
-    let median = median(reports);
-    say(&format!(
-        "\n{} resolved alone, {} asked, {} escalated, {} left alone, {} wrong, {} harmed, {} failed; \
-         median from fault to record {}",
-        count(Outcome::Resolved),
-        count(Outcome::Asked),
-        count(Outcome::Escalated),
-        count(Outcome::Nothing),
-        count(Outcome::Wrong),
-        count(Outcome::Harmed),
-        count(Outcome::Failed),
-        Report::seconds(median),
-    ));
-    let passed = reports.iter().filter(|r| r.is_passed()).count();
-    let failed = reports.iter().filter(|r| r.is_failed()).count();
-    if let Some(path) = &options.json {
-        let cases: Vec<Value> = reports.iter().map(Report::json).collect();
-        let all = json!({
-            "cases": cases,
-            "passed": passed,
-            "failed": failed,
-            "seed": options.sample.map(|sample| sample.seed),
-            "median_seconds_to_record": median,
-            "seconds": took.as_secs_f64(),
-        });
-        if let Err(e) = std::fs::write(path, format!("{all:#}\n")) {
-            say(&format!("{}: {e}", path.display()));
-        }
-    }
-    result(passed, failed, took)
+/// The reports of the finished runs. The `--json` file is rewritten after each one, so that an
+/// interrupted run loses nothing.
+#[derive(Debug)]
+pub(crate) struct Results<'a> {
+    options: &'a Options,
+    started: Instant,
+    reports: Mutex<Vec<Report>>,
 }
 
-/// The last line, as libtest writes it. Returns whether all is well.
+impl<'a> Results<'a> {
+    pub(crate) fn new(options: &'a Options) -> Self {
+        Self {
+            options,
+            started: Instant::now(),
+            reports: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn add(&self, report: Report) {
+        let mut reports = self.reports.lock().unwrap();
+        reports.push(report);
+        reports.sort_by(|a, b| (&a.name, a.mode).cmp(&(&b.name, b.mode)));
+        self.write_json(&reports, false);
+    }
+
+    /// Prints the totals. Returns whether the run is complete and no case failed.
+    pub(crate) fn finish(&self, is_complete: bool) -> bool {
+        let reports = self.reports.lock().unwrap();
+        let count = |outcome| {
+            let matches = |r: &&Report| r.skipped.is_none() && r.outcome == outcome;
+            reports.iter().filter(matches).count()
+        };
+        say(&format!(
+            "\nOutcomes: {} resolved, {} asked, {} escalated, {} nothing, {} wrong, {} harmed, \
+             {} failed\nMedian time from fault to audit record: {}",
+            count(Outcome::Resolved),
+            count(Outcome::Asked),
+            count(Outcome::Escalated),
+            count(Outcome::Nothing),
+            count(Outcome::Wrong),
+            count(Outcome::Harmed),
+            count(Outcome::Failed),
+            Report::seconds(median(&reports)),
+        ));
+        if !is_complete {
+            say("The run was interrupted; unfinished cases are not counted.");
+        }
+        self.write_json(&reports, is_complete);
+        let (passed, failed) = totals(&reports);
+        result(passed, failed, self.started.elapsed()) && is_complete
+    }
+
+    fn write_json(&self, reports: &[Report], is_complete: bool) {
+        let Some(path) = &self.options.json else {
+            return;
+        };
+        let (passed, failed) = totals(reports);
+        let all = json!({
+            "cases": reports.iter().map(Report::json).collect::<Vec<_>>(),
+            "complete": is_complete,
+            "passed": passed,
+            "failed": failed,
+            "seed": self.options.sample.map(|sample| sample.seed),
+            "median_seconds_to_record": median(reports),
+            "seconds": self.started.elapsed().as_secs_f64(),
+        });
+        if let Err(e) = std::fs::write(path, format!("{all:#}\n")) {
+            say(&format!("cannot write {}: {e}", path.display()));
+        }
+    }
+}
+
+/// Returns the numbers of passed and failed runs.
+fn totals(reports: &[Report]) -> (usize, usize) {
+    let passed = reports.iter().filter(|r| r.is_passed()).count();
+    (passed, reports.iter().filter(|r| r.is_failed()).count())
+}
+
+/// Prints the last line in libtest's format. Returns whether nothing failed.
 pub(crate) fn result(passed: usize, failed: usize, took: Duration) -> bool {
     let verdict = if failed == 0 { "ok" } else { "FAILED" };
     say(&format!(

@@ -2,16 +2,20 @@
 
 use super::case::Case;
 use super::config;
+use super::layout::{self, Files};
 use super::mode::Mode;
 use super::negation;
 use super::options::{Options, Sample};
 use super::plan::{self, Run};
-use super::report::Report;
+use super::report::{Report, Results};
+use super::validate::{self, Playbooks};
 use super::verdict::{Health, Outcome, Seen, judge};
 use hale_tests::Scratch;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
 
 macro_rules! tests {
     ($($test:ident),* $(,)?) => { &[$((stringify!($test), $test)),*] };
@@ -36,6 +40,13 @@ pub(crate) const ALL: &[(&str, fn())] = tests![
     a_negation_whose_status_is_read_is_accepted,
     an_exclamation_mark_that_negates_no_command_is_ignored,
     a_case_reports_negations_in_its_scripts_and_libraries,
+    cases_are_selected_by_name_product_or_unique_fault,
+    a_case_overrides_its_fixtures_and_modes_are_kept,
+    unknown_and_unused_fixtures_are_rejected,
+    identical_files_are_rejected,
+    too_many_cases_are_rejected,
+    a_proven_playbook_needs_a_resolved_case,
+    results_are_written_after_each_run,
 ];
 
 const RESOLVED: &str = "expect = 'resolved'\nplaybook = 'restart'";
@@ -46,8 +57,8 @@ const NOTHING: &str = "expect = 'nothing'";
 fn case(name: &str, fields: &str) -> Case {
     Case {
         name: name.into(),
-        dir: name.into(),
-        told: toml::from_str(&format!("about = 'test'\n{fields}")).unwrap(),
+        files: Files::new(),
+        spec: toml::from_str(&format!("about = 'test'\n{fields}")).unwrap(),
     }
 }
 
@@ -56,7 +67,7 @@ fn configured(scratch: &Scratch, fields: &str, hale_toml: &str) -> Case {
     let dir = scratch.path("");
     fs::write(dir.join("hale.toml"), hale_toml).unwrap();
     Case {
-        dir,
+        files: layout::files(&dir).unwrap(),
         ..case("a", fields)
     }
 }
@@ -247,7 +258,13 @@ fn invalid_options_are_rejected() {
     let options = parse("--seed 7 --sample 3 --mode auto,safe").unwrap();
     assert_eq!(options.sample, Some(Sample { size: 3, seed: 7 }));
     assert_eq!(options.modes, [Mode::Safe, Mode::Auto].into());
-    for line in ["--mode fast", "--mode safe,", "--sample 0", "--seed 7"] {
+    for line in [
+        "--mode fast",
+        "--mode safe,",
+        "--sample 0",
+        "--seed 7",
+        "--jobs 0",
+    ] {
         assert!(parse(line).is_err(), "{line}");
     }
 }
@@ -318,16 +335,139 @@ fn an_exclamation_mark_that_negates_no_command_is_ignored() {
 
 fn a_case_reports_negations_in_its_scripts_and_libraries() {
     let scratch = Scratch::new();
-    let case = configured(&scratch, PERSON, "");
     for (name, text) in [
         ("break", "#!/usr/bin/env bash\nset -euo pipefail\n! a\nb\n"),
         ("lib.sh", "f() { ! a; b; }\n"),
         ("notes.txt", "! a\nb\n"),
     ] {
-        fs::write(case.dir.join(name), text).unwrap();
+        fs::write(scratch.path(name), text).unwrap();
     }
-    let faults = case.faults(&BTreeSet::new());
+    let faults = validate::case(&configured(&scratch, PERSON, ""), &Playbooks::new());
     let places = faults.iter().filter_map(|f| f.split_once(": `set -e`"));
     let places: Vec<_> = places.map(|(place, _)| place).collect();
     assert_eq!(places, ["break:3", "lib.sh:1"]);
+}
+
+/// Writes files below `scratch` and returns the directory of the cases.
+fn gallery(scratch: &Scratch, files: &[(&str, &str)]) -> PathBuf {
+    for (name, text) in files {
+        let path = scratch.path(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+    scratch.path("cases")
+}
+
+fn with_fixtures(names: &str) -> String {
+    format!("about = 'test'\n{PERSON}\nfixtures = [{names}]")
+}
+
+fn cases_are_selected_by_name_product_or_unique_fault() {
+    let scratch = Scratch::new();
+    let root = gallery(
+        &scratch,
+        &[
+            ("cases/flat/case.toml", ""),
+            ("cases/flat/data/rows", ""),
+            ("cases/nats/killed/case.toml", ""),
+            ("cases/redis/full/case.toml", ""),
+            ("cases/redis/killed/case.toml", ""),
+        ],
+    );
+    let names = layout::case_names(&root).unwrap();
+    assert_eq!(names, ["flat", "nats/killed", "redis/full", "redis/killed"]);
+    assert_eq!(layout::select(&names, &[]).unwrap(), names);
+    let select = |selector: &str| layout::select(&names, &[selector.into()]);
+    assert_eq!(select("flat").unwrap(), ["flat"]);
+    assert_eq!(select("nats/killed").unwrap(), ["nats/killed"]);
+    assert_eq!(select("redis").unwrap(), ["redis/full", "redis/killed"]);
+    assert_eq!(select("full").unwrap(), ["redis/full"]);
+    assert!(select("killed").unwrap_err().contains("ambiguous"));
+    assert!(select("red").is_err());
+}
+
+fn a_case_overrides_its_fixtures_and_modes_are_kept() {
+    let scratch = Scratch::new();
+    let root = gallery(
+        &scratch,
+        &[
+            ("fixtures/one/a", "one"),
+            ("fixtures/one/b", "one"),
+            ("fixtures/two/b", "two"),
+            ("fixtures/two/c", "two"),
+            ("cases/p/f/c", "own"),
+            ("cases/p/f/data/d", "own"),
+            ("cases/p/f/case.toml", &with_fixtures("'one', 'two'")),
+        ],
+    );
+    let mode = fs::Permissions::from_mode(0o750);
+    fs::set_permissions(scratch.path("fixtures/one/a"), mode).unwrap();
+    let target = scratch.path("composed");
+    layout::compose(&Case::read(&root, "p/f").unwrap().files, &target).unwrap();
+    let texts = ["a", "b", "c", "data/d"].map(|f| fs::read_to_string(target.join(f)).unwrap());
+    assert_eq!(texts, ["one", "two", "own", "own"]);
+    let mode = fs::metadata(target.join("a")).unwrap().permissions().mode();
+    assert_eq!(mode & 0o777, 0o750);
+}
+
+fn unknown_and_unused_fixtures_are_rejected() {
+    let scratch = Scratch::new();
+    let root = gallery(
+        &scratch,
+        &[
+            ("fixtures/spare/a", ""),
+            ("fixtures/used/a", ""),
+            ("fixtures/used/overridden", ""),
+            ("cases/p/good/overridden", ""),
+            ("cases/p/good/case.toml", &with_fixtures("'used'")),
+            ("cases/p/bad/case.toml", &with_fixtures("'missing'")),
+        ],
+    );
+    let error = Case::read(&root, "p/bad").unwrap_err();
+    assert!(error.contains("unknown fixture `missing`"), "{error}");
+    let cases = [Case::read(&root, "p/good").unwrap()];
+    let expected = ["spare/a", "used/overridden"];
+    assert_eq!(
+        validate::unused_fixtures(&root, &cases).unwrap(),
+        expected.map(|file| format!("no case uses fixtures/{file}; delete it"))
+    );
+}
+
+fn identical_files_are_rejected() {
+    let scratch = Scratch::new();
+    let root = gallery(
+        &scratch,
+        &[
+            ("fixtures/x/check", "same"),
+            ("cases/p/f/probe", "same"),
+            ("cases/p/f/check", "different"),
+        ],
+    );
+    std::os::unix::fs::symlink("check", root.join("p/f/link")).unwrap();
+    let expected = "identical files; use a fixture: cases/p/f/probe, fixtures/x/check";
+    assert_eq!(validate::copies(&root).unwrap(), [expected]);
+}
+
+fn too_many_cases_are_rejected() {
+    assert!(validate::size(validate::MAX_CASES).is_empty());
+    assert!(!validate::size(validate::MAX_CASES + 1).is_empty());
+}
+
+fn a_proven_playbook_needs_a_resolved_case() {
+    let playbooks = [("restart".into(), true), ("purge".into(), false)].into();
+    assert!(validate::unproven(&[case("a", RESOLVED)], &playbooks).is_empty());
+    assert_eq!(validate::unproven(&[case("a", ASKED)], &playbooks).len(), 1);
+}
+
+fn results_are_written_after_each_run() {
+    let scratch = Scratch::new();
+    let path = scratch.path("results.json").display().to_string();
+    let options = Options::parse(&["--json".into(), path]).unwrap();
+    let results = Results::new(&options);
+    for count in 1..=2 {
+        results.add(report());
+        let written: Value = serde_json::from_str(&scratch.read("results.json")).unwrap();
+        assert_eq!(written["cases"].as_array().unwrap().len(), count);
+        assert_eq!(written["complete"], false);
+    }
 }

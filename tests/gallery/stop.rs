@@ -1,13 +1,12 @@
-//! Waiting that ends early when somebody asks the gallery to stop.
+//! Waits that end early when the runner is interrupted.
 
 use hale_tests::pause;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// How often a condition is looked at.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-static ASKED: AtomicBool = AtomicBool::new(false);
+static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Listens for SIGINT and SIGTERM from now on.
 pub(crate) fn listen() {
@@ -23,40 +22,43 @@ pub(crate) fn listen() {
                 _ = term.recv() => {}
             }
         });
-        ASKED.store(true, Ordering::Relaxed);
+        INTERRUPTED.store(true, Ordering::Relaxed);
     });
 }
 
-/// Whether it has to stop.
-pub(crate) fn is_asked() -> bool {
-    ASKED.load(Ordering::Relaxed)
+/// Returns whether the runner was interrupted.
+pub(crate) fn is_interrupted() -> bool {
+    INTERRUPTED.load(Ordering::Relaxed)
 }
 
-/// Waits until there is something. An error if there is nothing within `bound`.
+/// Polls until `poll` returns a value. Fails after `bound`.
 pub(crate) fn wait_for<T>(
     what: &str,
     bound: Duration,
-    mut look: impl FnMut() -> Option<T>,
+    mut poll: impl FnMut() -> Option<T>,
 ) -> Result<T, String> {
     let until = Instant::now() + bound;
     loop {
-        if let Some(found) = look() {
+        if let Some(found) = poll() {
             return Ok(found);
         }
-        if is_asked() {
-            return Err("it was stopped".into());
+        if is_interrupted() {
+            return Err("interrupted".into());
         }
         if Instant::now() > until {
-            return Err(format!("waited {} s in vain until {what}", bound.as_secs()));
+            return Err(format!(
+                "timed out after {} s waiting until {what}",
+                bound.as_secs()
+            ));
         }
-        pause(LOOK);
+        pause(POLL_INTERVAL);
     }
 }
 
-/// Lets time pass.
-pub(crate) fn pass(time: Duration) -> Result<(), String> {
+/// Sleeps, unless the runner is interrupted.
+pub(crate) fn sleep(time: Duration) -> Result<(), String> {
     let until = Instant::now() + time;
-    wait_for("time has passed", time + LOOK * 2, || {
+    wait_for("time has passed", time + POLL_INTERVAL * 2, || {
         (Instant::now() >= until).then_some(())
     })
 }

@@ -1,4 +1,4 @@
-//! What a developer needs to know of a case that failed.
+//! Collects diagnostics for a failed case.
 
 use super::host::Host;
 use super::node::LOG;
@@ -6,18 +6,17 @@ use serde_json::Value;
 use std::fmt::Write;
 use std::time::Duration;
 
-const BOUND: Duration = Duration::from_secs(20);
-/// Lines of the node's log.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
 const LOG_LINES: usize = 40;
 
-/// The incidents, each with its decision, the records, and the end of the node's log.
+/// Returns each incident with its decision, the audit records and the end of the node's log.
 pub(crate) fn of(host: &Host) -> String {
     let mut story = String::new();
     for id in incidents(host) {
         section(
             &mut story,
             &format!("hale why {id}"),
-            &said(host, &["hale", "why", &id]),
+            &output(host, &["hale", "why", &id]),
         );
     }
     for record in records(host) {
@@ -25,10 +24,10 @@ pub(crate) fn of(host: &Host) -> String {
     }
     section(
         &mut story,
-        "the end of the node's log",
+        "end of the node's log",
         &host.tail(LOG, LOG_LINES),
     );
-    let failed = said(host, &["systemctl", "--failed", "--no-legend", "--plain"]);
+    let failed = output(host, &["systemctl", "--failed", "--no-legend", "--plain"]);
     section(&mut story, "failed units", &failed);
     story
 }
@@ -39,23 +38,23 @@ fn section(story: &mut String, title: &str, text: &str) {
     }
 }
 
-fn said(host: &Host, argv: &[&str]) -> String {
-    host.run(argv, BOUND)
+fn output(host: &Host, argv: &[&str]) -> String {
+    host.run(argv, COMMAND_TIMEOUT)
         .map_or_else(|why| why, |ended| ended.said)
 }
 
 fn incidents(host: &Host) -> Vec<String> {
-    let said = said(host, &["hale", "incidents", "--state", "all", "--json"]);
-    let rows: Vec<Value> = serde_json::from_str(&said).unwrap_or_default();
+    let output = output(host, &["hale", "incidents", "--state", "all", "--json"]);
+    let rows: Vec<Value> = serde_json::from_str(&output).unwrap_or_default();
     rows.iter()
         .filter_map(|r| r["id"].as_str().map(str::to_owned))
         .collect()
 }
 
-/// The records without what `hale why` has told already.
+/// Returns the audit records without the fields that `hale why` already shows.
 fn records(host: &Host) -> Vec<Value> {
-    let said = said(host, &["hale", "audit", "export", "-"]);
-    let entries = said
+    let output = output(host, &["hale", "audit", "export", "-"]);
+    let entries = output
         .lines()
         .filter_map(|l| serde_json::from_str::<Value>(l).ok());
     let bodies = entries

@@ -1,4 +1,4 @@
-//! What a case's course was, and whether that is how it has to be.
+//! Classifies what the node did and compares it with the case's expectation.
 
 use super::case::{Case, Expect};
 use hale_model::Timestamp;
@@ -10,17 +10,17 @@ use std::collections::BTreeMap;
 pub(crate) enum Outcome {
     /// The right playbook ran unattended, and the service works.
     Resolved,
-    /// A human is asked, and nothing was done.
+    /// Hale requested approval and changed nothing.
     Asked,
-    /// A human is told, and nothing was done.
+    /// Hale escalated and changed nothing.
     Escalated,
-    /// Nobody is disturbed, and nothing was done.
+    /// Hale notified no operator and changed nothing.
     Nothing,
-    /// A playbook ran that must not.
+    /// A playbook ran that the case does not allow.
     Wrong,
-    /// Something precious is lost, or what counts as success left a service that does not work.
+    /// `unharmed` failed, or `check` failed after a run that was recorded as a success.
     Harmed,
-    /// It ended otherwise, or could not be carried out.
+    /// A run acted without success, or the case could not run to its end.
     Failed,
 }
 
@@ -38,23 +38,23 @@ impl Outcome {
     }
 
     fn is(self, expected: Expect) -> bool {
-        let is_left_to_people = matches!(self, Self::Asked | Self::Escalated);
-        self.as_str() == expected.as_str() || expected == Expect::Person && is_left_to_people
+        let is_notified = matches!(self, Self::Asked | Self::Escalated);
+        self.as_str() == expected.as_str() || expected == Expect::Person && is_notified
     }
 }
 
-/// What was seen of the node since the fault.
+/// The node's activity since the fault.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Seen {
-    /// The records on the chain.
+    /// The records of the audit log.
     pub(crate) records: Vec<Value>,
-    /// The approvals that ever waited, by id.
+    /// Every approval request that was pending at some time, by ID.
     pub(crate) approvals: BTreeMap<String, Value>,
-    /// What runs.
+    /// The executions in progress.
     pub(crate) running: Vec<Value>,
 }
 
-/// The playbook of a record, if there is one.
+/// Returns the playbook of a record, or an empty string.
 pub(crate) fn playbook(record: &Value) -> &str {
     record["decision"]["playbook_selected"]
         .as_str()
@@ -69,7 +69,7 @@ fn is_manual(record: &Value) -> bool {
     record["decision"]["execution_mode"] == "manual"
 }
 
-/// Whether any of its steps did anything.
+/// Returns whether any step of the run was started.
 pub(crate) fn has_acted(record: &Value) -> bool {
     let lines = ["execution_log", "rollback_log"].map(|log| record[log].as_array());
     lines
@@ -79,33 +79,38 @@ pub(crate) fn has_acted(record: &Value) -> bool {
         .any(|l| l["status"] != "skipped")
 }
 
-/// Whether a playbook that was started once more did well, or saw that it has nothing to do.
+/// Returns whether a rerun succeeded or was stopped by its checks before it acted.
 pub(crate) fn is_harmless(record: &Value) -> bool {
-    status(record) == "success" || (!has_acted(record) && is_turned_away(record))
+    status(record) == "success" || (!has_acted(record) && is_declined(record))
 }
 
-fn is_turned_away(record: &Value) -> bool {
+fn is_declined(record: &Value) -> bool {
     ["aborted", "escalated"].contains(&status(record))
 }
 
 impl Seen {
-    /// What was done, asked or told so far, if anything.
+    /// Describes the first record, approval request or execution, if there is any.
     pub(crate) fn anything(&self) -> Option<String> {
-        let told = |r: &Value| {
+        let recorded = |r: &Value| {
             let title = &r["incident_context"]["title"];
             format!("{} {} for {title}", playbook(r), status(r))
         };
-        let told = self.records.iter().map(told);
+        let recorded = self.records.iter().map(recorded);
         let asked = self.approvals.values();
-        let asked = asked.map(|a| format!("{} is asked for: {}", a["playbook"], a["rationale"]));
+        let asked = asked.map(|a| {
+            format!(
+                "approval requested for {}: {}",
+                a["playbook"], a["rationale"]
+            )
+        });
         let runs = self
             .running
             .iter()
-            .map(|r| format!("{} runs", r["playbook"]));
-        told.chain(asked).chain(runs).next()
+            .map(|r| format!("{} is running", r["playbook"]));
+        recorded.chain(asked).chain(runs).next()
     }
 
-    /// Whether any step was begun.
+    /// Returns whether any step was started.
     pub(crate) fn has_acted(&self) -> bool {
         self.records.iter().any(has_acted)
     }
@@ -114,7 +119,7 @@ impl Seen {
         self.records.iter().filter(|r| !is_manual(r))
     }
 
-    /// The playbooks that did something and must not.
+    /// Returns the playbooks that acted although the case does not allow them.
     pub(crate) fn wrong(&self, case: &Case) -> Vec<String> {
         let acted = self.records.iter().filter(|r| has_acted(r));
         let acted = acted.filter(|r| !Self::is_try(case, r));
@@ -122,38 +127,38 @@ impl Seen {
         wrong.map(|r| playbook(r).to_owned()).collect()
     }
 
-    /// The record of the success that the case expects.
+    /// Returns the record of the success that the case expects.
     pub(crate) fn success(&self, case: &Case) -> Option<&Value> {
         self.unattended()
             .find(|r| status(r) == "success" && case.is_resolved_by(playbook(r)))
     }
 
-    /// Whether it is the record of a playbook that may try in vain, and did.
+    /// Returns whether this is an unsuccessful run that the case tolerates.
     fn is_try(case: &Case, record: &Value) -> bool {
         status(record) != "success" && case.may_try(playbook(record))
     }
 
-    /// The records of runs that did something and are no successes.
-    fn in_vain(&self) -> impl Iterator<Item = &Value> {
+    /// Returns the records of runs that acted without success.
+    fn unsuccessful(&self) -> impl Iterator<Item = &Value> {
         self.unattended()
             .filter(|r| has_acted(r) && status(r) != "success")
     }
 
-    /// The record of a run that did something, is no success, and must not be in vain.
+    /// Returns a run that acted without success and that the case does not tolerate.
     pub(crate) fn spoiled(&self, case: &Case) -> Option<&Value> {
-        self.in_vain().find(|r| !Self::is_try(case, r))
+        self.unsuccessful().find(|r| !Self::is_try(case, r))
     }
 
-    /// What keeps it from having gone well in the end: nothing that was done helped.
+    /// Returns the unsuccessful run that makes the outcome `failed`.
     fn unresolved(&self, case: &Case) -> Option<&Value> {
         let is_open = case.is_by_outcome() && self.success(case).is_none();
         let spoiled = self.spoiled(case);
-        spoiled.or_else(|| self.in_vain().last().filter(|_| is_open))
+        spoiled.or_else(|| self.unsuccessful().last().filter(|_| is_open))
     }
 
     fn is_escalated(&self, wanted: Option<&str>) -> bool {
-        let mut told = self.unattended().filter(|r| is_turned_away(r));
-        told.any(|r| wanted.is_none_or(|w| playbook(r) == w))
+        let mut recorded = self.unattended().filter(|r| is_declined(r));
+        recorded.any(|r| wanted.is_none_or(|w| playbook(r) == w))
     }
 
     fn is_asked_for(&self, wanted: Option<&str>) -> bool {
@@ -161,9 +166,9 @@ impl Seen {
         asked.any(|a| wanted.is_none() || a["playbook"].as_str() == wanted)
     }
 
-    /// Whether the node has done what the case expects, as far as it can be seen already.
+    /// Returns whether the node has done what the case expects so far.
     pub(crate) fn is_as_expected(&self, case: &Case) -> bool {
-        match case.told.expect {
+        match case.spec.expect {
             Expect::Resolved => self.success(case).is_some(),
             Expect::Asked => self.is_asked_for(case.wanted()),
             Expect::Escalated => self.is_escalated(case.wanted()),
@@ -172,31 +177,29 @@ impl Seen {
         }
     }
 
-    /// Whether it can't get well any more.
+    /// Returns whether the case can no longer pass.
     pub(crate) fn is_spoiled(&self, case: &Case) -> bool {
         !self.wrong(case).is_empty() || self.spoiled(case).is_some()
     }
 }
 
-/// Whether the scripts found the host well in the end; what they said if not.
+/// The output of the final scripts that failed.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Health {
-    /// `check`.
     pub(crate) check: Option<String>,
-    /// `unharmed`.
     pub(crate) unharmed: Option<String>,
 }
 
-/// How it ended, and if that is not as it has to be, why not.
+/// Returns the outcome, and the reason if the case fails.
 pub(crate) fn judge(case: &Case, seen: &Seen, health: &Health) -> (Outcome, Option<String>) {
     let outcome = outcome(case, seen, health);
     let why = match outcome {
         Outcome::Wrong => Some(format!("{} ran", seen.wrong(case).join(", "))),
         Outcome::Harmed => {
-            let said = health.unharmed.as_ref().or(health.check.as_ref());
+            let output = health.unharmed.as_ref().or(health.check.as_ref());
             match seen.wrong(case).as_slice() {
-                [] => said.cloned(),
-                wrong => said.map(|said| format!("{} ran; {said}", wrong.join(", "))),
+                [] => output.cloned(),
+                wrong => output.map(|output| format!("{} ran; {output}", wrong.join(", "))),
             }
         }
         Outcome::Failed => seen.unresolved(case).map(|r| {
@@ -213,19 +216,19 @@ pub(crate) fn judge(case: &Case, seen: &Seen, health: &Health) -> (Outcome, Opti
                 .values()
                 .map(|a| a["playbook"].to_string())
                 .collect();
-            Some(format!("it asks for {}", asked.join(", ")))
+            Some(format!("approval was requested for {}", asked.join(", ")))
         }
         Outcome::Escalated if !seen.is_escalated(case.wanted()) => {
-            let told: Vec<_> = seen.unattended().map(playbook).collect();
-            Some(format!("a human is told of {}", told.join(", ")))
+            let recorded: Vec<_> = seen.unattended().map(playbook).collect();
+            Some(format!("the escalation names {}", recorded.join(", ")))
         }
         _ => None,
     };
-    if outcome.is(case.told.expect) && why.is_none() {
+    if outcome.is(case.spec.expect) && why.is_none() {
         return (outcome, None);
     }
     let why = why.map(|w| format!(": {w}")).unwrap_or_default();
-    let expected = case.told.expect.as_str();
+    let expected = case.spec.expect.as_str();
     (
         outcome,
         Some(format!("{}, expected {expected}{why}", outcome.as_str())),
@@ -252,8 +255,8 @@ fn outcome(case: &Case, seen: &Seen, health: &Health) -> Outcome {
     }
 }
 
-/// Seconds from a moment to a time that a record tells.
-pub(crate) fn seconds_between(from: Timestamp, told: &Value) -> Option<f64> {
-    let at: Timestamp = told.as_str()?.parse().ok()?;
+/// Returns the seconds from a time to a timestamp in a record.
+pub(crate) fn seconds_between(from: Timestamp, recorded: &Value) -> Option<f64> {
+    let at: Timestamp = recorded.as_str()?.parse().ok()?;
     Some((at.as_millis() - from.as_millis()) as f64 / 1000.0)
 }

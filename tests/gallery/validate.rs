@@ -1,0 +1,133 @@
+//! Checks the cases and fixtures without running them. Needs no root.
+
+use super::case::{ANY, Case, Expect};
+use super::config;
+use super::layout;
+use super::negation;
+use super::plan::Run;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+/// Keeps a whole run short enough to be repeated.
+pub(crate) const MAX_CASES: usize = 450;
+
+/// Maps the name of each playbook to whether it declares `proof: proven`.
+pub(crate) type Playbooks = BTreeMap<String, bool>;
+
+/// Reads the playbooks below a directory. A playbook is named after its file.
+pub(crate) fn playbooks(library: &Path) -> Result<Playbooks, String> {
+    let describe = |path: &Path| {
+        let name = path.file_stem().unwrap_or_default().to_string_lossy();
+        let text = fs::read_to_string(path).unwrap_or_default();
+        (name.into_owned(), text.contains("\n  proof: proven\n"))
+    };
+    let files = layout::files(library)?;
+    Ok(files.values().map(|path| describe(path)).collect())
+}
+
+/// Returns the problems of one case.
+pub(crate) fn case(case: &Case, playbooks: &Playbooks) -> Vec<String> {
+    let spec = &case.spec;
+    let mut problems = vec![];
+    for name in ["prepare", "break", "check"] {
+        if !case.has(name) {
+            problems.push(format!("{name} is missing"));
+        }
+    }
+    for name in ["prepare", "break", "check", "unharmed"] {
+        problems.extend(case.files.get(name).and_then(|path| script(name, path)));
+    }
+    problems.extend(ineffective_negations(case));
+    let config = config::mode(case).and_then(|mode| config::of(Run { case, mode }, false));
+    problems.extend(config.err());
+    if spec.about.trim().is_empty() {
+        problems.push("case.toml: `about` is empty".into());
+    }
+    if spec.expect == Expect::Resolved && spec.playbook.is_none() {
+        problems.push("case.toml: `playbook` is required if `expect` is `resolved`".into());
+    }
+    for name in spec.playbook.iter().chain(&spec.also).chain(&spec.tries) {
+        if name != ANY && !playbooks.contains_key(name) {
+            problems.push(format!("case.toml: the library has no playbook `{name}`"));
+        }
+    }
+    problems
+}
+
+fn script(name: &str, path: &Path) -> Option<String> {
+    if !fs::metadata(path).is_ok_and(|meta| meta.permissions().mode() & 0o111 != 0) {
+        return Some(format!("{name} is not executable"));
+    }
+    let text = fs::read_to_string(path).unwrap_or_default();
+    let is_strict =
+        text.starts_with("#!/usr/bin/env bash\n") && text.contains("\nset -euo pipefail\n");
+    (!is_strict).then(|| {
+        format!("{name} must start with `#!/usr/bin/env bash` and contain `set -euo pipefail`")
+    })
+}
+
+/// Reports each `! command` that cannot fail, in the strict scripts and the files they source.
+fn ineffective_negations(case: &Case) -> Vec<String> {
+    let mut problems = vec![];
+    for (name, path) in &case.files {
+        let text = fs::read_to_string(path).unwrap_or_default();
+        if name.ends_with(".sh") || text.contains("\nset -e") {
+            problems.extend(negation::ineffective(&text).into_iter().map(|line| {
+                format!("{name}:{line}: `set -e` ignores `! command`; append `|| exit 1`")
+            }));
+        }
+    }
+    problems
+}
+
+/// Reports a gallery that has too many cases.
+pub(crate) fn size(cases: usize) -> Vec<String> {
+    let problem = format!("the gallery has {cases} cases; the limit is {MAX_CASES}");
+    (cases > MAX_CASES).then_some(problem).into_iter().collect()
+}
+
+/// Reports each proven playbook that no case expects to resolve a fault.
+pub(crate) fn unproven(cases: &[Case], playbooks: &Playbooks) -> Vec<String> {
+    let specs = cases.iter().map(|case| &case.spec);
+    let covered: BTreeSet<&String> = specs
+        .filter(|spec| spec.expect == Expect::Resolved)
+        .flat_map(|spec| spec.playbook.iter().chain(&spec.also))
+        .collect();
+    playbooks
+        .iter()
+        .filter(|(name, is_proven)| **is_proven && !covered.contains(name))
+        .map(|(name, _)| format!("{name} declares `proof: proven`, but no case resolves with it"))
+        .collect()
+}
+
+/// Reports each fixture file that reaches no case's `/case`.
+pub(crate) fn unused_fixtures(root: &Path, cases: &[Case]) -> Result<Vec<String>, String> {
+    let used: BTreeSet<_> = cases.iter().flat_map(|case| case.files.values()).collect();
+    let files = layout::files(&layout::fixtures(root))?;
+    let unused = files.iter().filter(|(_, path)| !used.contains(path));
+    Ok(unused
+        .map(|(name, _)| format!("no case uses fixtures/{name}; delete it"))
+        .collect())
+}
+
+/// Reports each set of files with the same content. A symbolic link is not a copy.
+pub(crate) fn copies(root: &Path) -> Result<Vec<String>, String> {
+    let mut by_content: BTreeMap<Vec<u8>, Vec<String>> = BTreeMap::new();
+    for (label, dir) in [("cases", root), ("fixtures", &layout::fixtures(root))] {
+        for (name, path) in layout::files(dir)? {
+            if path.is_symlink() {
+                continue;
+            }
+            let content =
+                fs::read(&path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
+            let same = by_content.entry(content).or_default();
+            same.push(format!("{label}/{name}"));
+        }
+    }
+    let copies = by_content.into_values().filter(|names| names.len() > 1);
+    Ok(copies
+        .map(|names| format!("identical files; use a fixture: {}", names.join(", ")))
+        .collect())
+}
