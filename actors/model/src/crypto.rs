@@ -1,8 +1,8 @@
 //! Keys, signatures and digests. A node's Ed25519 public key is its identity everywhere.
 
-mod together;
+mod batch_verify;
 
-pub use together::{Claim, all_hold};
+pub use batch_verify::{Claim, all_hold};
 
 use crate::bytes;
 use ed25519_dalek::{Signer, SigningKey, Verifier, VerifyingKey};

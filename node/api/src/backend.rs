@@ -1,14 +1,14 @@
 //! What the node answers with. The API knows this trait and nothing of the actors behind it.
 
-use crate::ask::{
+use crate::events::Feed;
+use crate::metrics::Family;
+use crate::problem::Problem;
+use crate::request::{
     AnswerRequest, BaselineQuery, ByRequest, CloseNoteRequest, Consistency, CreateTokenRequest,
     EntryQuery, ExcludeRequest, FreezeRequest, IncidentQuery, MemberName, RemoveRequest,
     RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest, TransferRequest,
 };
-use crate::events::Feed;
-use crate::metrics::Family;
-use crate::problem::Problem;
-use crate::view::{
+use crate::response::{
     BudgetView, EntryPage, Excluded, ExecutionView, FindingView, FreezeState, Gathered, HostView,
     IncidentRow, IncidentView, LeaderView, MemberView, NewToken, PlaybookRow, PlaybookView,
     Readiness, RunView, SeriesView, StartedWindow, States, Status, TokenView, Verification,

@@ -1,12 +1,12 @@
 //! One request on its way through: admitted, limited, handed to its handler, answered.
 
-use crate::ask::{Checked, Consistency};
 use crate::backend::Backend;
 use crate::guard::Door;
 use crate::meter::Meter;
 use crate::problem::{Code, Problem};
+use crate::request::{Checked, Consistency};
+use crate::response::{ErrorBody, ErrorView};
 use crate::routes::{Access, Pace, Route, ValueKind};
-use crate::view::{ErrorBody, ErrorView};
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, RawPathParamsRejection};
 use axum::extract::{FromRequest, Query, RawPathParams, Request};

@@ -6,14 +6,14 @@ mod maintenance;
 pub(crate) use cluster::*;
 pub(crate) use maintenance::*;
 
-use crate::ask::{
+use crate::call::Call;
+use crate::problem::{Code, Problem};
+use crate::request::{
     AnswerRequest, BaselineQuery, EntryQuery, ExcludeRequest, FreezeRequest, IncidentFilter,
     IncidentQuery, RunRequest, StatesRequest,
 };
-use crate::call::Call;
-use crate::problem::{Code, Problem};
+use crate::response::{ApprovalView, EntryView, LeaseView, SharedLeaseView};
 use crate::server::stopped;
-use crate::view::{ApprovalView, EntryView, LeaseView, SharedLeaseView};
 use crate::{metrics as prometheus, openapi as document, page as html, stream};
 use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};

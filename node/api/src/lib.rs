@@ -4,7 +4,6 @@
 //! [`routes`] is the one table of what there is: the router, the check of query parameters and
 //! the OpenAPI document are all made of it, so they can't tell different stories.
 
-mod ask;
 mod backend;
 mod call;
 mod events;
@@ -16,25 +15,25 @@ pub mod metrics;
 mod openapi;
 mod page;
 mod problem;
+mod request;
+mod response;
 pub mod routes;
 mod server;
 mod stream;
-mod view;
 
-pub use ask::{
-    AnswerRequest, BaselineQuery, ByRequest, CloseNoteRequest, Consistency, CreateTokenRequest,
-    EntryQuery, ExcludeRequest, FreezeRequest, IncidentFilter, IncidentQuery, MAX_BUDGET,
-    MAX_STATES, MAX_TOKEN_SECONDS, MAX_TOKEN_USES, MemberName, RemoveRequest, RunRequest,
-    SetBudgetRequest, StartWindowRequest, StatesRequest, TransferRequest,
-};
 pub use backend::{Backend, Reply};
 pub use events::Feed;
 pub use guard::Token;
 pub use internal::{Internal, InternalAnswer, InternalStream, MAX_PIECE_BYTES};
 pub use openapi::document as openapi_document;
 pub use problem::{Code, Problem};
-pub use server::{ApiConfig, Server, ServerError, bind};
-pub use view::{
+pub use request::{
+    AnswerRequest, BaselineQuery, ByRequest, CloseNoteRequest, Consistency, CreateTokenRequest,
+    EntryQuery, ExcludeRequest, FreezeRequest, IncidentFilter, IncidentQuery, MAX_BUDGET,
+    MAX_STATES, MAX_TOKEN_SECONDS, MAX_TOKEN_USES, MemberName, RemoveRequest, RunRequest,
+    SetBudgetRequest, StartWindowRequest, StatesRequest, TransferRequest,
+};
+pub use response::{
     ApprovalView, BudgetLimitView, BudgetView, ChainProblem, EntryPage, EntryView, EpisodeView,
     ErrorBody, ErrorView, Excluded, ExecutionView, ExplanationView, FindingView, FreezeState,
     Gathered, HostView, IncidentRow, IncidentView, LeaderView, LeaseView, LedgerStatus,
@@ -42,3 +41,4 @@ pub use view::{
     Readiness, RunView, Seat, SeriesView, ServiceLevel, SharedLeaseView, StartedWindow, StateView,
     States, Status, TokenState, TokenView, Verification, VoterView, VotersView, WaitView, Why,
 };
+pub use server::{ApiConfig, Server, ServerError, bind};

@@ -9,8 +9,8 @@ use std::sync::Once;
 mod fake;
 #[path = "../../../node/api/tests/http/hostile.rs"]
 mod hostile;
-#[path = "../../../node/api/tests/http/nouns.rs"]
-mod nouns;
+#[path = "../../../node/api/tests/http/fixtures.rs"]
+mod fixtures;
 
 /// All of them.
 pub fn parsers() -> impl Iterator<Item = &'static Parser> {

@@ -1,10 +1,10 @@
 //! What the cluster's routes do.
 
 use super::{Answered, fed, place, typed};
-use crate::ask::{
+use crate::call::Call;
+use crate::request::{
     ByRequest, CreateTokenRequest, RemoveRequest, SetBudgetRequest, TransferRequest, named,
 };
-use crate::call::Call;
 use serde_json::json;
 
 pub(crate) async fn members(c: Call) -> Answered {

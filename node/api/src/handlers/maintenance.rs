@@ -1,8 +1,8 @@
 //! Handlers of the maintenance window routes.
 
 use super::Answered;
-use crate::ask::named;
 use crate::call::Call;
+use crate::request::named;
 use serde_json::json;
 
 pub(crate) async fn windows(c: Call) -> Answered {

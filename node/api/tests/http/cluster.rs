@@ -113,7 +113,7 @@ async fn a_backup_comes_as_bytes_and_does_not_look_whole_when_it_breaks_off() {
 
 #[tokio::test]
 async fn a_token_s_secret_is_not_in_a_log() {
-    let told = format!("{:?}", crate::nouns::new_token());
+    let told = format!("{:?}", crate::fixtures::new_token());
     assert!(
         told.contains("tok_1") && !told.contains("a-secret"),
         "{told}"

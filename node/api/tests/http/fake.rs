@@ -1,6 +1,6 @@
 //! A backend that knows one of each.
 
-use crate::nouns::*;
+use crate::fixtures::*;
 use hale_api::metrics::Family;
 use hale_api::*;
 use hale_model::chain::Entry;

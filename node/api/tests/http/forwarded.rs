@@ -1,7 +1,7 @@
 //! Requests that another member forwarded.
 
 use crate::fake::Fake;
-use crate::nouns::happening;
+use crate::fixtures::happening;
 use hale_api::{Internal, InternalAnswer, MAX_PIECE_BYTES};
 use serde_json::Value;
 use std::sync::Arc;

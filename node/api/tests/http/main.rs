@@ -5,15 +5,15 @@
 mod client;
 mod cluster;
 mod fake;
+mod fixtures;
 mod forwarded;
 mod hostile;
 mod hostile_tests;
-mod nouns;
 mod schema;
 mod streams;
 
 use client::{Answer, TOKEN, node};
-use nouns::{happening, incident_id};
+use fixtures::{happening, incident_id};
 use serde_json::{Value, json};
 use std::sync::atomic::Ordering;
 

@@ -1,7 +1,7 @@
 //! Answers that come piece by piece.
 
 use crate::client::{Node, TOKEN, node};
-use crate::nouns::happening;
+use crate::fixtures::happening;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};

@@ -2,7 +2,7 @@
 
 use super::{Checked, MAX_REASON_BYTES, one_line, person};
 use crate::problem::{Code, Problem};
-use crate::view::{BudgetLimitView, MemberView};
+use crate::response::{BudgetLimitView, MemberView};
 use hale_model::id::InvalidId;
 use hale_model::{HostName, ServiceName};
 use serde::{Deserialize, Serialize};
@@ -246,7 +246,7 @@ impl Checked for SetBudgetRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::{MemberState, Seat};
+    use crate::response::{MemberState, Seat};
     use hale_model::NodeId;
 
     fn member(key: u8, host: &str, removed: bool) -> MemberView {
