@@ -32,7 +32,10 @@ const HOMES: &[(&str, &[&str])] = &[
         &["actors/model/src/canonical.rs"],
     ),
     ("ed25519_dalek", &["actors/model/src/crypto.rs"]),
-    ("curve25519_dalek", &["actors/model/src/crypto/batch_verify.rs"]),
+    (
+        "curve25519_dalek",
+        &["actors/model/src/crypto/batch_verify.rs"],
+    ),
     (
         "sha2",
         &["actors/model/src/crypto.rs", "actors/model/src/crypto/"],

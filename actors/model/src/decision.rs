@@ -1,26 +1,30 @@
-//! Which playbook, how sure, and who may start it.
+//! The result of matching an incident to playbooks: candidates, confidence, gates and route.
 
 use crate::id::{Fence, IncidentId, PlaybookName};
+use crate::schema::Optional;
 use crate::time::Timestamp;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// Who may start the playbook.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// The automation level for an incident.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Route {
-    /// A human has to find out: nothing fits well enough.
+    /// Escalate to an operator; no playbook matches well enough.
     Escalate,
-    /// A human has to agree first.
+    /// Request approval before running the playbook.
     Ask,
-    /// Hale starts it alone.
+    /// Run the playbook unattended.
     Execute,
 }
 
 impl Route {
-    /// As text: `escalate`, `ask`, `execute`.
+    /// Returns the serialized name.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Escalate => "escalate",
@@ -30,62 +34,64 @@ impl Route {
     }
 }
 
-/// A playbook and how well it fits.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A candidate playbook and its score.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Match {
-    /// Which playbook.
+    /// The playbook's name.
     pub playbook: PlaybookName,
-    /// Its semantic version.
+    /// The playbook's semantic version.
     pub version: String,
-    /// How well it fits, calibrated: the probability that it is the right one.
+    /// The calibrated probability that this is the right playbook.
+    #[schemars(range(min = 0, max = 1))]
     pub similarity: f64,
-    /// What the similarity was made of, by name: `dense`, `lexical`, `metric`, `service`, …
+    /// The components of the similarity by name, such as `dense`, `lexical`, `metric` and
+    /// `service`.
     pub features: BTreeMap<String, f64>,
-    /// What its probes found on the host.
+    /// The results of the playbook's diagnostic probes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<Finding>,
 }
 
-/// What a look at the host found that tells whether a playbook fits.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The result of a diagnostic probe, which supports or contradicts a playbook.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ProbeFinding")]
 pub struct Finding {
     /// The probe's name.
     pub probe: String,
-    /// Whether it found what the playbook is for; none if it could not find out.
+    /// The probe result: whether the playbook's condition is present. Null if inconclusive.
     pub found: Option<bool>,
-    /// Whether it all but settles it.
+    /// Whether the result is close to conclusive.
     pub is_strong: bool,
-    /// Whether it keeps the playbook from running here at all.
+    /// Whether the result prevents the playbook from running on this host.
     #[serde(default)]
     pub rules_out: bool,
-    /// Whether it could not find out because its time ran out.
+    /// Whether the probe was inconclusive because it timed out.
     #[serde(default)]
     pub timed_out: bool,
-    /// What was seen, for people.
+    /// The probe output.
     pub saw: String,
-    /// How long it took, in milliseconds.
+    /// The probe's duration in milliseconds.
     pub took_ms: u64,
 }
 
-/// What the probes of some playbooks found.
+/// The probe results of several playbooks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Diagnosis {
-    /// By playbook.
+    /// The results by playbook.
     pub found: Vec<(PlaybookName, Vec<Finding>)>,
-    /// Under what they looked; none if none of them looked.
+    /// The shared lease under which the probes ran; `None` if no probe ran.
     pub share: Option<Share>,
 }
 
-/// What was found so far, and whose probes have not answered yet: one entry for each of them.
+/// Takes the results so far and the playbook of each pending probe.
 type IsEnough = dyn Fn(&[(PlaybookName, Vec<Finding>)], &[PlaybookName]) -> bool + Send + Sync;
 
-/// Tells of what some probes have found whether the others have to be waited for.
+/// Decides from partial probe results whether the pending probes can be skipped.
 #[derive(Clone)]
 pub struct EarlyStop(Arc<IsEnough>);
 
 impl EarlyStop {
-    /// As `is_enough` says; it is given what was found so far, and the playbook of each probe that
-    /// has not answered.
+    /// Wraps a predicate that takes the results so far and the playbook of each pending probe.
     pub fn new(
         is_enough: impl Fn(&[(PlaybookName, Vec<Finding>)], &[PlaybookName]) -> bool
         + Send
@@ -95,7 +101,7 @@ impl EarlyStop {
         Self(Arc::new(is_enough))
     }
 
-    /// Whether nobody has to wait for the others.
+    /// Returns whether the pending probes can be skipped.
     pub fn is_enough(&self, found: &[(PlaybookName, Vec<Finding>)], open: &[PlaybookName]) -> bool {
         (self.0)(found, open)
     }
@@ -107,13 +113,13 @@ impl fmt::Debug for EarlyStop {
     }
 }
 
-/// Whether others were kept from acting while probes looked; the later, the less is known.
+/// Whether executions were excluded while probes ran. A greater value is a weaker guarantee.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Share {
-    /// They were: a shared lease was held.
+    /// A shared lease was held.
     Held(Fence),
-    /// They were not, and why.
+    /// No lease was held, for this reason.
     Without(String),
 }
 
@@ -126,62 +132,68 @@ impl fmt::Display for Share {
     }
 }
 
-/// The parts of the confidence; they add up to `total`, clamped to 0..=1.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, Default)]
+/// The components of the confidence score.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema, Default)]
 pub struct Confidence {
     /// The best match's similarity.
     pub similarity: f64,
-    /// What verified outcomes of this playbook on this service add or take away.
+    /// The adjustment for verified outcomes of this playbook on this service.
     pub history: f64,
-    /// What a recurring incident adds: at most 0.02.
+    /// The bonus for a recurring incident, at most 0.02.
     pub recurrence: f64,
-    /// The sum, clamped.
+    /// The sum of the components, clamped to the range 0 to 1.
+    #[schemars(range(min = 0, max = 1))]
     pub total: f64,
 }
 
-/// One thing that had to hold, with its value and what it had to be.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A condition for automation, with its observed and required values.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Gate {
-    /// Its name: `confidence`, `idempotent`, `runner_up`, `frozen`.
+    /// The gate's name, such as `confidence`, `idempotent`, `runner_up` or `frozen`. `person` fails
+    /// if an escalation-only class matches better; `known_long_enough` passes once baseline warm-up
+    /// is complete.
     pub name: String,
-    /// Whether it let the incident pass to the next better route.
+    /// Whether the gate allows the next higher automation level.
     pub passed: bool,
-    /// The value that was seen.
+    /// The observed value.
     pub value: String,
-    /// What it had to be.
+    /// The required value.
     pub needed: String,
-    /// The change that would have flipped it.
+    /// The change that would reverse this gate's result.
     pub flip: String,
 }
 
-/// The chosen playbook with a calibrated confidence and a route.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// The chosen playbook with a calibrated confidence and an automation level.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(transform = Optional(&["read_by"]))]
 pub struct Decision {
-    /// For which incident.
+    /// The incident's ID.
     pub incident: IncidentId,
-    /// When.
+    /// The time of the decision.
     pub at: Timestamp,
-    /// The incident as text, as it was embedded.
+    /// The incident description that was used for matching.
     pub text: String,
-    /// Which model read it; and why not the one that was to, if so.
+    /// The model used for matching, and the reason if it replaced the configured embeddings
+    /// endpoint.
     #[serde(default)]
     pub read_by: String,
-    /// The best matches, best first, five at most.
+    /// The top-ranked candidates, best first.
+    #[schemars(length(max = 5))]
     pub matches: Vec<Match>,
-    /// The parts of the confidence in the first.
+    /// The confidence in the first candidate.
     pub confidence: Confidence,
-    /// Who may start it.
+    /// The automation level.
     pub route: Route,
-    /// Why, in a sentence.
+    /// The reason for the decision, in one sentence.
     pub rationale: String,
-    /// What had to hold.
+    /// The conditions that were evaluated.
     pub gates: Vec<Gate>,
-    /// Microseconds from the incident to this decision.
+    /// The time from the incident to this decision, in microseconds.
     pub took_us: u64,
 }
 
 impl Decision {
-    /// The playbook it is about, unless nothing fits at all.
+    /// Returns the best candidate, if there is one.
     pub fn chosen(&self) -> Option<&Match> {
         self.matches.first()
     }

@@ -1,4 +1,4 @@
-//! One run of a playbook: what is planned, what was done, how it ended.
+//! One run of a playbook: its plan, log and outcome.
 
 use crate::canonical::{self, NotCanonical};
 use crate::crypto::Digest;
@@ -7,49 +7,51 @@ use crate::id::{ExecutionId, Fence, HostName, IncidentId, PlaybookName, ServiceN
 use crate::incident::Incident;
 use crate::ledger::Scope;
 use crate::time::Timestamp;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Who started it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// How an execution was started.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", tag = "mode")]
+#[schemars(rename = "ExecutionMode")]
 pub enum Mode {
-    /// Hale alone.
+    /// Hale started it unattended.
     Autonomous,
-    /// A human agreed to Hale's proposal.
+    /// An operator approved Hale's proposal.
     Approved {
-        /// Who.
+        /// The operator's name.
         by: String,
     },
-    /// A human started it by hand.
+    /// An operator started it manually.
     Manual {
-        /// Who.
+        /// The operator's name.
         by: String,
     },
 }
 
-/// What is to be run, with every value settled. An approval is bound to its [`Plan::digest`].
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A playbook run with all values resolved. An approval is bound to the plan's digest.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Plan {
-    /// The run's id.
+    /// The execution's ID.
     pub execution: ExecutionId,
-    /// The incident it is for.
+    /// The incident's ID.
     pub incident: IncidentId,
-    /// Where.
+    /// The target host.
     pub host: HostName,
-    /// For which service.
+    /// The target service.
     pub service: Option<ServiceName>,
-    /// What is leased for it.
+    /// The scope of the lease that the run needs.
     pub scope: Scope,
-    /// Which playbook.
+    /// The playbook's name.
     pub playbook: PlaybookName,
-    /// Its version.
+    /// The playbook's version.
     pub version: String,
     /// The SHA-256 of the playbook's canonical form.
     pub playbook_digest: Digest,
-    /// The parameters, typed and settled; secrets by name only.
+    /// The resolved parameters. Secrets appear by name only.
     pub params: BTreeMap<String, serde_json::Value>,
-    /// Whether it may be run again without harm.
+    /// Whether the playbook is safe to run repeatedly.
     pub idempotent: bool,
 }
 
@@ -123,27 +125,27 @@ impl LogLine {
     }
 }
 
-/// How an execution, or an incident without one, ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+/// The result of an execution, or of an incident that had none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum OutcomeStatus {
     /// Every verification passed.
     Success,
-    /// A pre-check said no; nothing was touched.
+    /// A pre-check failed; nothing was changed.
     Aborted,
-    /// A step or verification failed and what was done was undone.
+    /// A step or verification failed, and the changes were rolled back.
     RolledBack,
-    /// A step failed and could not be undone, or there was nothing to undo it with.
+    /// A step failed, and the rollback failed or was not defined.
     Failed,
-    /// Handed to a human.
+    /// The incident was escalated to an operator.
     Escalated,
-    /// A human said no.
+    /// An operator denied the approval request.
     Denied,
-    /// No human answered in time.
+    /// The approval request expired.
     Expired,
-    /// The node died or lost its lease mid-run, and the run was not taken up again.
+    /// The node crashed or lost its lease during the run, and the run was not resumed.
     Abandoned,
-    /// The signals were normal again before anything was done.
+    /// The incident resolved without intervention.
     SelfResolved,
     /// The node is in `observe` mode and only recorded the playbook that it chose.
     WouldHaveRun,
@@ -167,20 +169,20 @@ impl OutcomeStatus {
     }
 }
 
-/// How it ended, for the record.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// The recorded outcome of an incident.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Outcome {
-    /// In a word.
+    /// The result.
     pub status: OutcomeStatus,
-    /// Seconds from the incident's opening to its end.
+    /// The time from the start of the incident to its end.
     pub resolution_time_seconds: f64,
     /// Whether all verifications passed.
     pub verification_passed: bool,
-    /// Whether anything was undone.
+    /// Whether any change was rolled back.
     pub rollback_triggered: bool,
-    /// Whether a human has to look, or had to agree.
+    /// Whether an operator must investigate or had to approve.
     pub human_intervention_required: bool,
-    /// Why, in a sentence.
+    /// The reason for the result, in one sentence.
     pub reason: String,
 }
 

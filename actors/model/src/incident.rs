@@ -1,77 +1,78 @@
-//! Anomalies and events that belong together, with their evidence.
+//! Incidents: related anomalies and events with their evidence.
 
 use crate::crypto::Digest;
 use crate::id::{HostName, IncidentId, ServiceName};
 use crate::reading::{Anomaly, Severity};
 use crate::series::Event;
 use crate::time::Timestamp;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What takes the most of something: `WAL files 8.3 GB under pg_wal`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A top consumer of a resource.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Consumer {
-    /// Of what: `disk`, `memory`, `cpu`, `connections`.
+    /// The resource, such as `disk`, `memory`, `cpu` or `connections`.
     pub resource: String,
-    /// Who or what: a process, a directory, an application name.
+    /// The process, directory or application name.
     pub name: String,
-    /// How much.
+    /// The amount consumed.
     pub amount: f64,
-    /// Its unit: `bytes`, `percent`, `connections`.
+    /// The amount's unit, such as `bytes`, `percent` or `connections`.
     pub unit: String,
-    /// The same for people: `WAL files 8.3 GB under pg_wal`.
+    /// A human-readable summary, such as `WAL files 8.3 GB under pg_wal`.
     pub text: String,
 }
 
-/// Where an incident stands.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// The state of an incident.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum IncidentState {
-    /// Its signals are not normal.
+    /// The signals are abnormal.
     Open,
-    /// Its signals are normal again.
+    /// The signals have returned to normal.
     Resolved,
 }
 
-/// Anomalies and events of one host and service that belong together.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// Related anomalies and events of one host and service.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Incident {
-    /// Its id.
+    /// The incident's ID.
     pub id: IncidentId,
-    /// The host it is on.
+    /// The affected host.
     pub host: HostName,
-    /// The host's environment: `production`.
+    /// The host's environment, such as `production`.
     pub environment: String,
-    /// The service it is about; none if it is about the host itself.
+    /// The affected service. Null if the incident concerns the host itself.
     pub service: Option<ServiceName>,
     /// The host's tags.
     pub tags: BTreeMap<String, String>,
-    /// When its first signal was seen.
+    /// The time of the first signal.
     pub opened_at: Timestamp,
-    /// When it last changed.
+    /// The time of the last change.
     pub updated_at: Timestamp,
-    /// When its signals were normal again.
+    /// The time when the signals returned to normal.
     pub resolved_at: Option<Timestamp>,
-    /// Open or resolved.
+    /// The incident's state.
     pub state: IncidentState,
-    /// The gravest of its signals.
+    /// The highest severity among the signals.
     pub severity: Severity,
-    /// One line for people.
+    /// A one-line summary.
     pub title: String,
-    /// The anomalies, gravest first, each series once.
+    /// The anomalies, one per series, most severe first.
     pub anomalies: Vec<Anomaly>,
-    /// The events, gravest first, each template once.
+    /// The events, one per template, most severe first.
     pub events: Vec<Event>,
-    /// What takes the most of what is short.
+    /// The top consumers of the scarce resource.
     pub top_consumers: Vec<Consumer>,
-    /// What the like of it have in common: service, metrics, templates.
+    /// A digest of the service, metrics and templates. Recurrences have the same signature.
     pub signature: Digest,
-    /// How many with this signature there were in the 30 days before.
+    /// The number of incidents with this signature in the previous 30 days.
     pub recurrence_30d: u32,
 }
 
 impl Incident {
-    /// The anomaly that is told first: the gravest.
+    /// Returns the most severe anomaly.
     pub fn lead(&self) -> Option<&Anomaly> {
         self.anomalies.first()
     }

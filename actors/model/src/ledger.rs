@@ -1,6 +1,6 @@
-//! What is said to the ledger and what it answers. The state machine itself lives in
-//! `node/consensus`; these are its words. They hold no clock, no float and no hash map: applying
-//! the same commands gives the same bytes on every node.
+//! Commands and responses of the ledger, the state that Raft replicates. The state machine is in
+//! `node/consensus`. These types contain no clock, float or hash map, so applying the same commands
+//! produces the same bytes on every node.
 
 mod autonomy;
 mod command;
@@ -17,23 +17,26 @@ pub use refusal::{LedgerError, Refusal};
 use crate::chain::Entry;
 use crate::crypto::{Digest, NodeId, Signature};
 use crate::id::{ApprovalId, ExecutionId, Fence, HostName, IncidentId, PlaybookName, ServiceName};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// What a lease is on.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// The resource that a lease covers.
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Scope {
-    /// One host as a whole.
+    /// A whole host.
     Host(HostName),
-    /// One service on one host.
+    /// One service on one host, as `[host, service]`.
     Service(HostName, ServiceName),
-    /// A name of the operators' own, cluster-wide.
+    /// A cluster-wide name defined by operators.
     Custom(String),
 }
 
 impl Scope {
-    /// Whether holding one must keep others from the other: a host excludes its services.
+    /// Returns whether leases on the two scopes exclude each other. A host includes its services.
     pub fn conflicts(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Host(a), Self::Host(b) | Self::Service(b, _))
@@ -53,38 +56,39 @@ impl fmt::Display for Scope {
     }
 }
 
-/// What an entry of the chain tells.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+/// The type of an audit log entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum EntryKind {
     /// A node was enrolled.
     Enrolment,
-    /// A lease was granted: what is about to be done, before it is done.
+    /// A lease was granted; the plan is recorded before it runs.
     Intent,
-    /// How it ended.
+    /// The outcome of an incident or execution.
     Record,
-    /// A human was asked, or answered, or did not.
+    /// An approval was requested, granted or denied, or the request lapsed.
     Approval,
-    /// The cluster was frozen or thawed.
+    /// Remediation was paused or resumed.
     Freeze,
-    /// A node was taken off the roster.
+    /// A node was removed from the cluster.
     Removal,
-    /// A join token was made or revoked.
+    /// A join token was created or revoked.
     Token,
-    /// A budget was set or dropped.
+    /// A budget was set or removed.
     Budget,
-    /// The ledger goes on from one node's copy, after its quorum or all of its nodes were lost.
+    /// The replicated state was recovered from one node's copy after the loss of the quorum or of
+    /// all nodes.
     Recovery,
     /// A playbook was promoted or demoted.
     Level,
-    /// A root-cause note was opened or closed.
+    /// A problem record was opened or closed.
     Note,
     /// A maintenance window was started or ended.
     Maintenance,
 }
 
 impl EntryKind {
-    /// Its number in an entry's bytes.
+    /// Returns the kind's number in an encoded entry.
     pub const fn code(self) -> u8 {
         match self {
             Self::Enrolment => 0,
@@ -102,7 +106,7 @@ impl EntryKind {
         }
     }
 
-    /// The kind with this number.
+    /// Returns the kind with this number.
     pub const fn from_code(code: u8) -> Option<Self> {
         Some(match code {
             0 => Self::Enrolment,
@@ -121,7 +125,7 @@ impl EntryKind {
         })
     }
 
-    /// As text.
+    /// Returns the serialized name.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Enrolment => "enrolment",
@@ -140,207 +144,206 @@ impl EntryKind {
     }
 }
 
-/// Canonical JSON with its node's signature: what becomes an entry.
+/// Canonical JSON signed by a node: the content of an audit log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signed {
-    /// What it tells.
+    /// The entry's type.
     pub kind: EntryKind,
     /// Canonical JSON (RFC 8785), at most [`MAX_BODY_BYTES`].
     #[serde(with = "crate::bytes")]
     pub body: Vec<u8>,
-    /// Who says it.
+    /// The signing node.
     pub signer: NodeId,
-    /// Over [`crate::chain::signing_bytes`] of kind and body.
+    /// The signature over [`crate::chain::signing_bytes`] of the kind and body.
     pub signature: Signature,
 }
 
 /// The largest body of an entry, in bytes.
 pub const MAX_BODY_BYTES: usize = 1 << 20;
 
-/// How a grant is closed.
+/// The way in which a grant is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Disposition {
-    /// The work was done.
+    /// The execution completed.
     Done,
-    /// It was undone.
+    /// The changes were rolled back.
     RolledBack,
-    /// Nothing was touched.
+    /// Nothing was changed.
     Released,
-    /// Nobody finished it.
+    /// The execution did not finish.
     Abandoned,
 }
 
-/// Asks for a share of a scope, to look at it.
+/// A request for a shared lease, under which diagnostic probes run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Look {
-    /// Of what.
+    /// The scope to probe.
     pub scope: Scope,
-    /// Who asks.
+    /// The requesting node.
     pub node: NodeId,
-    /// For how long, in milliseconds.
+    /// The lease's TTL in milliseconds.
     pub ttl_ms: u64,
-    /// For what: asking twice gives the one share.
+    /// The idempotency key: a repeated request returns the same lease.
     pub id: ExecutionId,
 }
 
-/// A share of a scope that is held to look at it: a lease that excludes who wants to act, and nobody
-/// else.
+/// A lease for probing. It excludes executions but not other shared leases.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedLease {
-    /// Its number.
+    /// The fencing token.
     pub fence: Fence,
-    /// What was asked for.
+    /// The request that was granted.
     pub look: Look,
 }
 
-/// What became of an incident for which a playbook was chosen.
+/// The result of an incident for which a playbook was chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Sighting {
-    /// It went away by itself.
+    /// The incident resolved without intervention.
     WentAway,
-    /// It was mended by this playbook, which a human started: in shadow it had been right.
+    /// An operator ran this playbook and it fixed the incident, which confirms the shadow choice.
     Agreed,
-    /// It was mended by another playbook: in shadow it had been wrong.
+    /// Another playbook fixed the incident, which contradicts the shadow choice.
     Disagreed,
     /// The playbook ran and passed its verification, and the incident then resolved.
     Resolved,
 }
 
-/// Asks for the exclusive right to act on a scope.
+/// A request for an exclusive lease on a scope.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acquire {
-    /// On what.
+    /// The scope to lease.
     pub scope: Scope,
-    /// Who asks.
+    /// The requesting node.
     pub holder: NodeId,
-    /// For how long, in milliseconds.
+    /// The lease's TTL in milliseconds.
     pub ttl_ms: u64,
-    /// For which run. Asking twice for one run gives the one grant.
+    /// The execution's ID. A repeated request for one execution returns the same grant.
     pub execution: ExecutionId,
-    /// What for.
+    /// The digest of the plan to run.
     pub plan_digest: Digest,
-    /// Which playbook.
+    /// The playbook's name.
     pub playbook: PlaybookName,
-    /// For which service.
+    /// The target service.
     pub service: Option<ServiceName>,
-    /// The approval it rests on; it is used up by the grant.
+    /// The approval that authorizes the run. The grant consumes it.
     pub approval: Option<ApprovalId>,
-    /// The intent, for the chain: there before any command runs.
+    /// The intent, which is in the audit log before any command runs.
     pub entry: Signed,
 }
 
-/// Where an approval stands.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+/// The state of an approval request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ApprovalState {
-    /// Nobody has answered yet.
+    /// The request is pending.
     Waiting,
-    /// A human agreed.
+    /// An operator approved the plan.
     Approved,
-    /// A human refused.
+    /// An operator denied the plan.
     Denied,
-    /// Nobody answered in time.
+    /// The request expired without a response.
     Expired,
-    /// The plan it was for is no longer what would be run, or the incident resolved by itself.
+    /// The plan changed, or the incident resolved without intervention.
     Superseded,
-    /// It was used by a grant.
+    /// A lease grant consumed the approval.
     Used,
 }
 
-/// A question put to a human.
+/// A request for an operator's approval.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Approval {
-    /// Its id.
+    /// The request's ID.
     pub id: ApprovalId,
-    /// For which incident.
+    /// The incident's ID.
     pub incident: IncidentId,
-    /// On which host.
+    /// The target host.
     pub host: HostName,
-    /// The node that will run it.
+    /// The node that will run the plan.
     pub node: NodeId,
-    /// Which playbook.
+    /// The playbook's name.
     pub playbook: PlaybookName,
-    /// Its version.
+    /// The playbook's version.
     pub version: String,
-    /// What exactly is agreed to.
+    /// The digest of the plan that the approval is bound to.
     pub plan_digest: Digest,
-    /// The plan as canonical JSON, to be shown.
+    /// The plan as canonical JSON, for display.
     #[serde(with = "crate::bytes")]
     pub plan: Vec<u8>,
-    /// Why Hale proposes it and why it asks.
+    /// The reason for the proposal and for requiring approval.
     pub rationale: String,
     /// Confidence in parts per million (no floats in the ledger).
     pub confidence_ppm: u32,
-    /// How long it waits, in milliseconds, by the leader's clock.
+    /// The request's TTL in milliseconds, measured by the leader's clock.
     pub ttl_ms: u64,
-    /// When it was asked, by the asking node's clock, in milliseconds since the epoch: shown only.
+    /// The request time by the requesting node's clock, in Unix milliseconds. For display only.
     pub asked_at_ms: i64,
-    /// Where it stands.
+    /// The request's state.
     pub state: ApprovalState,
-    /// Who answered.
+    /// The operator who responded.
     pub answered_by: Option<String>,
-    /// For the chain.
+    /// The audit log entry.
     pub entry: Signed,
 }
 
-/// A lease as the ledger knows it.
+/// An exclusive lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
-    /// Its number.
+    /// The fencing token.
     pub fence: Fence,
-    /// On what.
+    /// The leased scope.
     pub scope: Scope,
-    /// Who holds it.
+    /// The node that holds the lease.
     pub holder: NodeId,
-    /// For how long, in milliseconds, from the grant or the last renewal.
+    /// The TTL in milliseconds, from the grant or the last renewal.
     pub ttl_ms: u64,
-    /// How often it was renewed.
+    /// The number of renewals.
     pub generation: u64,
-    /// For which run.
+    /// The execution's ID.
     pub execution: ExecutionId,
-    /// What for.
+    /// The digest of the plan that runs.
     pub plan_digest: Digest,
-    /// Which playbook.
+    /// The playbook's name.
     pub playbook: PlaybookName,
-    /// For which service.
+    /// The target service.
     pub service: Option<ServiceName>,
-    /// Whether it still excludes others. False once expired: the grant waits to be closed.
+    /// Whether the lease still excludes others. False once it has expired and awaits closing.
     pub live: bool,
 }
 
-/// What the ledger answers.
+/// The ledger's response to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// The lease is yours.
+    /// The lease was granted.
     Granted {
-        /// Its number.
+        /// The fencing token.
         fence: Fence,
-        /// For how long, in milliseconds.
+        /// The TTL in milliseconds.
         ttl_ms: u64,
     },
-    /// It ran for another ttl.
+    /// The lease was extended by another TTL.
     Renewed {
-        /// How often now.
+        /// The number of renewals so far.
         generation: u64,
     },
-    /// It was done; where something was written, the entry.
+    /// The command was applied.
     Done {
-        /// The entry written.
+        /// The audit log entry, if one was written.
         entry: Option<EntryRef>,
     },
-    /// It was not done.
+    /// The command was rejected.
     Refused(Refusal),
 }
 
-/// Where an entry stands in the chain.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The position of an entry in the audit log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EntryRef {
-    /// Its number, from 0.
+    /// The entry's index, from 0.
     pub index: u64,
-    /// Its hash.
+    /// The entry's hash.
     pub hash: Digest,
-    /// The hash before it.
+    /// The previous entry's hash.
     pub previous: Digest,
 }
 

@@ -24,6 +24,7 @@ pub mod port;
 pub mod reading;
 pub mod record;
 pub mod redact;
+pub mod schema;
 pub mod series;
 pub mod time;
 pub mod timeline;

@@ -1,14 +1,15 @@
-//! A sample held against what is normal, and what of it matters.
+//! Samples compared with their baselines, and the anomalies among them.
 
 use crate::id::{HostName, ServiceName};
 use crate::series::{Bounds, Event, Harm, SeriesKey};
 use crate::time::Timestamp;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What is normal for a series, over its rolling window, at this time of the week.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, Default)]
+/// The baseline of a series over its rolling window.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema, Default)]
 pub struct BaselineStats {
-    /// The mean of what was learned.
+    /// The mean of the learned samples.
     pub mean: f64,
     /// The standard deviation.
     pub stddev: f64,
@@ -18,13 +19,13 @@ pub struct BaselineStats {
     pub p95: f64,
     /// The 99th percentile.
     pub p99: f64,
-    /// What is expected now, at this time of the week.
+    /// The expected value at this time of the week.
     pub expected: f64,
-    /// The robust spread around it that sigma is measured in; never zero.
+    /// The robust spread around the expected value: the unit of `sigma`. Never zero.
     pub spread: f64,
-    /// How many samples were learned.
+    /// The number of learned samples.
     pub samples: u64,
-    /// Seconds since the first sample learned.
+    /// The age of the first learned sample.
     pub age_seconds: u64,
 }
 
@@ -38,35 +39,41 @@ pub enum Direction {
     Below,
 }
 
-/// A sample held against its baseline.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A sample compared with its baseline.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Reading {
-    /// Which series.
+    /// The series.
     pub series: SeriesKey,
-    /// The service it belongs to.
+    /// The service that the series belongs to.
     pub service: Option<ServiceName>,
-    /// When.
+    /// The sample's time.
     pub at: Timestamp,
-    /// The value judged: for a counter its rate per second.
+    /// The evaluated value; for a counter, its rate per second. Null if not finite.
+    #[schemars(with = "Option<f64>")]
     pub value: f64,
-    /// The baseline it was held against.
+    /// The baseline that the value was compared with.
     pub baseline: BaselineStats,
-    /// How many spreads away from the expected value, signed: positive is above.
+    /// The distance from the expected value in spreads; positive is above. Null if not finite.
+    #[schemars(with = "Option<f64>")]
     pub sigma: f64,
-    /// The share of normal samples that lie this far out or further, as learned (not Gaussian).
+    /// The fraction of normal samples that deviate at least this much, from the learned (not a
+    /// Gaussian) distribution.
+    #[schemars(range(min = 0, max = 1))]
     pub tail_probability: f64,
-    /// The slope, in the series' unit per hour.
+    /// The slope in the series' unit per hour. Null if not finite.
+    #[schemars(with = "Option<f64>")]
     pub trend_per_hour: f64,
-    /// Seconds until the trend reaches the limit, where there is a limit and the trend leads there.
+    /// The time until the trend reaches the limit. Null if there is no limit or the trend leads
+    /// away from it.
     pub seconds_to_limit: Option<f64>,
-    /// Its natural range.
+    /// The range of possible values.
     pub bounds: Option<Bounds>,
-    /// Which way trouble lies.
+    /// The direction in which the metric is unhealthy.
     pub harm: Harm,
 }
 
 impl Reading {
-    /// Which side of the expected value it is on.
+    /// Returns the side of the expected value that the reading is on.
     pub fn direction(&self) -> Direction {
         if self.sigma >= 0.0 {
             Direction::Above
@@ -75,7 +82,7 @@ impl Reading {
         }
     }
 
-    /// Whether it has reached the harmful end of its range, within a fiftieth: a disk that is full.
+    /// Returns whether the value is within 2% of the unhealthy end of its range, like a full disk.
     pub fn is_at_its_end(&self) -> bool {
         let Some(bounds) = self.bounds else {
             return false;
@@ -88,20 +95,22 @@ impl Reading {
     }
 }
 
-/// How grave an anomaly or an incident is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// The severity of an anomaly or incident.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// From 2σ.
+    /// At least 2σ.
     Info,
-    /// From 3σ.
+    /// At least 3σ.
     Warning,
-    /// From 5σ.
+    /// At least 5σ.
     Critical,
 }
 
 impl Severity {
-    /// 2σ is info, 3σ a warning, 5σ critical; below that it is nothing.
+    /// Returns the severity of a deviation, or `None` below 2σ.
     pub fn of_sigma(sigma: f64) -> Option<Self> {
         match sigma.abs() {
             s if s >= 5.0 => Some(Self::Critical),
@@ -111,7 +120,7 @@ impl Severity {
         }
     }
 
-    /// As text: `info`, `warning`, `critical`.
+    /// Returns the serialized name.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Info => "info",
@@ -121,33 +130,34 @@ impl Severity {
     }
 }
 
-/// A reading that matters.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// An anomalous reading.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Anomaly {
     /// The reading.
     pub reading: Reading,
-    /// How grave.
+    /// The anomaly's severity.
     pub severity: Severity,
     /// `min(|sigma| / 5, 1)`.
+    #[schemars(range(min = 0, max = 1))]
     pub confidence: f64,
-    /// Since when this series has been anomalous without a break.
+    /// The time since which the series has been continuously anomalous.
     pub since: Timestamp,
 }
 
-/// What one round of the sensors means, as it is handed on to the decision.
+/// The evaluated result of one collection cycle: the input of the decision actor.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Observed {
-    /// When the round was taken.
+    /// The time of the cycle.
     pub at: Timestamp,
     /// The host.
     pub host: HostName,
     /// Every series that is anomalous now.
     pub anomalies: Vec<Anomaly>,
-    /// The series that were anomalous in the round before and are normal again.
+    /// The series that were anomalous in the previous cycle and are normal again.
     pub cleared: Vec<SeriesKey>,
-    /// What happened since the last round.
+    /// The events since the previous cycle.
     pub events: Vec<Event>,
-    /// The host in the shape operators know.
+    /// The host's telemetry snapshot.
     pub snapshot: serde_json::Value,
 }
 

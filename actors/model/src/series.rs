@@ -1,8 +1,9 @@
-//! What a host says about itself: samples of series, and events.
+//! Host telemetry: samples of time series, and events.
 
 use crate::id::{HostName, ServiceName};
 use crate::redact;
 use crate::time::Timestamp;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,13 +13,16 @@ pub const MAX_LABELS: usize = 16;
 /// The longest metric name, label name or label value, in bytes.
 pub const MAX_LABEL_BYTES: usize = 256;
 
-/// One metric of one host with its labels, shown as `system.disk_usage_percent{mount="/var"}`.
-/// The metric is a path, `group.name`: the same path leads to its value in a host's snapshot.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// A metric with its labels, written as `system.disk_usage_percent{mount="/var"}`.
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 pub struct SeriesKey {
-    /// `system.cpu_percent`, `database.connections_active`.
+    /// The metric's name, such as `system.cpu_percent`. It is also the path to the value in the
+    /// host's telemetry snapshot.
     pub metric: String,
-    /// What tells apart the series of one metric: a mount, an interface, an instance.
+    /// The labels that distinguish the series of one metric, such as a mount, interface or
+    /// instance.
     pub labels: BTreeMap<String, String>,
 }
 
@@ -116,12 +120,13 @@ pub enum SeriesKind {
     Counter,
 }
 
-/// The range a value can have by nature; the upper end is the limit that a trend runs into.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+/// The range of possible values. The maximum is the limit for trend forecasts.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Bounds {
-    /// The least it can be.
+    /// The minimum.
     pub min: f64,
-    /// The most it can be, in the sample's unit.
+    /// The maximum, in the sample's unit. Null if unbounded.
+    #[schemars(with = "Option<f64>")]
     pub max: f64,
 }
 
@@ -140,18 +145,18 @@ impl Bounds {
     }
 }
 
-/// Which way trouble lies.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Default)]
+/// The direction in which a metric is unhealthy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[serde(rename_all = "snake_case")]
 pub enum Harm {
-    /// High values hurt: usage, errors, latency.
+    /// High values are unhealthy, as for usage, errors or latency.
     High,
-    /// Low values hurt: a cache hit ratio, free space.
+    /// Low values are unhealthy, as for a cache hit ratio or free space.
     Low,
-    /// Either may hurt.
+    /// Both high and low values can be unhealthy.
     #[default]
     Both,
-    /// Kept and shown, never judged: an identifier, a total.
+    /// The metric is stored and shown but never evaluated, as for an identifier or a total.
     Neither,
 }
 
@@ -260,27 +265,41 @@ impl Sample {
     }
 }
 
-/// Where an event came from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// The source of an event.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum EventSource {
-    /// A log file's line.
+    /// A line in a log file.
     Log,
-    /// A sensor that could not do its work: a database that refuses, an endpoint that is down.
+    /// A sensor failure, such as a refused database connection or an unreachable endpoint.
     Sensor,
     /// A configured health check of a service.
     Health,
-    /// The kernel: OOM killer, disk errors.
+    /// The kernel, such as the OOM killer or a disk error.
     Kernel,
     /// The service manager: a unit failed or restarted.
     Unit,
 }
 
-/// How grave a log line says it is (the syslog severities of RFC 5424 section 6.2.1, folded).
+/// A log level: the syslog severities of RFC 5424 section 6.2.1, reduced to 5.
 #[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Default,
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+    Default,
 )]
 #[serde(rename_all = "snake_case")]
+#[schemars(rename = "LogLevel")]
 pub enum Level {
     /// Debug and trace.
     Debug,
@@ -295,25 +314,26 @@ pub enum Level {
     Critical,
 }
 
-/// Something that happened, not measured. Lines of one template within one interval are folded
-/// into one event with their count.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A discrete event on a host. Lines with the same template in one collection cycle are aggregated
+/// into one event.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "HostEvent")]
 pub struct Event {
-    /// When it was last seen.
+    /// The time of the last occurrence.
     pub at: Timestamp,
-    /// Where it came from.
+    /// The event's source.
     pub source: EventSource,
-    /// The service it belongs to, where that is known.
+    /// The service that the event belongs to, if known.
     pub service: Option<ServiceName>,
-    /// How grave it is.
+    /// The log level.
     pub level: Level,
     /// The message with its variable parts replaced by `<*>`.
     pub template: String,
-    /// One message as it was, cut to a bound; secrets masked.
+    /// One original message, truncated and with secrets redacted.
     pub message: String,
-    /// How many were folded into it.
+    /// The number of aggregated occurrences.
     pub count: u64,
-    /// The file, unit or check that said it.
+    /// The file, unit or check that produced the event.
     pub origin: String,
 }
 

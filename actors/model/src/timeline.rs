@@ -1,48 +1,49 @@
-//! What a node tells live of an incident's way, stage by stage: for the event stream, the demo
-//! and `hale audit tail`. It is a convenience; the truth is the chain.
+//! The live timeline of an incident, used by the event stream, the demo and `hale audit tail`. It
+//! is informational; the audit log is authoritative.
 
 use crate::id::{HostName, IncidentId, ServiceName};
 use crate::time::Timestamp;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A stage on an incident's way.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+/// A stage in the handling of an incident.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// An incident opened: the anomaly's value, baseline and sigma.
+    /// The incident was opened; includes the anomaly's value, baseline and sigma.
     Detected,
-    /// The incident as text.
+    /// The incident was described as text.
     Understood,
-    /// The five best matches.
+    /// The top 5 candidate playbooks were ranked.
     Matched,
-    /// The confidence, its parts and the route.
+    /// The confidence was scored and the route chosen.
     Confident,
-    /// A human is asked.
+    /// Approval was requested.
     Asked,
-    /// A human, or time, answered.
+    /// The approval request was approved or denied, or it expired.
     Answered,
     /// A lease was granted.
     Leased,
-    /// A pre-check ended.
+    /// A pre-check finished.
     Checked,
-    /// A step ended.
+    /// A step finished.
     Acted,
-    /// A verification ended.
+    /// A verification finished.
     Verified,
-    /// Something was undone.
+    /// A change was rolled back.
     Undone,
-    /// The record is on the chain.
+    /// The record was appended to the audit log.
     Recorded,
-    /// The signals are normal again.
+    /// The incident's signals returned to normal.
     Resolved,
-    /// Handed to a human.
+    /// The incident was escalated to an operator.
     Escalated,
-    /// Execution was frozen or thawed.
+    /// Remediation was paused or resumed.
     Frozen,
 }
 
 impl Stage {
-    /// As text.
+    /// Returns the serialized name.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Detected => "detected",
@@ -64,23 +65,26 @@ impl Stage {
     }
 }
 
-/// One thing that happened on an incident's way.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// An event in an incident's timeline: one line of `/v1/events`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Happening")]
 pub struct TimelineEvent {
-    /// Its number since the node started, from 1, without a gap: a follower sees what it missed.
+    /// The sequence number since the node started. Numbers are consecutive, so a gap shows that the
+    /// client missed events.
+    #[schemars(range(min = 1))]
     pub seq: u64,
-    /// When.
+    /// The event's time.
     pub at: Timestamp,
-    /// Which stage.
+    /// The stage.
     pub stage: Stage,
-    /// Of which incident.
+    /// The incident's ID.
     pub incident: Option<IncidentId>,
-    /// On which host.
+    /// The host.
     pub host: HostName,
-    /// For which service.
+    /// The service.
     pub service: Option<ServiceName>,
-    /// In a sentence, for people.
+    /// A human-readable summary.
     pub text: String,
-    /// The numbers behind it.
+    /// Structured data that depends on the stage.
     pub detail: serde_json::Value,
 }

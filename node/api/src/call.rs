@@ -4,7 +4,7 @@ use crate::backend::Backend;
 use crate::guard::Door;
 use crate::meter::Meter;
 use crate::problem::{Code, Problem};
-use crate::request::{Checked, Consistency};
+use crate::request::{Consistency, Validate};
 use crate::response::{ErrorBody, ErrorView};
 use crate::routes::{Access, Pace, Route, ValueKind};
 use axum::body::Bytes;
@@ -300,7 +300,7 @@ impl Call {
     }
 
     /// The body as JSON: broken JSON is a 400, a field that is unknown, missing or wrong a 422.
-    pub(crate) fn body<T: DeserializeOwned + Checked>(&self) -> Result<T, Problem> {
+    pub(crate) fn body<T: DeserializeOwned + Validate>(&self) -> Result<T, Problem> {
         let value: T = serde_json::from_slice(&self.body).map_err(|e| {
             let code = match e.classify() {
                 serde_json::error::Category::Data => Code::Invalid,
@@ -309,7 +309,7 @@ impl Call {
             let next = "GET /openapi.json shows the body's shape";
             Problem::new(code, format!("the body can't be read: {e}"), next)
         })?;
-        value.check()?;
+        value.validate()?;
         Ok(value)
     }
 

@@ -12,6 +12,10 @@ use crate::request::{
     AnswerRequest, BaselineQuery, EntryQuery, ExcludeRequest, FreezeRequest, IncidentFilter,
     IncidentQuery, RunRequest, StatesRequest,
 };
+use crate::response::envelopes::{
+    Approvals, Baselines, Entries, Executions, Findings, Health, Hosts, Incidents, Leases, Notes,
+    Playbooks,
+};
 use crate::response::{ApprovalView, EntryView, LeaseView, SharedLeaseView};
 use crate::server::stopped;
 use crate::{metrics as prometheus, openapi as document, page as html, stream};
@@ -20,7 +24,6 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use hale_model::ledger::EntryKind;
 use hale_model::{SeriesKey, TimelineEvent};
-use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -29,16 +32,17 @@ use tokio::sync::mpsc;
 type Answered = Result<Response, Problem>;
 
 /// How often a follower hears something, so that both ends notice when the other is gone.
-const KEEP_ALIVE: Duration = Duration::from_secs(15);
-/// How many happenings are written at once.
-const BATCH: usize = 256;
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
+/// The maximum number of events in one write.
+const MAX_BATCH_EVENTS: usize = 256;
 
 pub(crate) async fn status(c: Call) -> Answered {
     c.json(&c.backend().status(c.consistency()).await?)
 }
 
 pub(crate) async fn hosts(c: Call) -> Answered {
-    c.json(&json!({ "hosts": c.backend().hosts(c.consistency()).await? }))
+    let hosts = c.backend().hosts(c.consistency()).await?;
+    c.json(&Hosts { hosts })
 }
 
 pub(crate) async fn telemetry(c: Call) -> Answered {
@@ -54,7 +58,10 @@ pub(crate) async fn baselines(c: Call) -> Answered {
     let mut readings = c.backend().baselines(host.clone(), query.clone()).await?;
     readings.retain(|r| query.wants(&r.series.to_string()));
     readings.truncate(query.limit);
-    c.json(&json!({ "host": host, "baselines": readings }))
+    c.json(&Baselines {
+        host,
+        baselines: readings,
+    })
 }
 
 pub(crate) async fn series(c: Call) -> Answered {
@@ -94,7 +101,10 @@ pub(crate) async fn incidents(c: Call) -> Answered {
     let limit = query.limit;
     let mut found = c.backend().incidents(query).await?;
     found.items.truncate(limit);
-    c.json(&json!({ "incidents": found.items, "silent": found.silent }))
+    c.json(&Incidents {
+        incidents: found.items,
+        silent: found.silent,
+    })
 }
 
 pub(crate) async fn incident(c: Call) -> Answered {
@@ -107,8 +117,8 @@ pub(crate) async fn why(c: Call) -> Answered {
 
 pub(crate) async fn approvals(c: Call) -> Answered {
     let waiting = c.backend().approvals(c.consistency()).await?;
-    let waiting: Vec<ApprovalView> = waiting.iter().map(Into::into).collect();
-    c.json(&json!({ "approvals": waiting }))
+    let approvals = waiting.iter().map(Into::into).collect();
+    c.json(&Approvals { approvals })
 }
 
 pub(crate) async fn approve(c: Call) -> Answered {
@@ -126,7 +136,8 @@ async fn answer(c: Call, approve: bool) -> Answered {
 }
 
 pub(crate) async fn playbooks(c: Call) -> Answered {
-    c.json(&json!({ "playbooks": c.backend().playbooks(c.consistency()).await? }))
+    let playbooks = c.backend().playbooks(c.consistency()).await?;
+    c.json(&Playbooks { playbooks })
 }
 
 pub(crate) async fn playbook(c: Call) -> Answered {
@@ -145,7 +156,7 @@ pub(crate) async fn run(c: Call) -> Answered {
 pub(crate) async fn lint(c: Call) -> Answered {
     let findings = c.backend().lint(c.body_text()?).await?;
     let valid = findings.iter().all(|f| f.severity != "error");
-    c.json(&json!({ "valid": valid, "findings": findings }))
+    c.json(&Findings { valid, findings })
 }
 
 pub(crate) async fn leases(c: Call) -> Answered {
@@ -154,12 +165,19 @@ pub(crate) async fn leases(c: Call) -> Answered {
     let waiting = c.backend().waiting(c.consistency()).await?;
     let shared = c.backend().looks(c.consistency()).await?;
     let shared: Vec<SharedLeaseView> = shared.iter().map(Into::into).collect();
-    c.json(&json!({ "leases": leases, "shared": shared, "waiting": waiting }))
+    c.json(&Leases {
+        leases,
+        shared,
+        waiting,
+    })
 }
 
 pub(crate) async fn executions(c: Call) -> Answered {
     let found = c.backend().executions(c.consistency()).await?;
-    c.json(&json!({ "executions": found.items, "silent": found.silent }))
+    c.json(&Executions {
+        executions: found.items,
+        silent: found.silent,
+    })
 }
 
 pub(crate) async fn entries(c: Call) -> Answered {
@@ -172,7 +190,11 @@ pub(crate) async fn entries(c: Call) -> Answered {
     };
     let page = c.backend().entries(query).await?;
     let entries: Vec<EntryView> = page.entries.iter().map(Into::into).collect();
-    c.json(&json!({ "entries": entries, "next": page.next, "total": page.total }))
+    c.json(&Entries {
+        entries,
+        next: page.next,
+        total: page.total,
+    })
 }
 
 fn kind(text: &str) -> Option<EntryKind> {
@@ -227,7 +249,8 @@ pub(crate) async fn verify(c: Call) -> Answered {
 }
 
 pub(crate) async fn notes(c: Call) -> Answered {
-    c.json(&json!({ "notes": c.backend().notes(c.consistency()).await? }))
+    let notes = c.backend().notes(c.consistency()).await?;
+    c.json(&Notes { notes })
 }
 
 pub(crate) async fn close_note(c: Call) -> Answered {
@@ -278,13 +301,13 @@ pub(crate) async fn events(c: Call) -> Answered {
         loop {
             let batch = if follow {
                 tokio::select! {
-                    batch = feed.next(seen, BATCH) => batch,
-                    () = tokio::time::sleep(KEEP_ALIVE) => Vec::new(),
+                    batch = feed.next(seen, MAX_BATCH_EVENTS) => batch,
+                    () = tokio::time::sleep(KEEP_ALIVE_INTERVAL) => Vec::new(),
                     () = stopped(&mut stopping) => break,
                     () = pieces.closed() => break,
                 }
             } else {
-                feed.after(seen, BATCH)
+                feed.after(seen, MAX_BATCH_EVENTS)
             };
             if batch.is_empty() && !follow {
                 break;
@@ -315,13 +338,13 @@ fn lines(batch: &[Arc<TimelineEvent>], sse: bool) -> Vec<u8> {
         };
     }
     let mut out = Vec::new();
-    for happening in batch {
-        let text = serde_json::to_string(&**happening).unwrap_or_default();
+    for event in batch {
+        let text = serde_json::to_string(&**event).unwrap_or_default();
         let line = match sse {
             true => format!(
                 "id: {}\nevent: {}\ndata: {text}\n\n",
-                happening.seq,
-                happening.stage.as_str()
+                event.seq,
+                event.stage.as_str()
             ),
             false => format!("{text}\n"),
         };
@@ -350,7 +373,7 @@ pub(crate) async fn metrics(c: Call) -> Answered {
 }
 
 pub(crate) async fn healthz(c: Call) -> Answered {
-    c.json(&json!({ "status": "ok" }))
+    c.json(&Health { status: "ok" })
 }
 
 pub(crate) async fn readyz(c: Call) -> Answered {
@@ -363,10 +386,7 @@ pub(crate) async fn readyz(c: Call) -> Answered {
 }
 
 pub(crate) async fn openapi(c: Call) -> Answered {
-    let document = document::document();
-    let document =
-        document.map_err(|e| Problem::new(Code::Internal, e.to_string(), "report this"))?;
-    c.json(&document)
+    c.json(&document::document())
 }
 
 pub(crate) async fn page(_: Call) -> Answered {

@@ -1,50 +1,52 @@
-//! The OpenAPI document, made of the routes' table and of `schemas.json`.
+//! The OpenAPI document, generated from the route table and the request and response types.
+
+mod schemas;
 
 use crate::problem::Code;
-use crate::routes::{Access, Pace, Parameter, ROUTES, Route, ValueKind};
+use crate::response::ErrorBody;
+use crate::routes::{Access, Content, Pace, Parameter, ROUTES, Route, ValueKind};
+use hale_model::TimelineEvent;
+use schemas::Schemas;
 use serde_json::{Map, Value, json};
 
-const SCHEMAS: &str = include_str!("schemas.json");
-
-/// The interface as OpenAPI 3.1.
-///
-/// # Errors
-/// If the binary's own schemas are not JSON.
-pub fn document() -> Result<Value, serde_json::Error> {
-    let schemas: Value = serde_json::from_str(SCHEMAS)?;
+/// Returns the OpenAPI 3.1 document.
+pub fn document() -> Value {
+    let mut schemas = Schemas::new();
+    // `/v1/events` streams these as lines, which OpenAPI 3.1 cannot refer to.
+    schemas.response(&Content::json::<TimelineEvent>());
     let mut paths: Map<String, Value> = Map::new();
     for route in ROUTES {
         let path = paths.entry(route.path).or_insert_with(|| json!({}));
-        path[route.verb.as_str()] = operation(route);
+        path[route.verb.as_str()] = operation(route, &mut schemas);
     }
-    Ok(json!({
+    json!({
         "openapi": "3.1.0",
         "info": {
             "title": "Hale",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "One node of Hale. Every error names the next command to type.",
+            "description": "The HTTP API of a Hale node. Every error response suggests the next command to run.",
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
         },
         "servers": [{ "url": "/" }],
         "paths": paths,
         "components": {
-            "schemas": schemas,
+            "schemas": schemas.finish(),
             "securitySchemes": {
                 "token": {
                     "type": "http",
                     "scheme": "bearer",
-                    "description": "The token in api.token in the node's data directory.",
+                    "description": "The content of the file `api.token` in the node's data directory.",
                 },
             },
         },
-    }))
+    })
 }
 
 fn reference(schema: &str) -> Value {
     json!({ "$ref": format!("#/components/schemas/{schema}") })
 }
 
-fn operation(route: &Route) -> Value {
+fn operation(route: &Route, schemas: &mut Schemas) -> Value {
     let parameters: Vec<Value> = path_parts(route.path)
         .map(|name| {
             let kind = if name == "index" { "Count" } else { "Id" };
@@ -52,26 +54,27 @@ fn operation(route: &Route) -> Value {
         })
         .chain(route.query.iter().map(query))
         .collect();
-    let mut answers = Map::new();
-    answers.insert("200".into(), answer(route, "What was asked for."));
+    let mut response = |content: &Content, description: &str| {
+        json!({
+            "description": description,
+            "content": { content.media: { "schema": schemas.response(content) } },
+        })
+    };
+    let mut responses = Map::new();
+    responses.insert("200".into(), response(&route.response, "Success."));
     if route.name == "readyz" {
-        answers.insert(
-            "503".into(),
-            answer(route, "The node does not do its work; the reasons."),
-        );
+        let not_ready = response(&route.response, "The node is not ready.");
+        responses.insert("503".into(), not_ready);
     }
     for code in problems(route) {
-        let error = json!({
-            "description": meaning(code),
-            "content": { "application/json": { "schema": reference("Error") } },
-        });
-        answers.entry(code.status().as_str()).or_insert(error);
+        let error = response(&Content::json::<ErrorBody>(), meaning(code));
+        responses.entry(code.status().as_str()).or_insert(error);
     }
     let mut operation = json!({
         "operationId": route.name,
         "summary": route.about,
         "parameters": parameters,
-        "responses": answers,
+        "responses": responses,
         "security": match route.access {
             Access::Open => json!([]),
             Access::Token => json!([{ "token": [] }]),
@@ -80,20 +83,13 @@ fn operation(route: &Route) -> Value {
     if let Some(body) = &route.body {
         operation["requestBody"] = json!({
             "required": true,
-            "content": { body.media: { "schema": reference(body.schema) } },
+            "content": { body.media: { "schema": schemas.request(body) } },
         });
     }
     operation
 }
 
-fn answer(route: &Route, description: &str) -> Value {
-    json!({
-        "description": description,
-        "content": { route.answer.media: { "schema": reference(route.answer.schema) } },
-    })
-}
-
-/// The names in braces.
+/// Returns the names of a path's parameters.
 fn path_parts(path: &str) -> impl Iterator<Item = &str> {
     path.split('/')
         .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
@@ -118,7 +114,7 @@ fn query(parameter: &Parameter) -> Value {
     })
 }
 
-/// The problems that a route can answer with.
+/// Returns the errors that a route can respond with.
 fn problems(route: &Route) -> Vec<Code> {
     let mut codes = vec![
         Code::BadRequest,
@@ -138,24 +134,28 @@ fn problems(route: &Route) -> Vec<Code> {
             codes.push(Code::UnsupportedMediaType);
         }
     }
-    // A stream that is under way can only be broken off.
+    // A stream that has started cannot change its status; it is aborted instead.
     codes.retain(|c| route.pace != Pace::Stream || *c != Code::TimedOut);
     codes
 }
 
 fn meaning(code: Code) -> &'static str {
     match code {
-        Code::BadRequest => "The request can't be read, or has an unknown query parameter.",
-        Code::Unauthorized => "No token, or not this node's.",
-        Code::NotFound => "There is no such thing.",
-        Code::MethodNotAllowed => "The path has other methods.",
-        Code::Refused => "The cluster's state forbids it.",
-        Code::TooLarge => "The body is over 1 MiB.",
-        Code::UnsupportedMediaType => "The body is of another type.",
-        Code::Misdirected => "A loopback listener was asked for another host's name.",
-        Code::Invalid => "A field is unknown, missing or out of range; it is named.",
-        Code::Internal => "Something inside failed.",
-        Code::Unavailable => "Not ready or too busy; Retry-After says when to come again.",
-        Code::TimedOut => "It took too long.",
+        Code::BadRequest => "The request is malformed or has an unknown query parameter.",
+        Code::Unauthorized => "The bearer token is missing or invalid.",
+        Code::NotFound => "The resource does not exist.",
+        Code::MethodNotAllowed => "The path does not support this method.",
+        Code::Refused => "The request conflicts with the cluster's state.",
+        Code::TooLarge => "The body exceeds 1 MiB.",
+        Code::UnsupportedMediaType => "The body's media type is not supported.",
+        Code::Misdirected => {
+            "The listener is on loopback and the Host header is not a loopback name."
+        }
+        Code::Invalid => "A field is unknown, missing or out of range; the message names it.",
+        Code::Internal => "An internal error occurred.",
+        Code::Unavailable => {
+            "The node is not ready or is overloaded; retry after the delay in Retry-After."
+        }
+        Code::TimedOut => "The request timed out.",
     }
 }

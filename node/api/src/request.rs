@@ -1,9 +1,9 @@
-//! What a client may ask for: request bodies and filters, with their limits.
+//! Request bodies and query filters, with their limits and validation.
 
 mod cluster;
 mod maintenance;
 
-pub(crate) use cluster::named;
+pub(crate) use cluster::validate_name;
 pub use cluster::{
     ByRequest, CreateTokenRequest, MAX_BUDGET, MAX_TOKEN_SECONDS, MAX_TOKEN_USES, MemberName,
     RemoveRequest, SetBudgetRequest, TransferRequest,
@@ -13,67 +13,68 @@ pub use maintenance::StartWindowRequest;
 use crate::problem::Problem;
 use hale_model::ledger::EntryKind;
 use hale_model::{Digest, HostName, IncidentId, ServiceName, Timestamp};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The longest name of a person, in bytes.
+/// The maximum length of an operator's name, in bytes.
 pub(crate) const MAX_BY_BYTES: usize = 200;
-/// The longest reason, in bytes.
+/// The maximum length of a reason, in bytes.
 pub(crate) const MAX_REASON_BYTES: usize = 2000;
-/// The most states that are asked for at once.
+/// The maximum number of baseline states in one request.
 pub const MAX_STATES: usize = 200;
-/// The longest pattern, in bytes.
+/// The maximum length of a pattern, in bytes.
 pub(crate) const MAX_PATTERN_BYTES: usize = 256;
-/// The most parameters one run may be given.
+/// The maximum number of parameters of one run.
 pub(crate) const MAX_PARAMS: usize = 64;
 
-/// How fresh an answer has to be.
+/// The consistency level of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Consistency {
-    /// As of now, confirmed by the group.
+    /// Current state, confirmed by a Raft quorum.
     #[default]
     Linearizable,
-    /// What this node knows; the answer's `hale-age-ms` header says how old that is.
+    /// This node's local state. The `hale-age-ms` response header gives its age.
     Stale,
 }
 
-/// Which incidents, by where they stand.
+/// A filter on the state of incidents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum IncidentFilter {
-    /// Those whose signals are not normal.
+    /// Open incidents.
     #[default]
     Open,
-    /// Those whose signals are normal again.
+    /// Resolved incidents.
     Resolved,
-    /// Both.
+    /// All incidents.
     All,
 }
 
-/// Which incidents to list, newest first.
+/// A query for incidents, newest first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IncidentQuery {
-    /// Where they stand.
+    /// The state to match.
     pub state: IncidentFilter,
-    /// Of one service only.
+    /// The service to match.
     pub service: Option<ServiceName>,
-    /// How many at most.
+    /// The maximum number of results.
     pub limit: usize,
-    /// How fresh.
+    /// The consistency level.
     pub consistency: Consistency,
 }
 
-/// Which baselines to list.
+/// A query for baselines.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BaselineQuery {
-    /// A part of the series' text, or a glob if it holds `*`.
+    /// A substring of the series name, or a glob if it contains `*`.
     pub series: Option<String>,
-    /// How many at most.
+    /// The maximum number of results.
     pub limit: usize,
 }
 
 impl BaselineQuery {
-    /// Whether a series is asked for: by a part of its text, or by a glob with `*`.
+    /// Returns whether a series matches the query.
     pub fn wants(&self, series: &str) -> bool {
         match &self.series {
             None => true,
@@ -83,7 +84,8 @@ impl BaselineQuery {
     }
 }
 
-/// `*` stands for any text; everything else for itself. Linear: each star is tried once, leftmost.
+/// Matches a glob in which only `*` is special. Runs in linear time: each `*` takes the leftmost
+/// match.
 fn glob_matches(glob: &str, text: &str) -> bool {
     let mut parts = glob.split('*');
     let Some(mut rest) = parts.next().and_then(|first| text.strip_prefix(first)) else {
@@ -102,209 +104,222 @@ fn glob_matches(glob: &str, text: &str) -> bool {
     rest.ends_with(last)
 }
 
-/// Which entries of the chain.
+/// A query for audit log entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EntryQuery {
-    /// The first index; none means the newest `limit` entries.
+    /// The first index; `None` selects the newest `limit` entries.
     pub from: Option<u64>,
-    /// How many at most.
+    /// The maximum number of results.
     pub limit: usize,
-    /// Of one kind only.
+    /// The entry type to match.
     pub kind: Option<EntryKind>,
-    /// Of one incident only.
+    /// The incident to match.
     pub incident: Option<IncidentId>,
-    /// How fresh.
+    /// The consistency level.
     pub consistency: Consistency,
 }
 
-/// A human's answer to an approval.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A request to approve or deny a plan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AnswerRequest {
-    /// Who answers.
+    /// The operator's name, for the audit log.
+    #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
-    /// The digest of the plan that was shown; the plan as it is now, if left out.
+    /// The digest of the plan that the operator reviewed. Defaults to the current plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan_digest: Option<Digest>,
-    /// Why.
+    /// The reason, for the audit log.
     #[serde(default)]
+    #[schemars(length(max = MAX_REASON_BYTES))]
     pub reason: String,
 }
 
-/// A playbook started by hand.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A request to run a playbook manually.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RunRequest {
-    /// Where; this node's host, if left out.
+    /// The target host. Defaults to this node's host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<HostName>,
-    /// For which service.
+    /// The target service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceName>,
-    /// For which incident; a manual one is opened, if left out.
+    /// The incident to attach the run to. If omitted, a manual incident is opened.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incident: Option<IncidentId>,
-    /// Parameters by name; the playbook's own defaults fill the rest.
+    /// Parameters by name. Omitted parameters use the playbook's defaults.
     #[serde(default)]
+    #[schemars(extend("maxProperties" = MAX_PARAMS))]
     pub params: BTreeMap<String, serde_json::Value>,
-    /// Only settle the plan and show it.
+    /// Returns the resolved plan without running it.
     #[serde(default)]
     pub dry_run: bool,
-    /// Who starts it.
+    /// The operator's name, for the audit log.
+    #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
 }
 
-/// Which baselines' states are asked for.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A request for the baseline states of some series.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StatesRequest {
-    /// The series, at most [`MAX_STATES`].
+    /// The series names.
+    #[schemars(length(max = MAX_STATES))]
     pub series: Vec<String>,
 }
 
-/// A period that is not to be learned as normal.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A request to exclude a period from baseline learning.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExcludeRequest {
-    /// A pattern for the metric: `system.disk_*`; all, if left out.
+    /// A metric pattern, such as `system.disk_*`. Defaults to all metrics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = MAX_PATTERN_BYTES))]
     pub series: Option<String>,
-    /// A pattern for the service; all, if left out.
+    /// A service pattern. Defaults to all services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = MAX_PATTERN_BYTES))]
     pub service: Option<String>,
-    /// From when on; now at the latest.
+    /// The start of the period. Must not be in the future.
     pub from: Timestamp,
-    /// Until when; at most a day ahead.
+    /// The end of the period, at most 1 day ahead.
     pub until: Timestamp,
-    /// Whether all that was learned of them is forgotten too: they begin anew.
+    /// Also resets the matching baselines, so they are learned from scratch.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub forget: bool,
-    /// Who.
+    /// The operator's name, for the audit log.
+    #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
-    /// Why.
+    /// The reason, for the audit log.
     #[serde(default)]
+    #[schemars(length(max = MAX_REASON_BYTES))]
     pub reason: String,
 }
 
-/// Stops or allows all execution.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A request to pause or resume all remediation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FreezeRequest {
-    /// Who.
+    /// The operator's name, for the audit log.
+    #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
-    /// Why.
+    /// The reason, for the audit log.
     #[serde(default)]
+    #[schemars(length(max = MAX_REASON_BYTES))]
     pub reason: String,
 }
 
-/// Closes a root-cause note.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A request to close a problem record.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CloseNoteRequest {
-    /// Who.
+    /// The operator's name, for the audit log.
+    #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
-    /// What the cause was.
+    /// The root cause.
+    #[schemars(length(min = 1, max = MAX_REASON_BYTES))]
     pub cause: String,
 }
 
-/// A body that can say what is wrong with itself.
-pub(crate) trait Checked {
-    fn check(&self) -> Result<(), Problem>;
+/// A request body with constraints beyond its JSON shape.
+pub(crate) trait Validate {
+    fn validate(&self) -> Result<(), Problem>;
 }
 
-fn one_line(field: &str, text: &str, most: usize) -> Result<(), Problem> {
-    let why = if text.len() > most {
-        format!(
-            "`{field}` is {} bytes long, {most} is the limit",
-            text.len()
-        )
+fn validate_line(field: &str, text: &str, max: usize) -> Result<(), Problem> {
+    let why = if text.len() > max {
+        format!("`{field}` is {} bytes long; the limit is {max}", text.len())
     } else if text.chars().any(char::is_control) {
-        format!("`{field}` holds control characters")
+        format!("`{field}` contains control characters")
     } else {
         return Ok(());
     };
-    Err(Problem::invalid(why, format!("shorten or clean `{field}`")))
+    Err(Problem::invalid(
+        why,
+        format!("shorten `{field}` or remove its control characters"),
+    ))
 }
 
-fn person(by: &str) -> Result<(), Problem> {
+fn validate_operator(by: &str) -> Result<(), Problem> {
     if by.trim().is_empty() {
         return Err(Problem::invalid(
-            "`by` is empty: the record has to say who it was",
+            "`by` is empty; the audit log records the operator's name",
             "give your name: {\"by\": \"…\"}, or --by NAME",
         ));
     }
-    one_line("by", by, MAX_BY_BYTES)
+    validate_line("by", by, MAX_BY_BYTES)
 }
 
-impl Checked for AnswerRequest {
-    fn check(&self) -> Result<(), Problem> {
-        person(&self.by)?;
-        one_line("reason", &self.reason, MAX_REASON_BYTES)
+impl Validate for AnswerRequest {
+    fn validate(&self) -> Result<(), Problem> {
+        validate_operator(&self.by)?;
+        validate_line("reason", &self.reason, MAX_REASON_BYTES)
     }
 }
 
-impl Checked for CloseNoteRequest {
-    fn check(&self) -> Result<(), Problem> {
-        person(&self.by)?;
+impl Validate for CloseNoteRequest {
+    fn validate(&self) -> Result<(), Problem> {
+        validate_operator(&self.by)?;
         if self.cause.trim().is_empty() {
             return Err(Problem::invalid(
-                "`cause` is empty: the note is there to tell it",
-                "say what it was: {\"cause\": \"…\"}, or --cause TEXT",
+                "`cause` is empty; closing a note requires the root cause",
+                "give the cause: {\"cause\": \"…\"}, or --cause TEXT",
             ));
         }
-        one_line("cause", &self.cause, MAX_REASON_BYTES)
+        validate_line("cause", &self.cause, MAX_REASON_BYTES)
     }
 }
 
-impl Checked for FreezeRequest {
-    fn check(&self) -> Result<(), Problem> {
-        person(&self.by)?;
-        one_line("reason", &self.reason, MAX_REASON_BYTES)
+impl Validate for FreezeRequest {
+    fn validate(&self) -> Result<(), Problem> {
+        validate_operator(&self.by)?;
+        validate_line("reason", &self.reason, MAX_REASON_BYTES)
     }
 }
 
-impl Checked for StatesRequest {
-    fn check(&self) -> Result<(), Problem> {
+impl Validate for StatesRequest {
+    fn validate(&self) -> Result<(), Problem> {
         if self.series.len() > MAX_STATES {
             return Err(Problem::invalid(
                 format!(
-                    "`series` names {} series, {MAX_STATES} is the limit",
+                    "`series` has {} entries; the limit is {MAX_STATES}",
                     self.series.len()
                 ),
-                "ask for them in parts",
+                "split the series across several requests",
             ));
         }
         Ok(())
     }
 }
 
-impl Checked for ExcludeRequest {
-    fn check(&self) -> Result<(), Problem> {
-        person(&self.by)?;
-        one_line("reason", &self.reason, MAX_REASON_BYTES)?;
+impl Validate for ExcludeRequest {
+    fn validate(&self) -> Result<(), Problem> {
+        validate_operator(&self.by)?;
+        validate_line("reason", &self.reason, MAX_REASON_BYTES)?;
         for (field, text) in [("series", &self.series), ("service", &self.service)] {
-            one_line(field, text.as_deref().unwrap_or(""), MAX_PATTERN_BYTES)?;
+            validate_line(field, text.as_deref().unwrap_or(""), MAX_PATTERN_BYTES)?;
         }
         if self.until <= self.from {
             return Err(Problem::invalid(
                 "`until` is not after `from`",
-                "write two times like 2026-02-12T11:26:00Z, the earlier one as `from`",
+                "use timestamps like 2026-02-12T11:26:00Z, with the earlier one as `from`",
             ));
         }
         Ok(())
     }
 }
 
-impl Checked for RunRequest {
-    fn check(&self) -> Result<(), Problem> {
-        person(&self.by)?;
+impl Validate for RunRequest {
+    fn validate(&self) -> Result<(), Problem> {
+        validate_operator(&self.by)?;
         if self.params.len() > MAX_PARAMS {
             return Err(Problem::invalid(
                 format!(
-                    "`params` has {} entries, {MAX_PARAMS} is the limit",
+                    "`params` has {} entries; the limit is {MAX_PARAMS}",
                     self.params.len()
                 ),
-                "give only what differs from the playbook's defaults",
+                "pass only the parameters that differ from the playbook's defaults",
             ));
         }
         Ok(())
@@ -316,7 +331,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_series_is_found_by_a_part_or_by_a_glob() {
+    fn a_series_matches_by_substring_or_glob() {
         let wants = |series: &str, text: &str| {
             BaselineQuery {
                 series: Some(series.into()),
@@ -340,17 +355,22 @@ mod tests {
     }
 
     #[test]
-    fn a_person_without_a_name_is_asked_for_it() {
-        let ask = |by: &str| {
+    fn an_operator_name_must_be_short_printable_and_not_blank() {
+        let validate = |by: &str| {
             FreezeRequest {
                 by: by.into(),
                 reason: String::new(),
             }
-            .check()
+            .validate()
         };
-        assert!(ask("ana").is_ok());
-        assert!(ask("  ").unwrap_err().message.contains("`by`"));
-        assert!(ask("a\u{1b}[31m").is_err());
-        assert!(ask(&"x".repeat(300)).unwrap_err().message.contains("200"));
+        assert!(validate("ana").is_ok());
+        assert!(validate("  ").unwrap_err().message.contains("`by`"));
+        assert!(validate("a\u{1b}[31m").is_err());
+        assert!(
+            validate(&"x".repeat(300))
+                .unwrap_err()
+                .message
+                .contains("200")
+        );
     }
 }

@@ -1,8 +1,10 @@
-//! What a client is answered: the model's nouns, and these where a reader needs another shape.
-//! `schemas.json` describes them; a test holds the two together.
+//! Response bodies, where they differ from the domain types. The OpenAPI schemas are derived from
+//! these types, and their doc comments are the published descriptions.
 
 mod cluster;
+pub(crate) mod envelopes;
 mod series;
+pub(crate) mod untyped;
 
 pub use cluster::*;
 pub use series::*;
@@ -10,93 +12,98 @@ pub use series::*;
 use hale_model::chain::Entry;
 use hale_model::decision::{Decision, Route};
 use hale_model::execution::{Mode, Outcome, OutcomeStatus, Plan};
-use hale_model::ledger::{Approval, ApprovalState, EntryKind, EntryRef, History, Window};
+use hale_model::ledger::{Approval, ApprovalState, EntryKind, EntryRef, History, Level, Window};
 use hale_model::record::Record;
+use hale_model::schema::Optional;
 use hale_model::{
     ApprovalId, Digest, ExecutionId, Fence, HostName, Incident, IncidentId, IncidentState, NodeId,
     NodeMode, PlaybookName, ServiceName, Severity, Signature, TimelineEvent, Timestamp,
 };
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// An error as it is sent.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// An error response.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Error")]
 pub struct ErrorBody {
     /// The error.
     pub error: ErrorView,
 }
 
-/// What went wrong and what to type next.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// An error and the suggested next action.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ErrorDetail")]
 pub struct ErrorView {
-    /// A word for programs: `not_found`, `refused`, …
+    /// A machine-readable code, such as `not_found` or `refused`.
     pub code: String,
-    /// A sentence for people.
+    /// A human-readable description.
     pub message: String,
-    /// The next command to type, or what to change.
+    /// The next command to run, or the change to make.
     pub next: String,
 }
 
-/// Whether the node does its work.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The node's readiness.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Readiness {
-    /// Whether it does.
+    /// Whether the node is ready.
     pub ready: bool,
-    /// What is missing, if it does not.
+    /// The reasons why the node is not ready.
     pub reasons: Vec<String>,
 }
 
-/// The node at a glance.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A summary of the node's state.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(transform = Optional(&["mode", "mode_note", "maintenance"]))]
 pub struct Status {
-    /// The binary's version.
+    /// The Hale version.
     pub version: String,
-    /// The host it runs on.
+    /// The node's host.
     pub host: HostName,
     /// The host's environment.
     pub environment: String,
-    /// The ceiling on what it does unattended. A 0.5.0 node does not report it and acts as `auto`.
+    /// The ceiling on what the node does unattended. A 0.5.0 node omits it and acts as `auto`.
     #[serde(default = "mode_of_0_5")]
     pub mode: NodeMode,
-    /// Why the mode is not the default although none is set.
+    /// The reason why the mode differs from the default although none is configured.
     #[serde(default)]
     pub mode_note: Option<String>,
-    /// The node's identity.
+    /// The node's ID.
     pub node: NodeId,
-    /// When it started.
+    /// The node's start time.
     pub started_at: Timestamp,
-    /// For how long it has run.
+    /// The node's uptime.
     pub uptime_seconds: u64,
-    /// Whether it does its work.
+    /// Whether the node is ready.
     pub ready: bool,
-    /// What is wrong, each with what to do about it.
+    /// Current problems, each with a suggested action.
     pub problems: Vec<String>,
-    /// How often the sensors are read.
+    /// The collection interval.
     pub interval_ms: u64,
-    /// When they were last read.
+    /// The time of the last collection cycle (scrape).
     pub last_round_at: Option<Timestamp>,
-    /// Series with a baseline.
+    /// The number of series with a baseline.
     pub series: u64,
-    /// Samples taken since the start.
+    /// The number of samples collected since the node started.
     pub samples: u64,
-    /// Samples and events dropped by limits since the start.
+    /// The number of samples and events dropped by limits since the node started.
     pub dropped: u64,
-    /// Incidents whose signals are not normal.
+    /// The number of open incidents.
     pub incidents_open: u64,
-    /// Approvals that wait for a human.
+    /// The number of pending approval requests.
     pub approvals_waiting: u64,
-    /// Executions that run now.
+    /// The number of running executions.
     pub executions_running: u64,
-    /// Playbooks loaded.
+    /// The number of loaded playbooks.
     pub playbooks: u64,
-    /// Whether execution is frozen.
+    /// Whether remediation is paused.
     pub freeze: FreezeState,
     /// The active maintenance windows that apply to this host or to a service on it.
     #[serde(default)]
     pub maintenance: Vec<Window>,
-    /// The ledger, as this node sees it.
+    /// This node's view of the replicated state (Raft).
     pub ledger: LedgerStatus,
 }
 
@@ -104,8 +111,8 @@ const fn mode_of_0_5() -> NodeMode {
     NodeMode::Auto
 }
 
-/// A maintenance window that was just started.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A newly started maintenance window.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StartedWindow {
     /// The window.
     pub window: Window,
@@ -113,44 +120,46 @@ pub struct StartedWindow {
     pub warnings: Vec<String>,
 }
 
-/// Whether execution is frozen.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+/// Whether remediation is paused (frozen) across the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct FreezeState {
-    /// Whether it is.
+    /// True while remediation is paused.
     pub frozen: bool,
-    /// Who froze or thawed it last.
+    /// The operator who last paused or resumed remediation.
     pub by: Option<String>,
-    /// Why.
+    /// The operator's reason.
     pub reason: Option<String>,
-    /// Since when.
+    /// The time of the last change.
     pub since: Option<Timestamp>,
 }
 
-/// A host this node knows.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A host in the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Host")]
 pub struct HostView {
-    /// Its name.
+    /// The host's name.
     pub host: HostName,
-    /// Its node.
+    /// The ID of the host's node.
     pub node: Option<NodeId>,
-    /// Its environment.
+    /// The host's environment.
     pub environment: String,
-    /// Its tags.
+    /// The host's tags.
     pub tags: BTreeMap<String, String>,
-    /// `alive`, `suspect`, `down`.
+    /// The node's liveness according to gossip.
+    #[schemars(with = "MemberState")]
     pub state: String,
-    /// When its sensors were last read.
+    /// The time of the last collection cycle (scrape).
     pub last_round_at: Option<Timestamp>,
-    /// Incidents open on it; none if only that host's own node knows.
+    /// The number of open incidents. Null if only the host's own node has this information.
     pub incidents_open: Option<u64>,
 }
 
-/// What was gathered from many hosts.
+/// Results collected from several hosts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gathered<T> {
-    /// All that was told.
+    /// The combined results.
     pub items: Vec<T>,
-    /// Hosts that gave no answer in time: theirs are missing.
+    /// The hosts that did not respond in time. Their results are missing.
     pub silent: Vec<HostName>,
 }
 
@@ -161,39 +170,39 @@ impl<T> From<Vec<T>> for Gathered<T> {
     }
 }
 
-/// An incident in a list.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A summary of an incident.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct IncidentRow {
-    /// Its id.
+    /// The incident's ID.
     pub id: IncidentId,
-    /// On which host.
+    /// The affected host.
     pub host: HostName,
-    /// For which service.
+    /// The affected service.
     pub service: Option<ServiceName>,
-    /// How grave.
+    /// The incident's severity.
     pub severity: Severity,
-    /// Open or resolved.
+    /// The incident's state.
     pub state: IncidentState,
-    /// In a line.
+    /// A one-line summary.
     pub title: String,
-    /// When it opened.
+    /// The time of the first signal.
     pub opened_at: Timestamp,
-    /// When it last changed.
+    /// The time of the last change.
     pub updated_at: Timestamp,
-    /// When its signals were normal again.
+    /// The time when the signals returned to normal.
     pub resolved_at: Option<Timestamp>,
-    /// The playbook that fits best.
+    /// The top-ranked playbook.
     pub playbook: Option<PlaybookName>,
-    /// The confidence in it.
+    /// The confidence in that playbook.
     pub confidence: Option<f64>,
-    /// Who may start it.
+    /// The automation level.
     pub route: Option<Route>,
-    /// How it ended, if it has.
+    /// The result, once there is one.
     pub outcome: Option<OutcomeStatus>,
 }
 
 impl IncidentRow {
-    /// The row of an incident, of the decision about it and of how it ended.
+    /// Summarizes an incident with its decision and outcome.
     pub fn of(
         incident: &Incident,
         decision: Option<&Decision>,
@@ -219,68 +228,70 @@ impl IncidentRow {
     }
 }
 
-/// One incident with all that belongs to it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// An incident with its decision, execution and outcome.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct IncidentView {
     /// The incident.
     pub incident: Incident,
-    /// What was decided.
+    /// The decision.
     pub decision: Option<Decision>,
-    /// The execution that runs for it now.
+    /// The running execution.
     pub execution: Option<ExecutionView>,
-    /// The approval that was asked for it.
+    /// The approval request.
     pub approval: Option<ApprovalView>,
-    /// How it ended.
+    /// The outcome.
     pub outcome: Option<Outcome>,
-    /// Its record in the chain.
+    /// The incident's record in the audit log.
     pub entry: Option<EntryRef>,
 }
 
-/// Why an incident was treated as it was.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// An explanation of how an incident was handled.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Why {
     /// The incident.
     pub incident: IncidentRow,
-    /// What was decided: the text, the matches, the confidence's parts, the gates.
+    /// The decision, with its candidates, confidence and gates.
     pub decision: Option<Decision>,
-    /// What happened, in order, as far as this node remembers.
+    /// The incident timeline, oldest first, as far as this node has retained it.
     pub story: Vec<TimelineEvent>,
-    /// How it ended.
+    /// The outcome.
     pub outcome: Option<Outcome>,
-    /// Its record in the chain.
+    /// The incident's record in the audit log.
     pub entry: Option<EntryRef>,
 }
 
-/// An approval as it is shown.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A request for an operator's approval.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Approval")]
 pub struct ApprovalView {
-    /// Its id.
+    /// The request's ID.
     pub id: ApprovalId,
-    /// For which incident.
+    /// The incident's ID.
     pub incident: IncidentId,
-    /// On which host.
+    /// The target host.
     pub host: HostName,
-    /// The node that will run it.
+    /// The node that will run the plan.
     pub node: NodeId,
-    /// Which playbook.
+    /// The playbook's name.
     pub playbook: PlaybookName,
-    /// Its version.
+    /// The playbook's version.
     pub version: String,
-    /// What exactly is agreed to.
+    /// The digest of the plan that the approval is bound to.
     pub plan_digest: Digest,
     /// The plan.
     pub plan: Value,
-    /// Why Hale proposes it and why it asks.
+    /// The reason for the proposal and for requiring approval.
     pub rationale: String,
-    /// The confidence in it.
+    /// The confidence in the playbook.
+    #[schemars(range(min = 0, max = 1))]
     pub confidence: f64,
-    /// When it was asked.
+    /// The time of the request.
     pub asked_at: Timestamp,
-    /// About when it expires; the leader's clock decides.
+    /// The approximate expiry time. The leader's clock is authoritative.
     pub expires_at: Timestamp,
-    /// Where it stands.
+    /// The request's state.
     pub state: ApprovalState,
-    /// Who answered.
+    /// The operator who responded.
     pub answered_by: Option<String>,
 }
 
@@ -306,181 +317,194 @@ impl From<&Approval> for ApprovalView {
     }
 }
 
-/// A playbook in a list.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A summary of a playbook.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(transform = Optional(&["impact", "unattended", "steps_needing_approval", "levels"]))]
 pub struct PlaybookRow {
-    /// Its name.
+    /// The playbook's name.
     pub name: PlaybookName,
-    /// Its version.
+    /// The playbook's version.
     pub version: String,
-    /// What trouble it is for and what it does.
+    /// The fault that the playbook addresses and the actions it takes.
     pub description: String,
-    /// Its tags.
+    /// The playbook's tags.
     pub tags: Vec<String>,
-    /// The services it is for.
+    /// The services that the playbook applies to.
     pub services: Vec<String>,
-    /// Whether it may run again without harm.
+    /// Whether the playbook is safe to run repeatedly.
     pub idempotent: bool,
-    /// The most it may do unattended.
+    /// The highest automation level allowed.
     pub max_route: Route,
-    /// `routine` or `change`. A 0.5.0 node reports none.
+    /// The playbook's impact class. A 0.5.0 node omits it.
     #[serde(default)]
+    #[schemars(extend("enum" = ["routine", "change"]))]
     pub impact: String,
-    /// Whether it may run without approval on this node. Where that differs among services, the lowest.
+    /// Whether the playbook may run without approval on this node. False if it needs approval for
+    /// any service.
     #[serde(default)]
     pub unattended: bool,
-    /// Its steps that need approval even then.
+    /// The steps that need approval even in an unattended run.
     #[serde(default)]
     pub steps_needing_approval: Vec<String>,
-    /// How far it is proven: `linted` or `proven`.
+    /// `proven` if tested end to end, `linted` if only statically checked.
+    #[schemars(extend("enum" = ["linted", "proven"]))]
     pub proof: String,
-    /// What it may do on this node by rule or by what it has earned: `shadow`, `ask` or `auto`. Where
-    /// that differs among `levels`, the lowest.
+    /// The configured or earned autonomy level on this node: the lowest among `levels`.
+    #[schemars(with = "Level")]
     pub level: String,
-    /// Why.
+    /// The reason for the level.
     pub level_reason: String,
-    /// SHA-256 of its canonical form.
+    /// The SHA-256 of the playbook's canonical form.
     pub digest: Digest,
-    /// Where it came from: `library` or a file's path.
+    /// `library`, or the path of the playbook's file.
     pub source: String,
-    /// Its verified outcomes in this node's environment, over all services.
+    /// The verified outcomes in this node's environment, across all services.
     pub history: History,
-    /// Its level on each service where it has a history.
+    /// The level for each service on which the playbook has a track record.
     #[serde(default)]
     pub levels: Vec<ServiceLevel>,
 }
 
-/// What a playbook may do on one service, in this node's environment.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A playbook's autonomy level for one service in this node's environment.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ServiceLevel {
-    /// Which; none for the host itself.
+    /// The service. Null means the host itself.
     pub service: Option<ServiceName>,
-    /// `shadow`, `ask` or `auto`.
+    /// The autonomy level.
+    #[schemars(with = "Level")]
     pub level: String,
-    /// Why.
+    /// The reason for the level.
     pub reason: String,
-    /// How it did there.
+    /// The track record on this service.
     pub history: History,
 }
 
-/// A playbook with its text.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A playbook with its definition.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PlaybookView {
-    /// As in the list.
+    /// The summary.
     #[serde(flatten)]
     pub row: PlaybookRow,
-    /// The playbook as it was parsed.
+    /// The parsed playbook.
     pub definition: Value,
-    /// The YAML.
+    /// The YAML source.
     pub text: String,
 }
 
-/// What a linter found in a playbook.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A lint finding in a playbook.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "LintFinding")]
 pub struct FindingView {
-    /// In which file.
+    /// The file name.
     pub file: String,
-    /// In which line, from 1.
+    /// The line number, from 1.
     pub line: u64,
-    /// In which column, from 1.
+    /// The column number, from 1.
     pub column: u64,
-    /// `error` or `warning`.
+    /// The finding's severity.
+    #[schemars(extend("enum" = ["error", "warning"]))]
     pub severity: String,
-    /// What is wrong.
+    /// The problem.
     pub message: String,
-    /// What to write instead.
+    /// The suggested fix.
     pub instead: String,
 }
 
-/// One thing a plan would do.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A step of a plan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PlannedStep {
-    /// `pre_check`, `step`, `verification`, `rollback`.
+    /// The phase that the step belongs to.
+    #[schemars(extend("enum" = ["pre_check", "step", "verification", "rollback"]))]
     pub phase: String,
-    /// Its name.
+    /// The step's name.
     pub name: String,
-    /// Its type: `sql_query`, `command`, …
+    /// The step's type, such as `sql_query` or `command`.
     pub kind: String,
-    /// What it would do, with every value that is known before it runs.
+    /// The step summary, with every value that is known before the run.
     pub does: String,
 }
 
-/// A playbook started by hand, or its plan.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A manually started run, or its plan.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Run")]
 pub struct RunView {
     /// The plan.
     pub plan: Plan,
-    /// Its digest: what an approval would be bound to.
+    /// The plan's digest, which an approval would be bound to.
     pub plan_digest: Digest,
-    /// What it would do, in order.
+    /// The steps, in order.
     pub steps: Vec<PlannedStep>,
-    /// Whether only the plan was asked for.
+    /// Whether this was a dry run.
     pub dry_run: bool,
-    /// The run, if it was started.
+    /// The execution's ID, if one was started.
     pub execution: Option<ExecutionId>,
-    /// The approval it waits for, if it has to.
+    /// The ID of the approval request, if the run needs approval.
     pub approval: Option<ApprovalId>,
-    /// The next command to type.
+    /// The next command to run.
     pub next: String,
 }
 
-/// An execution that runs now.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A running execution.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Execution")]
 pub struct ExecutionView {
-    /// Its id.
+    /// The execution's ID.
     pub id: ExecutionId,
-    /// For which incident.
+    /// The incident's ID.
     pub incident: IncidentId,
-    /// On which host.
+    /// The target host.
     pub host: HostName,
-    /// For which service.
+    /// The target service.
     pub service: Option<ServiceName>,
-    /// Which playbook.
+    /// The playbook's name.
     pub playbook: PlaybookName,
-    /// Its version.
+    /// The playbook's version.
     pub version: String,
-    /// Who started it.
+    /// How the execution was started.
     pub mode: Mode,
-    /// The lease it runs under, once it has one.
+    /// The fencing token of the execution's lease, once granted.
     pub fence: Option<Fence>,
-    /// `leasing`, `pre_checks`, `steps`, `verification`, `rollback`, `closing`.
+    /// The current phase: `leasing`, `pre_checks`, `steps`, `verification`, `rollback` or
+    /// `closing`.
     pub phase: String,
-    /// The step that runs now.
+    /// The current step.
     pub step: Option<String>,
-    /// When it was planned.
+    /// The time when the execution was planned.
     pub started_at: Timestamp,
 }
 
-/// A page of the chain, as the node gives it.
+/// A page of the audit log, as the backend returns it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct EntryPage {
     /// The entries, by index.
     pub entries: Vec<Entry>,
-    /// Where the next page begins; none if this is the last.
+    /// The first index of the next page; `None` on the last page.
     pub next: Option<u64>,
-    /// How many entries the chain has.
+    /// The number of entries in the audit log.
     pub total: u64,
 }
 
-/// An entry as it is shown. For reading: what is signed and hashed are the stored bytes, which
-/// `/v1/audit/export` gives.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A decoded audit log entry. Hashes and signatures cover the stored bytes, which
+/// `/v1/audit/export` returns.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Entry")]
 pub struct EntryView {
-    /// Its number.
+    /// The entry's index, from 0.
     pub index: u64,
-    /// What it tells.
+    /// The entry's type.
     pub kind: EntryKind,
-    /// The grant it belongs to; none if it needed none.
+    /// The fencing token of the associated lease. Null if no lease was needed.
     pub fence: Option<Fence>,
-    /// Its hash.
+    /// The entry's hash.
     pub hash: Digest,
-    /// The hash of the entry before it.
+    /// The previous entry's hash.
     pub previous: Digest,
-    /// Who says it.
+    /// The signing node.
     pub signer: NodeId,
     /// The signature.
     pub signature: Signature,
-    /// What it says; a record comes with its proof.
+    /// The entry's content. A record includes its proof in `audit_metadata.hash_chain` and
+    /// `audit_metadata.signature`.
     pub body: Value,
 }
 
@@ -505,30 +529,31 @@ impl From<&Entry> for EntryView {
     }
 }
 
-/// What a verification of the chain found.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The result of verifying the audit log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Verification {
-    /// Whether everything holds.
+    /// Whether every check passed.
     pub valid: bool,
-    /// Entries looked at.
+    /// The number of entries checked.
     pub entries: u64,
-    /// Entries that follow the one before them.
+    /// The number of entries that link correctly to their predecessor.
     pub chain: u64,
-    /// Signatures that hold.
+    /// The number of valid signatures.
     pub signatures: u64,
-    /// The hash of the last entry.
+    /// The head hash: the hash of the last entry.
     pub tip: Digest,
-    /// The Merkle tree's root over all entries (RFC 6962).
+    /// The Merkle tree root over all entries (RFC 6962).
     pub root: Digest,
-    /// What does not hold, and where.
+    /// The failed checks.
     pub problems: Vec<ChainProblem>,
 }
 
-/// Something in the chain that does not hold.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A failed check of the audit log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "VerificationProblem")]
 pub struct ChainProblem {
-    /// In which entry, if it is in one.
+    /// The affected entry's index, if the problem is in one entry.
     pub index: Option<u64>,
-    /// What.
+    /// The problem.
     pub what: String,
 }

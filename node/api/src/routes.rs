@@ -16,6 +16,8 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter};
 use hale_model::port::Later;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -79,22 +81,31 @@ pub struct Parameter {
     pub about: &'static str,
 }
 
-/// What a request carries.
+/// The media type and schema of a request or response body.
 #[derive(Debug, Clone, Copy)]
-pub struct BodySpec {
-    /// Its media type.
+pub struct Content {
+    /// The media type.
     pub media: &'static str,
-    /// Its schema's name.
-    pub schema: &'static str,
+    /// Returns the schema's component name.
+    pub schema_name: fn() -> Cow<'static, str>,
+    /// Registers the schema with a generator and returns a reference to it.
+    pub(crate) schema: fn(&mut SchemaGenerator) -> Schema,
 }
 
-/// What an answer carries.
-#[derive(Debug, Clone, Copy)]
-pub struct AnswerSpec {
-    /// Its media type.
-    pub media: &'static str,
-    /// Its schema's name.
-    pub schema: &'static str,
+impl Content {
+    /// Describes a body that has the schema of `T`.
+    pub(crate) const fn of<T: JsonSchema>(media: &'static str) -> Self {
+        Self {
+            media,
+            schema_name: T::schema_name,
+            schema: SchemaGenerator::subschema_for::<T>,
+        }
+    }
+
+    /// Describes a JSON body of type `T`.
+    pub(crate) const fn json<T: JsonSchema>() -> Self {
+        Self::of::<T>("application/json")
+    }
 }
 
 /// What answers a request.
@@ -117,9 +128,9 @@ pub struct Route {
     /// The query parameters it knows; others are refused.
     pub query: &'static [Parameter],
     /// What it takes.
-    pub body: Option<BodySpec>,
+    pub body: Option<Content>,
     /// What it answers.
-    pub answer: AnswerSpec,
+    pub response: Content,
     pub(crate) handler: Handler,
 }
 

@@ -1,6 +1,8 @@
-//! How playbooks did, what they may do for it, and what they are not to mend once more.
+//! Playbook track records, autonomy levels and problem records for recurring incidents.
 
+use crate::schema::Optional;
 use crate::{Digest, HostName, IncidentId, PlaybookName, Route, ServiceName, Timestamp};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The version of a [`LevelChange`]'s shape.
@@ -8,9 +10,10 @@ pub const LEVEL_SCHEMA: &str = "hale.level.v1";
 /// The version of a [`Note`]'s shape.
 pub const NOTE_SCHEMA: &str = "hale.note.v1";
 
-/// How one playbook did on one service, counted by the ledger since its text is what it is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+/// A playbook's track record on a service since its definition last changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(transform = Optional(&["went_away", "agreed", "disagreed"]))]
 pub struct History {
     /// Runs that passed every verification and resolved a real incident.
     pub succeeded: u64,
@@ -18,11 +21,12 @@ pub struct History {
     pub failed: u64,
     /// Runs that a pre-check stopped.
     pub aborted: u64,
-    /// Incidents for which it was chosen and that went away before anything was done.
+    /// Incidents for which the playbook was chosen and that resolved without intervention.
     pub went_away: u64,
-    /// Incidents for which it was chosen in shadow, and a human had it run with success.
+    /// Incidents for which the playbook was chosen in shadow mode and an operator ran it
+    /// successfully.
     pub agreed: u64,
-    /// Incidents for which it was chosen in shadow, and another playbook mended them.
+    /// Incidents for which the playbook was chosen in shadow mode and another playbook was the fix.
     pub disagreed: u64,
 }
 
@@ -52,15 +56,18 @@ impl History {
     }
 }
 
-/// How much a playbook may do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// A playbook's autonomy level.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
+#[schemars(rename = "AutonomyLevel")]
 pub enum Level {
-    /// It says what it would have done, and does nothing.
+    /// The playbook is only recorded as the choice; it does not run.
     Shadow,
-    /// A human has to agree.
+    /// The playbook needs approval.
     Ask,
-    /// It runs alone where the confidence is there.
+    /// The playbook runs unattended if the confidence is high enough.
     Auto,
 }
 
@@ -112,41 +119,42 @@ pub struct LevelChange {
     pub at: Timestamp,
 }
 
-/// A root-cause note: trouble that comes back however often it is mended. The body of an entry of the
-/// kind `note`, once as it is opened and once as it is closed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A problem record (root-cause note) for an incident that recurs despite remediation. It is the
+/// body of a `note` audit entry, written when the record is opened and again when it is closed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Note {
-    /// Always [`NOTE_SCHEMA`].
+    /// Always `hale.note.v1`.
     pub schema: String,
-    /// The incident that was one too many; the note goes by its id.
+    /// The ID of the incident that exceeded the recurrence limit. It also identifies the note.
     pub incident: IncidentId,
-    /// What the like of it have in common: there is one note for each.
+    /// The signature that the recurring incidents share. There is one note per signature.
     pub signature: Digest,
-    /// On which host.
+    /// The affected host.
     pub host: HostName,
-    /// Of which service.
+    /// The affected service.
     pub service: Option<ServiceName>,
-    /// The trouble, in a line.
+    /// A one-line summary of the incident.
     pub title: String,
-    /// The playbook that would have mended it once more.
+    /// The playbook that would have run again.
     pub playbook: PlaybookName,
-    /// How often it came in the thirty days before.
+    /// The number of occurrences in the previous 30 days.
     pub times: u32,
-    /// When it was opened, by its host's clock.
+    /// The time when the note was opened, by its host's clock.
     pub at: Timestamp,
-    /// Who has seen to the cause; none while it is open.
+    /// The resolution. Null while the note is open.
     pub closed: Option<Closing>,
 }
 
-/// How a [`Note`] ended.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The resolution of a problem record.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(rename = "NoteClosing")]
 pub struct Closing {
-    /// Who closed it.
+    /// The operator who closed the note.
     pub by: String,
-    /// What the cause was.
+    /// The root cause.
     pub cause: String,
-    /// When: what came before counts no more.
+    /// The time of closing. Earlier incidents no longer count as recurrences.
     pub at: Timestamp,
 }

@@ -6,266 +6,271 @@ use crate::execution::OutcomeStatus;
 use crate::id::{ApprovalId, ExecutionId, Fence, HostName, PlaybookName, ServiceName, TokenId};
 use serde::{Deserialize, Serialize};
 
-/// What a node may ask of the ledger.
+/// A command that a node proposes to the ledger.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Puts a node on the roster.
+    /// Registers a node as a member.
     Enrol {
-        /// Its key.
+        /// The node's key.
         node: NodeId,
-        /// Its host.
+        /// The node's host.
         host: HostName,
-        /// For the chain.
+        /// The audit log entry.
         entry: Signed,
     },
-    /// Asks for the exclusive right to act.
+    /// Requests an exclusive lease.
     Acquire(Acquire),
-    /// Runs a lease for another full ttl, counted from the leader's applying it.
+    /// Extends a lease by a full TTL, counted from when the leader applies the command.
     Renew {
-        /// Which.
+        /// The lease's fencing token.
         fence: Fence,
-        /// Who holds it.
+        /// The node that holds the lease.
         holder: NodeId,
-        /// For how long, in milliseconds.
+        /// The TTL in milliseconds.
         ttl_ms: u64,
     },
-    /// The leader's own clock has run the full ttl since it applied the grant (or its last
-    /// renewal, `generation` of them): the lease ends, its grant stays open until it is closed.
+    /// Ends a lease after a full TTL has passed on the leader's clock since it applied the grant or
+    /// the last renewal. The grant stays open until it is closed.
     Expire {
-        /// Which.
+        /// The lease's fencing token.
         fence: Fence,
-        /// How many renewals the leader had seen; a later renewal makes this stale.
+        /// The number of renewals that the leader had seen. A later renewal makes this command
+        /// stale.
         generation: u64,
     },
     /// Closes a grant, exactly once, with its record.
     Close {
-        /// Which grant.
+        /// The lease's fencing token.
         fence: Fence,
-        /// Who held it.
+        /// The node that held the lease.
         holder: NodeId,
-        /// How.
+        /// The way in which the grant is closed.
         disposition: Disposition,
-        /// How the run ended, for the playbook's statistics.
+        /// The run's result, for the playbook's statistics.
         outcome: OutcomeStatus,
-        /// For the chain.
+        /// The audit log entry.
         entry: Signed,
     },
-    /// Writes a record that needed no lease: escalated, denied, expired, resolved by itself.
+    /// Appends a record that needed no lease: escalated, denied, expired or self-resolved.
     Append {
-        /// For the chain.
+        /// The audit log entry.
         entry: Signed,
     },
-    /// Puts a plan before a human.
+    /// Requests an operator's approval of a plan.
     AskApproval(Approval),
-    /// A human's answer.
+    /// Approves or denies a request.
     Answer {
-        /// To which question.
+        /// The request's ID.
         approval: ApprovalId,
         /// The digest of the plan that was shown.
         plan_digest: Digest,
-        /// Yes or no.
+        /// True to approve, false to deny.
         approve: bool,
-        /// Who.
+        /// The operator's name.
         by: String,
-        /// For the chain.
+        /// The audit log entry.
         entry: Signed,
     },
-    /// An approval that no longer waits: the leader's clock ran out, or the plan changed.
+    /// Closes a request that expired by the leader's clock or whose plan changed.
     CloseApproval {
-        /// Which.
+        /// The request's ID.
         approval: ApprovalId,
-        /// Why.
+        /// The final state.
         state: ApprovalState,
-        /// For the chain; the leader signs it.
+        /// The audit log entry, signed by the leader.
         entry: Signed,
     },
-    /// Stops or allows all execution.
+    /// Pauses or resumes all remediation.
     Freeze {
-        /// Stop or allow.
+        /// True to pause, false to resume.
         frozen: bool,
-        /// Who.
+        /// The operator's name.
         by: String,
-        /// Why.
+        /// The operator's reason.
         reason: String,
-        /// For the chain.
+        /// The audit log entry.
         entry: Signed,
     },
-    /// Makes a join token.
+    /// Creates a join token.
     CreateToken {
-        /// Its id.
+        /// The token's ID.
         id: TokenId,
-        /// The hash of its secret: what both ends of a join prove knowledge of. The secret itself
-        /// is never said to the ledger, nor to the chain.
+        /// The hash of the secret, which both sides of a join prove knowledge of. The secret never
+        /// reaches the ledger or the audit log.
         verifier: Digest,
-        /// How many nodes may join with it.
+        /// The number of nodes that may join with the token.
         uses: u32,
-        /// For how long, in milliseconds, by the leader's clock.
+        /// The TTL in milliseconds, measured by the leader's clock.
         ttl_ms: u64,
-        /// Who made it.
+        /// The operator's name.
         by: String,
-        /// When it ends by its maker's wall clock, in milliseconds since the epoch: shown, and
+        /// The expiry time by the creator's wall clock, in Unix milliseconds. It is displayed, and
         /// checked outside the ledger.
         expires_at_ms: i64,
-        /// For the chain.
+        /// The audit log entry.
         entry: Signed,
     },
-    /// Ends a join token at once.
+    /// Revokes a join token.
     RevokeToken {
-        /// Which.
+        /// The token's ID.
         id: TokenId,
-        /// Who.
+        /// The operator's name.
         by: String,
-        /// For the chain.
+        /// The audit log entry.
         entry: Signed,
     },
-    /// The leader's own clock has run a token's full ttl. Only a leader says so.
+    /// Ends a token whose TTL has passed on the leader's clock. Only the leader proposes this.
     ExpireToken {
-        /// Which.
+        /// The token's ID.
         id: TokenId,
     },
-    /// Puts a node that showed a token on the roster, and spends one use of it.
+    /// Registers a node that presented a token, and consumes one use of the token.
     Admit {
-        /// Which token it showed.
+        /// The token's ID.
         token: TokenId,
-        /// Its key.
+        /// The node's key.
         node: NodeId,
-        /// Its host.
+        /// The node's host.
         host: HostName,
-        /// An enrolment, for the chain; a member that vouches signs it.
+        /// The enrolment entry, signed by the member that admitted the node.
         entry: Signed,
     },
-    /// Takes a node off the roster, for good.
+    /// Removes a node from the cluster permanently.
     Remove {
-        /// Which.
+        /// The node's key.
         node: NodeId,
-        /// Who.
+        /// The operator's name.
         by: String,
-        /// Why.
+        /// The operator's reason.
         reason: String,
-        /// A removal that names the node, for the chain; any member signs it, the node itself to
-        /// leave.
+        /// The removal entry, which names the node. Any member may sign it; a leaving node signs
+        /// its own.
         entry: Signed,
     },
-    /// A waiting execution has not asked again for as long as it may. Only a leader says so.
+    /// Dequeues an execution that did not repeat its lease request in time. Only the leader
+    /// proposes this.
     ExpireWait {
-        /// Which.
+        /// The execution's ID.
         execution: ExecutionId,
-        /// The [`Waiting::generation`] that was seen; a later question makes this stale.
+        /// The [`super::Waiting::generation`] that the leader saw. A later request makes this
+        /// command stale.
         generation: u64,
     },
-    /// Sets a budget, or another one of the same name anew.
+    /// Creates a budget or replaces the one with the same name.
     SetBudget {
-        /// Which, and how much.
+        /// The budget.
         budget: Budget,
-        /// Who.
+        /// The operator's name.
         by: String,
-        /// For the chain.
+        /// The audit log entry.
         entry: Signed,
     },
-    /// Drops a budget.
+    /// Removes a budget.
     DropBudget {
-        /// Which.
+        /// The budget's name.
         name: String,
-        /// Who.
+        /// The operator's name.
         by: String,
-        /// For the chain.
+        /// The audit log entry.
         entry: Signed,
     },
-    /// Tells what a node runs, by which the hosts of a service are counted.
+    /// Registers a node's services, from which the hosts of each service are counted.
     Services {
-        /// Which node.
+        /// The node's key.
         node: NodeId,
-        /// Its services, sorted, each once, at most [`MAX_SERVICES`].
+        /// The services: sorted, unique and at most [`MAX_SERVICES`].
         services: Vec<ServiceName>,
     },
-    /// An hour of the leader's own clock has gone since it applied a grant: its mark on an hourly
-    /// budget is taken back. Only a leader says so.
+    /// Returns a grant's slot to an hourly budget, 1 hour by the leader's clock after it applied
+    /// the grant. Only the leader proposes this.
     Refill {
-        /// Which budget.
+        /// The budget's name.
         budget: String,
-        /// The grant that left the mark.
+        /// The grant that used the slot.
         fence: Fence,
     },
-    /// From here on the ledger follows these rules; a version below those in force changes
-    /// nothing. What an older binary wrote is applied by the older rules, so that it leads to the
-    /// same chain. Only a leader says so.
+    /// Activates a version of the state machine's rules; a lower version than the current one has
+    /// no effect. Commands from an older binary are applied under the older rules, so they produce
+    /// the same audit log. Only the leader proposes this.
     Rules {
-        /// Their version.
+        /// The version of the rules.
         version: u32,
     },
-    /// The ledger goes on from one node's copy: its quorum was lost for good, or it was restored
-    /// from a backup. What the lost nodes had acknowledged and this copy lacks is gone.
+    /// Continues the ledger from one node's copy after a permanent loss of quorum or a restore from
+    /// backup. Writes that the lost nodes acknowledged and this copy lacks are lost.
     Recovered {
-        /// Whose copy. On the roster, or the node that the restored state names.
+        /// The node whose copy is used: a member, or the node that the restored state names.
         by: NodeId,
-        /// Who had a log of its own and is taken off the roster, for good; sorted.
+        /// The other nodes that had a Raft log, sorted. They are removed permanently.
         lost: Vec<NodeId>,
-        /// A recovery that says the same, for the chain; `by` signs it.
+        /// The matching recovery entry, signed by `by`.
         entry: Signed,
     },
-    /// Which texts of its playbooks a node runs, where the ledger knows of others or of none. A
-    /// playbook with another text begins anew: what the one before it earned or lost is forgotten.
+    /// Registers the digests of a node's playbooks that the ledger lacks or knows differently. A
+    /// playbook whose digest changed loses its track record.
     Editions {
-        /// Which node.
+        /// The node's key.
         node: NodeId,
-        /// The digest of each text, sorted by name, each once, at most [`MAX_EDITIONS`].
+        /// The digest of each playbook: sorted by name, unique and at most [`MAX_EDITIONS`].
         editions: Vec<(PlaybookName, Digest)>,
     },
-    /// Reports what became of an incident for which a playbook was chosen.
+    /// Reports the result of an incident for which a playbook was chosen.
     Seen {
-        /// By which node.
+        /// The reporting node.
         node: NodeId,
-        /// Which playbook.
+        /// The playbook's name.
         playbook: PlaybookName,
-        /// For which service.
+        /// The affected service.
         service: Option<ServiceName>,
-        /// What.
+        /// The result.
         what: Sighting,
     },
-    /// Asks for a share of a scope: while it lives nobody is given the right to act there, and others
-    /// may look at the same time. Nothing of it is on the chain.
+    /// Requests a shared lease, which blocks exclusive leases on the scope but not other shared
+    /// leases. It is not recorded in the audit log.
     Look(Look),
-    /// Gives a share back, by what it was asked for: who never heard of its fence can do so too.
+    /// Releases a shared lease by its request ID, so a node that never received the fencing token
+    /// can release it too.
     EndLook {
-        /// Who held it.
+        /// The node that held the lease.
         node: NodeId,
         /// The [`Look::id`].
         id: ExecutionId,
     },
-    /// The leader's own clock has run a share's full ttl. Only a leader says so.
+    /// Ends a shared lease whose TTL has passed on the leader's clock. Only the leader proposes
+    /// this.
     ExpireLook {
-        /// Which.
+        /// The lease's fencing token.
         fence: Fence,
     },
-    /// Tells a node's environment: what playbooks earn or lose on it counts there alone.
+    /// Registers a node's environment. Track records are kept per environment.
     Environment {
-        /// Which node.
+        /// The node's key.
         node: NodeId,
-        /// Its environment.
+        /// The environment's name.
         environment: String,
     },
     /// Promotes or demotes a playbook on a service, in the signer's environment.
     SetLevel {
-        /// A [`LevelChange`], for the chain.
+        /// The audit log entry: a [`super::LevelChange`].
         entry: Signed,
     },
     /// Opens or closes a root-cause note.
     Note {
-        /// A [`Note`], for the chain.
+        /// The audit log entry: a [`super::Note`].
         entry: Signed,
     },
     /// Starts or ends a maintenance window.
     Maintenance {
-        /// A [`Window`], for the audit log.
+        /// The audit log entry: a [`super::Window`].
         entry: Signed,
     },
 }
 
 impl Command {
-    /// Whether it may be asked for again when no answer came, whatever others asked for meanwhile: the
-    /// ledger recognises it, or it does nothing more. A value that is set again would take back what
-    /// another set in between; a thaw that is said again would end a later freeze; what was seen
-    /// would count twice. To freeze again errs on the safe side.
+    /// Returns whether the command is safe to retry after a lost response, whatever was applied in
+    /// between: the ledger detects the duplicate, or it has no further effect. A repeated budget
+    /// change could overwrite a newer one, a repeated thaw could end a later freeze, and a repeated
+    /// result would count twice. A repeated freeze errs on the safe side.
     pub fn may_be_repeated(&self) -> bool {
         !matches!(
             self,
@@ -276,7 +281,7 @@ impl Command {
         )
     }
 
-    /// The entry it puts on the chain, if it carries one.
+    /// Returns the command's audit log entry, if it has one.
     pub fn entry(&self) -> Option<&Signed> {
         match self {
             Self::Acquire(ask) => Some(&ask.entry),
@@ -314,8 +319,8 @@ impl Command {
     }
 }
 
-/// The most playbooks whose texts one command tells of.
+/// The maximum number of playbooks in one [`Command::Editions`].
 pub const MAX_EDITIONS: usize = 512;
 
-/// The most services that one node tells of.
+/// The maximum number of services that one node registers.
 pub const MAX_SERVICES: usize = 64;

@@ -1,6 +1,7 @@
 //! Maintenance windows: periods in which no playbook runs on a host or service.
 
 use crate::{HostName, ServiceName, Timestamp};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
@@ -10,38 +11,38 @@ pub const MAINTENANCE_SCHEMA: &str = "hale.maintenance.v1";
 /// The longest window.
 pub const MAX_WINDOW: Duration = Duration::from_secs(30 * 86_400);
 
-/// A maintenance window: the body of a `maintenance` entry, written at its start and again if it is
-/// ended early.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A maintenance window. It is the body of a `maintenance` audit entry, written at its start and
+/// again if it is ended early.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Window {
-    /// Always [`MAINTENANCE_SCHEMA`].
+    /// Always `hale.maintenance.v1`.
     pub schema: String,
-    /// Its ID.
+    /// The window's ID.
     pub id: String,
-    /// The host; every host if none.
+    /// The host. Null means every host.
     pub host: Option<HostName>,
-    /// The service; the whole host if none.
+    /// The service. Null means the whole host.
     pub service: Option<ServiceName>,
-    /// Who started it.
+    /// The operator who started the window.
     pub by: String,
-    /// Why.
+    /// The reason for the window.
     pub reason: String,
-    /// When it started, by the signing node's clock.
+    /// The start time, by the signing node's clock.
     pub started_at: Timestamp,
-    /// When it expires. Each host compares this with its own clock.
+    /// The expiry time. Each host compares it with its own clock.
     pub until: Timestamp,
-    /// Who ended it early, and when.
+    /// Set if the window was ended early.
     pub ended: Option<WindowEnd>,
 }
 
-/// The early end of a [`Window`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The early end of a maintenance window.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WindowEnd {
-    /// Who ended it.
+    /// The operator who ended the window.
     pub by: String,
-    /// When.
+    /// The end time.
     pub at: Timestamp,
 }
 

@@ -3,12 +3,13 @@
 use super::{Answered, fed, place, typed};
 use crate::call::Call;
 use crate::request::{
-    ByRequest, CreateTokenRequest, RemoveRequest, SetBudgetRequest, TransferRequest, named,
+    ByRequest, CreateTokenRequest, RemoveRequest, SetBudgetRequest, TransferRequest, validate_name,
 };
-use serde_json::json;
+use crate::response::envelopes::{Budgets, Members, Tokens};
 
 pub(crate) async fn members(c: Call) -> Answered {
-    c.json(&json!({ "members": c.backend().members(c.consistency()).await? }))
+    let members = c.backend().members(c.consistency()).await?;
+    c.json(&Members { members })
 }
 
 pub(crate) async fn remove_member(c: Call) -> Answered {
@@ -35,7 +36,8 @@ pub(crate) async fn transfer(c: Call) -> Answered {
 }
 
 pub(crate) async fn tokens(c: Call) -> Answered {
-    c.json(&json!({ "tokens": c.backend().tokens(c.consistency()).await? }))
+    let tokens = c.backend().tokens(c.consistency()).await?;
+    c.json(&Tokens { tokens })
 }
 
 pub(crate) async fn create_token(c: Call) -> Answered {
@@ -45,13 +47,14 @@ pub(crate) async fn create_token(c: Call) -> Answered {
 
 pub(crate) async fn revoke_token(c: Call) -> Answered {
     let id: String = c.part("id")?;
-    named("token id", &id)?;
+    validate_name("token id", &id)?;
     let request: ByRequest = c.body()?;
     c.json(&c.backend().revoke_token(id, request).await?)
 }
 
 pub(crate) async fn budgets(c: Call) -> Answered {
-    c.json(&json!({ "budgets": c.backend().budgets(c.consistency()).await? }))
+    let budgets = c.backend().budgets(c.consistency()).await?;
+    c.json(&Budgets { budgets })
 }
 
 pub(crate) async fn set_budget(c: Call) -> Answered {
@@ -61,7 +64,7 @@ pub(crate) async fn set_budget(c: Call) -> Answered {
 
 pub(crate) async fn remove_budget(c: Call) -> Answered {
     let name: String = c.part("name")?;
-    named("budget name", &name)?;
+    validate_name("budget name", &name)?;
     let request: ByRequest = c.body()?;
     c.json(&c.backend().remove_budget(name, request).await?)
 }

@@ -2,11 +2,12 @@
 
 use super::Answered;
 use crate::call::Call;
-use crate::request::named;
-use serde_json::json;
+use crate::request::validate_name;
+use crate::response::envelopes::Windows;
 
 pub(crate) async fn windows(c: Call) -> Answered {
-    c.json(&json!({ "windows": c.backend().windows(c.consistency()).await? }))
+    let windows = c.backend().windows(c.consistency()).await?;
+    c.json(&Windows { windows })
 }
 
 pub(crate) async fn start_window(c: Call) -> Answered {
@@ -15,6 +16,6 @@ pub(crate) async fn start_window(c: Call) -> Answered {
 
 pub(crate) async fn end_window(c: Call) -> Answered {
     let id: String = c.part("id")?;
-    named("window ID", &id)?;
+    validate_name("window ID", &id)?;
     c.json(&c.backend().end_window(id, c.body()?).await?)
 }

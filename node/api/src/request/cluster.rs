@@ -1,25 +1,25 @@
-//! What an operator may ask of the cluster: tokens, removal, leadership, budgets.
+//! Requests that manage the cluster: join tokens, member removal, leadership and budgets.
 
-use super::{Checked, MAX_REASON_BYTES, one_line, person};
+use super::{MAX_BY_BYTES, MAX_REASON_BYTES, Validate, validate_line, validate_operator};
 use crate::problem::{Code, Problem};
 use crate::response::{BudgetLimitView, MemberView};
-use hale_model::id::InvalidId;
+use hale_model::id::{InvalidId, MAX_NAME_BYTES};
 use hale_model::{HostName, ServiceName};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// The longest that a join token may be good for, in seconds: a month.
+/// The maximum TTL of a join token, in seconds: 30 days.
 pub const MAX_TOKEN_SECONDS: u64 = 30 * 86_400;
-/// The most nodes that one join token may let in.
+/// The maximum number of nodes that may join with one token.
 pub const MAX_TOKEN_USES: u64 = 1000;
-/// The most executions that a budget may allow, at once or per hour.
+/// The maximum limit of a budget, concurrent or per hour.
 pub const MAX_BUDGET: u64 = 1_000_000;
-/// The fewest hexadecimal digits by which a node is named: as many as are shown.
-const MIN_PREFIX: usize = 8;
+/// The minimum length of a node ID prefix. It equals the length that commands display.
+const MIN_PREFIX_DIGITS: usize = 8;
 
-/// A member as an operator names it: its host, or the first hexadecimal digits of its key, at
-/// least eight.
+/// A reference to a member: its host name, or at least 8 leading hex digits of its node ID.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberName(HostName);
 
@@ -38,11 +38,11 @@ impl fmt::Display for MemberName {
 }
 
 impl MemberName {
-    /// The one member that is meant. A host's name comes before the digits of a key; of several
-    /// nodes of one host, the one that was not removed.
+    /// Finds the member. A host name takes precedence over an ID prefix, and a current member over
+    /// a removed one.
     ///
     /// # Errors
-    /// If there is none, or more than one.
+    /// If no member or more than one matches.
     pub fn among<'a>(&self, members: &'a [MemberView]) -> Result<&'a MemberView, Problem> {
         let of_host = |m: &&MemberView| m.host == self.0;
         let of_key = |m: &&MemberView| self.is_prefix_of(m);
@@ -58,14 +58,14 @@ impl MemberName {
             [] => Err(Problem::not_found(
                 "member",
                 self,
-                "hale members lists them; name one by its host or by 8 digits of its key or more",
+                "run `hale members`; use a host name or at least 8 digits of a node ID",
             )),
             several => {
                 let keys: Vec<String> = several.iter().map(|m| m.node.to_string()).collect();
                 Err(Problem::new(
                     Code::Invalid,
-                    format!("{self} is {} members: {}", keys.len(), keys.join(", ")),
-                    "name one by more digits of its key",
+                    format!("{self} matches {} members: {}", keys.len(), keys.join(", ")),
+                    "use more digits of the node ID",
                 ))
             }
         }
@@ -73,172 +73,189 @@ impl MemberName {
 
     fn is_prefix_of(&self, member: &MemberView) -> bool {
         let digits = self.0.as_str().to_ascii_lowercase();
-        digits.len() >= MIN_PREFIX && member.node.to_string().starts_with(&digits)
+        digits.len() >= MIN_PREFIX_DIGITS && member.node.to_string().starts_with(&digits)
     }
 }
 
-/// A join token to be made.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A request to create a join token.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateTokenRequest {
-    /// For how long it lets others in, in seconds; an hour, if left out.
-    #[serde(default = "an_hour")]
+    /// The token's TTL.
+    #[serde(default = "default_ttl_seconds")]
+    #[schemars(range(min = 1, max = MAX_TOKEN_SECONDS))]
     pub ttl_seconds: u64,
-    /// How many nodes it lets in; one, if left out.
-    #[serde(default = "once")]
+    /// The number of nodes that may join with the token.
+    #[serde(default = "default_uses")]
+    #[schemars(range(min = 1, max = MAX_TOKEN_USES))]
     pub uses: u64,
-    /// Who makes it.
+    /// The operator's name, for the audit log.
+    #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
 }
 
-const fn an_hour() -> u64 {
+const fn default_ttl_seconds() -> u64 {
     3600
 }
 
-const fn once() -> u64 {
+const fn default_uses() -> u64 {
     1
 }
 
-/// Takes something back.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A request that only identifies the operator.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ByRequest {
-    /// Who.
+    /// The operator's name, for the audit log.
+    #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
 }
 
-/// Takes a node out of the cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A request to remove a node from the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RemoveRequest {
-    /// Who.
+    /// The operator's name, for the audit log.
+    #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
-    /// Why.
+    /// The reason, for the audit log.
     #[serde(default)]
+    #[schemars(length(max = MAX_REASON_BYTES))]
     pub reason: String,
 }
 
-/// Hands the lead to another voter.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A request to transfer Raft leadership to another voter.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TransferRequest {
-    /// To whom: a host, or 8 digits of a key or more; to the voter that lacks least, if left out.
+    /// The new leader's host name, or at least 8 digits of its node ID. Defaults to the most
+    /// up-to-date voter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = MAX_NAME_BYTES))]
     pub to: Option<String>,
-    /// Who.
+    /// The operator's name, for the audit log.
+    #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
 }
 
 impl TransferRequest {
-    /// To whom, if it was said.
+    /// Returns the requested leader, if one was specified.
     ///
     /// # Errors
-    /// If it is neither a host's name nor digits of a key.
+    /// If `to` is not a valid host name or node ID prefix.
     pub fn member(&self) -> Result<Option<MemberName>, Problem> {
         let parsed = self.to.as_deref().map(str::parse).transpose();
-        parsed.map_err(|e: InvalidId| Problem::invalid(e.to_string(), "hale voters lists them"))
+        parsed.map_err(|e: InvalidId| {
+            Problem::invalid(e.to_string(), "run `hale voters` to list the voters")
+        })
     }
 }
 
-/// A budget to be set; one of the same name is replaced.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A request to create or replace a budget. Exactly one of `at_most`, `percent` and `per_hour` is
+/// required.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetBudgetRequest {
-    /// Its name.
+    /// The budget's name.
+    #[schemars(pattern("^[A-Za-z0-9_.:-]{1,64}$"))]
     pub name: String,
-    /// For which service; every execution, if left out.
+    /// The service whose executions count. Defaults to all executions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceName>,
-    /// Executions at once. Exactly one of this, `percent` and `per_hour` is given.
+    /// The maximum number of concurrent executions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = MAX_BUDGET))]
     pub at_most: Option<u64>,
-    /// Executions at once, in percent of the hosts.
+    /// The maximum number of concurrent executions, as a percentage of the hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 100))]
     pub percent: Option<u64>,
-    /// Executions begun within an hour.
+    /// The maximum number of executions started per hour.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = MAX_BUDGET))]
     pub per_hour: Option<u64>,
-    /// Who sets it.
+    /// The operator's name, for the audit log.
+    #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
 }
 
 impl SetBudgetRequest {
-    /// How much it is to allow.
+    /// Returns the requested limit.
     ///
     /// # Errors
-    /// If none of the three limits is given, or more than one.
+    /// Unless exactly one of the 3 limits is set.
     pub fn limit(&self) -> Result<BudgetLimitView, Problem> {
         match (self.at_most, self.percent, self.per_hour) {
             (Some(n), None, None) => Ok(BudgetLimitView::AtMost(n)),
             (None, Some(n), None) => Ok(BudgetLimitView::Percent(n)),
             (None, None, Some(n)) => Ok(BudgetLimitView::PerHour(n)),
             _ => Err(Problem::invalid(
-                "a budget has exactly one of `at_most`, `percent` and `per_hour`",
+                "a budget requires exactly one of `at_most`, `percent` and `per_hour`",
                 "hale budget set NAME with one of --at-most N, --percent P, --per-hour N",
             )),
         }
     }
 }
 
-fn within(field: &str, n: u64, most: u64) -> Result<(), Problem> {
-    if (1..=most).contains(&n) {
+fn validate_range(field: &str, n: u64, max: u64) -> Result<(), Problem> {
+    if (1..=max).contains(&n) {
         return Ok(());
     }
     Err(Problem::invalid(
-        format!("`{field}` is {n}, it has to be from 1 to {most}"),
+        format!("`{field}` is {n}; it must be from 1 to {max}"),
         format!("correct `{field}`"),
     ))
 }
 
-/// Names that operators give, of tokens and budgets: what a path and a terminal can hold.
-pub(crate) fn named(field: &str, name: &str) -> Result<(), Problem> {
+/// Checks that a token, budget or window name is safe in a URL path and in a terminal.
+pub(crate) fn validate_name(field: &str, name: &str) -> Result<(), Problem> {
     let fits = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
     if (1..=64).contains(&name.len()) && name.chars().all(fits) {
         return Ok(());
     }
     let shown: String = name.chars().filter(|c| !c.is_control()).take(40).collect();
     Err(Problem::invalid(
-        format!("`{shown}` is no {field}: 1 to 64 ASCII letters, digits and -_.: are one"),
-        "take another name",
+        format!("invalid {field} `{shown}`: expected 1 to 64 ASCII letters, digits or -_.:"),
+        "use a valid name",
     ))
 }
 
-impl Checked for CreateTokenRequest {
-    fn check(&self) -> Result<(), Problem> {
-        person(&self.by)?;
-        within("ttl_seconds", self.ttl_seconds, MAX_TOKEN_SECONDS)?;
-        within("uses", self.uses, MAX_TOKEN_USES)
+impl Validate for CreateTokenRequest {
+    fn validate(&self) -> Result<(), Problem> {
+        validate_operator(&self.by)?;
+        validate_range("ttl_seconds", self.ttl_seconds, MAX_TOKEN_SECONDS)?;
+        validate_range("uses", self.uses, MAX_TOKEN_USES)
     }
 }
 
-impl Checked for ByRequest {
-    fn check(&self) -> Result<(), Problem> {
-        person(&self.by)
+impl Validate for ByRequest {
+    fn validate(&self) -> Result<(), Problem> {
+        validate_operator(&self.by)
     }
 }
 
-impl Checked for RemoveRequest {
-    fn check(&self) -> Result<(), Problem> {
-        person(&self.by)?;
-        one_line("reason", &self.reason, MAX_REASON_BYTES)
+impl Validate for RemoveRequest {
+    fn validate(&self) -> Result<(), Problem> {
+        validate_operator(&self.by)?;
+        validate_line("reason", &self.reason, MAX_REASON_BYTES)
     }
 }
 
-impl Checked for TransferRequest {
-    fn check(&self) -> Result<(), Problem> {
-        person(&self.by)?;
+impl Validate for TransferRequest {
+    fn validate(&self) -> Result<(), Problem> {
+        validate_operator(&self.by)?;
         self.member().map(drop)
     }
 }
 
-impl Checked for SetBudgetRequest {
-    fn check(&self) -> Result<(), Problem> {
-        person(&self.by)?;
-        named("budget name", &self.name)?;
+impl Validate for SetBudgetRequest {
+    fn validate(&self) -> Result<(), Problem> {
+        validate_operator(&self.by)?;
+        validate_name("budget name", &self.name)?;
         match self.limit()? {
-            BudgetLimitView::AtMost(n) => within("at_most", n, MAX_BUDGET),
-            BudgetLimitView::Percent(n) => within("percent", n, 100),
-            BudgetLimitView::PerHour(n) => within("per_hour", n, MAX_BUDGET),
+            BudgetLimitView::AtMost(n) => validate_range("at_most", n, MAX_BUDGET),
+            BudgetLimitView::Percent(n) => validate_range("percent", n, 100),
+            BudgetLimitView::PerHour(n) => validate_range("per_hour", n, MAX_BUDGET),
         }
     }
 }
@@ -271,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_named_by_its_host_or_by_digits_of_its_key() {
+    fn a_member_is_found_by_host_name_or_id_prefix() {
         let members = [
             member(1, "db-01", true),
             member(2, "db-01", false),
@@ -282,7 +299,11 @@ mod tests {
             let name: MemberName = name.parse().unwrap();
             name.among(&members).map(|m| m.node.as_bytes()[4])
         };
-        assert_eq!(find("db-01").unwrap(), 2, "a removed node gives way");
+        assert_eq!(
+            find("db-01").unwrap(),
+            2,
+            "a current member takes precedence"
+        );
         assert_eq!(find("db-02").unwrap(), 3);
         assert_eq!(find("0707070701").unwrap(), 1, "a removed one is found");
         assert_eq!(find("0707070702").unwrap(), 2);
@@ -305,7 +326,7 @@ mod tests {
                 per_hour,
                 by: "ana".into(),
             }
-            .check()
+            .validate()
         };
         assert!(set(Some(2), None, None).is_ok());
         assert!(set(None, Some(100), None).is_ok());
@@ -321,14 +342,20 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_good_for_an_hour_and_once_unless_told_otherwise() {
+    fn a_token_defaults_to_one_hour_and_one_use() {
         let request: CreateTokenRequest = serde_json::from_str(r#"{"by":"ana"}"#).unwrap();
         assert_eq!((request.ttl_seconds, request.uses), (3600, 1));
-        assert!(request.check().is_ok());
+        assert!(request.validate().is_ok());
         let forever = CreateTokenRequest {
             ttl_seconds: MAX_TOKEN_SECONDS + 1,
             ..request
         };
-        assert!(forever.check().unwrap_err().message.contains("ttl_seconds"));
+        assert!(
+            forever
+                .validate()
+                .unwrap_err()
+                .message
+                .contains("ttl_seconds")
+        );
     }
 }

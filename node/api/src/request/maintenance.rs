@@ -1,32 +1,36 @@
 //! The request that starts a maintenance window.
 
-use super::{Checked, MAX_REASON_BYTES, one_line, person};
+use super::{MAX_BY_BYTES, MAX_REASON_BYTES, Validate, validate_line, validate_operator};
 use crate::problem::Problem;
 use hale_model::ledger::MAX_WINDOW;
 use hale_model::{HostName, ServiceName};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Starts a maintenance window.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A request to start a maintenance window.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StartWindowRequest {
-    /// The host; every host if omitted.
+    /// The host. Defaults to every host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<HostName>,
-    /// The service; the whole host if omitted.
+    /// The service. Defaults to the whole host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceName>,
-    /// How long the window lasts, at most [`MAX_WINDOW`].
+    /// The window's duration, at most 30 days.
+    #[schemars(range(min = 1, max = MAX_WINDOW.as_secs()))]
     pub duration_seconds: u64,
-    /// Who starts it.
+    /// The operator's name, for the audit log.
+    #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
-    /// Why.
+    /// The reason, for the audit log.
+    #[schemars(length(min = 1, max = MAX_REASON_BYTES))]
     pub reason: String,
 }
 
-impl Checked for StartWindowRequest {
-    fn check(&self) -> Result<(), Problem> {
-        person(&self.by)?;
+impl Validate for StartWindowRequest {
+    fn validate(&self) -> Result<(), Problem> {
+        validate_operator(&self.by)?;
         let (seconds, max) = (self.duration_seconds, MAX_WINDOW.as_secs());
         if !(1..=max).contains(&seconds) {
             return Err(Problem::invalid(
@@ -40,6 +44,6 @@ impl Checked for StartWindowRequest {
                 "give a reason: {\"reason\": \"…\"}, or --reason TEXT",
             ));
         }
-        one_line("reason", &self.reason, MAX_REASON_BYTES)
+        validate_line("reason", &self.reason, MAX_REASON_BYTES)
     }
 }

@@ -1,66 +1,68 @@
-//! What a client is told of the cluster: its members and seats, the ledger, leases and budgets,
-//! and the tokens that let others in.
+//! Responses about the cluster: members, Raft roles, leases, budgets and join tokens.
 
 use hale_model::ledger::{Lease, SharedLease};
 use hale_model::{
     Digest, ExecutionId, Fence, HostName, NodeId, PlaybookName, ServiceName, Timestamp,
 };
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The ledger, as one node sees it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// One node's view of the replicated state (Raft).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LedgerStatus {
-    /// `leader`, `follower`, `candidate`, `learner`, `none`.
+    /// The node's Raft state.
+    #[schemars(extend("enum" = ["leader", "follower", "candidate", "learner", "none"]))]
     pub role: String,
-    /// Who leads, if anybody does.
+    /// The leader's ID, if there is a leader.
     pub leader: Option<NodeId>,
     /// The Raft term.
     pub term: u64,
-    /// The last log index applied.
+    /// The last applied Raft log index.
     pub applied: u64,
-    /// Who votes.
+    /// The voters' IDs.
     pub voters: Vec<NodeId>,
-    /// Who stands by.
+    /// The learners' IDs.
     pub learners: Vec<NodeId>,
-    /// Entries in the chain.
+    /// The number of entries in the audit log.
     pub entries: u64,
-    /// The hash of the last entry.
+    /// The head hash of the audit log.
     pub tip: Digest,
-    /// Members that gossip sees alive, this node among them.
+    /// The number of members that are alive according to gossip, including this node.
     #[serde(default)]
     pub members_alive: u64,
-    /// Members on the roster.
+    /// The number of registered members.
     #[serde(default)]
     pub members_known: u64,
-    /// Where this node stands, if its operators said so: voters are spread over zones.
+    /// This node's configured zone. Voters are spread across zones.
     #[serde(default)]
     pub zone: Option<String>,
 }
 
-/// A lease as it is shown.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// An exclusive lease.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Lease")]
 pub struct LeaseView {
-    /// Its number.
+    /// The fencing token.
     pub fence: Fence,
-    /// On what: `service:db-01:postgresql`.
+    /// The leased scope, such as `service:db-01:postgresql`.
     pub scope: String,
-    /// Who holds it.
+    /// The node that holds the lease.
     pub holder: NodeId,
-    /// For how long, from the grant or the last renewal.
+    /// The TTL from the grant or the last renewal.
     pub ttl_ms: u64,
-    /// How often it was renewed.
+    /// The number of renewals.
     pub renewals: u64,
-    /// For which run.
+    /// The execution's ID.
     pub execution: ExecutionId,
-    /// Which playbook.
+    /// The playbook's name.
     pub playbook: PlaybookName,
-    /// For which service.
+    /// The target service.
     pub service: Option<ServiceName>,
-    /// What for.
+    /// The digest of the plan that runs.
     pub plan_digest: Digest,
-    /// Whether it still excludes others; if not, its grant waits to be closed.
+    /// Whether the lease still excludes others. False once it has expired and awaits closing.
     pub live: bool,
 }
 
@@ -81,16 +83,17 @@ impl From<&Lease> for LeaseView {
     }
 }
 
-/// A shared lease as it is shown.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A shared lease, which blocks executions while diagnostic probes run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "SharedLease")]
 pub struct SharedLeaseView {
-    /// Its number.
+    /// The fencing token.
     pub fence: Fence,
-    /// What is looked at: `service:db-01:postgresql`.
+    /// The probed scope, such as `service:db-01:postgresql`.
     pub scope: String,
-    /// Who looks.
+    /// The node that holds the lease.
     pub holder: NodeId,
-    /// For how long, from the grant.
+    /// The TTL from the grant.
     pub ttl_ms: u64,
 }
 
@@ -105,17 +108,17 @@ impl From<&SharedLease> for SharedLeaseView {
     }
 }
 
-/// A word of the API: the same in JSON and for people.
-macro_rules! word {
+/// Defines an enum whose variants have the same name in JSON and in `Display`.
+macro_rules! string_enum {
     ($(#[$doc:meta])* $type:ident { $($(#[$about:meta])* $variant:ident = $text:literal,)+ }) => {
         $(#[$doc])*
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
         pub enum $type {
             $($(#[$about])* #[serde(rename = $text)] $variant,)+
         }
 
         impl $type {
-            /// As text.
+            /// Returns the serialized name.
             pub const fn as_str(self) -> &'static str {
                 match self {
                     $(Self::$variant => $text,)+
@@ -131,181 +134,187 @@ macro_rules! word {
     };
 }
 
-word!(
-    /// A member as gossip sees it.
+string_enum!(
+    /// A member's liveness according to gossip.
     MemberState {
-        /// It answers.
+        /// The member responds to probes.
         Alive = "alive",
-        /// It did not answer; it may still say that it lives.
+        /// The member missed a probe and may still refute the suspicion.
         Suspect = "suspect",
-        /// It did not answer and did not object.
+        /// The member missed a probe and did not refute the suspicion.
         Down = "down",
-        /// It is on the roster, and gossip has not told of it yet.
+        /// The member is registered, but gossip has not reported it yet.
         Unknown = "unknown",
     }
 );
 
-word!(
-    /// A node's seat in the Raft group.
+string_enum!(
+    /// A node's Raft role.
     Seat {
-        /// It votes, and leads.
+        /// The voter that leads the Raft group.
         Leader = "leader",
-        /// It votes.
+        /// A voting member.
         Voter = "voter",
-        /// It follows without a vote, a warm stand-in.
+        /// A non-voting replica that can replace a voter.
         Learner = "learner",
-        /// It has none.
+        /// Not a member of the Raft group.
         None = "none",
     }
 );
 
-word!(
-    /// Whether a join token still lets anybody in.
+string_enum!(
+    /// The state of a join token.
     TokenState {
-        /// It does.
+        /// Nodes can join with the token.
         Valid = "valid",
-        /// As many have come in as it was for.
+        /// The token has no uses left.
         UsedUp = "used_up",
-        /// Its time is over.
+        /// The token has expired.
         Expired = "expired",
     }
 );
 
-/// A member of the cluster: the roster says who is one, gossip how it is.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A registered cluster member with its gossip state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Member")]
 pub struct MemberView {
-    /// Its key.
+    /// The node's ID.
     pub node: NodeId,
-    /// Its host.
+    /// The node's host.
     pub host: HostName,
-    /// Where its UDP port is, `address:port`, if it is known.
+    /// The cluster (UDP) address as `address:port`, if known.
     pub addr: Option<String>,
-    /// Where its API answers, `address:port`, if it is known.
+    /// The API address as `address:port`, if known.
     pub http: Option<String>,
-    /// As gossip sees it.
+    /// The member's liveness.
     pub state: MemberState,
-    /// How often it has refuted that it is down (SWIM section 4.2).
+    /// The number of times that the member has refuted a suspicion (SWIM section 4.2).
     pub incarnation: u64,
-    /// Where it stands, if its operators said so.
+    /// The configured zone.
     pub zone: Option<String>,
-    /// The binary's version, if it is known.
+    /// The Hale version, if known.
     pub version: Option<String>,
-    /// Its host's tags.
+    /// The host's tags.
     pub tags: BTreeMap<String, String>,
-    /// Its seat in the Raft group.
+    /// The Raft role.
     pub seat: Seat,
-    /// Entries in its chain when it was last heard.
+    /// The number of entries in the member's audit log at the last contact.
     pub chain_entries: Option<u64>,
-    /// The hash of the last of them.
+    /// The head hash of the member's audit log at the last contact.
     pub chain_tip: Option<Digest>,
-    /// Whether it is the node that answers.
+    /// Whether this is the responding node.
     pub is_self: bool,
-    /// Whether it was taken off the roster: it is shut out.
+    /// Whether the member was removed from the cluster. Its connections are rejected.
     pub removed: bool,
 }
 
-/// A node with a seat.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A voter or learner in the Raft group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Voter")]
 pub struct VoterView {
-    /// Its key.
+    /// The node's ID.
     pub node: NodeId,
-    /// Its host, if the roster knows it.
+    /// The node's host, if registered.
     pub host: Option<HostName>,
-    /// Where Raft reaches it.
+    /// The Raft address.
     pub addr: String,
-    /// Its seat.
+    /// The Raft role.
     pub seat: Seat,
-    /// Where it stands, if it is known.
+    /// The zone, if known.
     pub zone: Option<String>,
-    /// The last log index that the leader knows it has; none where the leader was not asked.
+    /// The highest Raft log index known to be replicated to the node. Null if the leader was not
+    /// queried.
     pub matched: Option<u64>,
-    /// How many log entries it lacks.
+    /// The number of Raft log entries that the node is behind.
     pub lag: Option<u64>,
-    /// For how long the leader has not heard of it, in milliseconds.
+    /// The time since the leader's last contact with the node.
     pub silent_ms: Option<u64>,
 }
 
 /// The Raft group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Voters")]
 pub struct VotersView {
     /// The Raft term.
     pub term: u64,
-    /// Who leads, if anybody does.
+    /// The leader's ID, if there is a leader.
     pub leader: Option<NodeId>,
-    /// The last log index that is committed.
+    /// The last committed Raft log index.
     pub commit: u64,
-    /// The last log index written.
+    /// The last written Raft log index.
     pub last_log: u64,
-    /// Those with a seat, learners after voters.
+    /// The voters, followed by the learners.
     pub voters: Vec<VoterView>,
-    /// How many voters have to agree.
+    /// The number of voters that form a quorum.
     pub quorum: u64,
-    /// How old this is, in milliseconds: for how long the node that tells it has not heard from a
-    /// quorum.
+    /// The age of this information: the time since the reporting node last heard from a quorum.
     pub age_ms: u64,
-    /// What the seat planner would do next, if anything.
+    /// The next planned change of Raft roles, if any.
     pub plan: Option<String>,
 }
 
-/// Who leads.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The Raft leader.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Leader")]
 pub struct LeaderView {
-    /// Its key, if anybody leads.
+    /// The leader's ID, if there is a leader.
     pub leader: Option<NodeId>,
-    /// Its host, if it is known.
+    /// The leader's host, if known.
     pub host: Option<HostName>,
-    /// Where its API answers, if it is known.
+    /// The leader's API address, if known.
     pub http: Option<String>,
     /// The Raft term.
     pub term: u64,
-    /// Whether it is the node that answers.
+    /// Whether the responding node is the leader.
     pub is_self: bool,
 }
 
-/// A join token as it is shown: never the secret itself, of which the ledger knows only a hash.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A join token without its secret. The cluster stores only a hash of the secret.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Token")]
 pub struct TokenView {
-    /// Its name.
+    /// The token's ID.
     pub id: String,
-    /// How many nodes it is for.
+    /// The total number of nodes that may join with the token.
     pub uses: u64,
-    /// How many may still come in.
+    /// The number of remaining uses.
     pub uses_left: u64,
-    /// Who made it.
+    /// The operator who created the token.
     pub by: String,
-    /// About when it expires; the leader's clock decides.
+    /// The approximate expiry time. The leader's clock is authoritative.
     pub expires_at: Timestamp,
-    /// Whether it still lets anybody in.
+    /// The token's state.
     pub state: TokenState,
 }
 
-/// A token that was just made. The one answer that holds a secret.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A newly created join token. This is the only response that contains the secret.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NewToken {
-    /// The secret, shown this once.
+    /// The secret. It cannot be retrieved later.
     pub token: String,
-    /// As it is shown from now on.
+    /// The token's metadata.
     pub view: TokenView,
-    /// The command line to type on the new host.
+    /// The command to run on the new host.
     pub join: String,
 }
 
 impl fmt::Debug for NewToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The command line holds the secret too.
+        // The command line contains the secret too.
         write!(f, "NewToken({:?})", self.view)
     }
 }
 
-/// How much a budget allows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// The limit of a budget.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(rename = "BudgetLimit")]
 pub enum BudgetLimitView {
-    /// Executions at once.
+    /// The maximum number of concurrent executions.
     AtMost(u64),
-    /// Executions at once, in percent of the hosts.
+    /// The maximum number of concurrent executions, as a percentage of the hosts.
     Percent(u64),
-    /// Executions begun within an hour.
+    /// The maximum number of executions started per hour.
     PerHour(u64),
 }
 
@@ -319,34 +328,37 @@ impl fmt::Display for BudgetLimitView {
     }
 }
 
-/// A budget, and how much of it is spent.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A limit on executions, with its current usage.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Budget")]
 pub struct BudgetView {
-    /// Its name.
+    /// The budget's name.
     pub name: String,
-    /// For which service; every execution, if none.
+    /// The service whose executions count. Null means all executions.
     pub service: Option<ServiceName>,
-    /// How much it allows.
+    /// The limit.
     pub limit: BudgetLimitView,
-    /// How many count against it now.
+    /// The number of executions that currently count against the budget.
     pub used: u64,
-    /// How many may, as the cluster is now.
+    /// The number of executions allowed at the current cluster size.
     pub allowed: u64,
 }
 
-/// A run that waits for a lease.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// An execution that is queued for a lease.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Wait")]
 pub struct WaitView {
-    /// Which run.
+    /// The execution's ID.
     pub execution: ExecutionId,
-    /// For what: `service:db-01:postgresql`.
+    /// The requested scope, such as `service:db-01:postgresql`.
     pub scope: String,
-    /// The node that waits.
+    /// The requesting node.
     pub holder: NodeId,
-    /// For which service.
+    /// The target service.
     pub service: Option<ServiceName>,
-    /// What keeps it: `its turn`, or the budgets that are spent.
+    /// What the execution is blocked on: `its turn`, or the exhausted budgets.
     pub waits_for: String,
-    /// How many come before it, and itself: 1 is next.
+    /// The position in the queue; 1 is next.
+    #[schemars(range(min = 1))]
     pub position: u64,
 }

@@ -1,93 +1,104 @@
-//! One series of a host, to look at.
+//! Responses about time series and their baselines.
 
 use hale_model::{HostName, Reading, Severity, Timestamp};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// All that is known of one series.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A series with its recent readings and anomalies.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Series")]
 pub struct SeriesView {
-    /// Of which host.
+    /// The host.
     pub host: HostName,
-    /// Its last reading, with the baseline it was held against.
+    /// The latest reading with its baseline.
     pub reading: Reading,
-    /// `low`, `medium` or `high`; none if it is never judged.
+    /// The detection sensitivity. Null if the series is never evaluated.
+    #[schemars(extend("enum" = ["low", "medium", "high", null]))]
     pub sensitivity: Option<String>,
-    /// Seconds between its samples, typically.
+    /// The typical interval between samples.
     pub step_seconds: f64,
-    /// The last readings, the oldest first.
+    /// The recent readings, oldest first.
     pub points: Vec<PointView>,
-    /// When it was anomalous, as far as is remembered; the oldest first.
+    /// The retained anomalous periods, oldest first.
     pub anomalies: Vec<EpisodeView>,
-    /// Why the last reading is as normal or as strange as it is said to be.
+    /// The reasons for the latest reading's anomaly score.
     pub explanation: ExplanationView,
 }
 
-/// One reading as it was then.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A past reading.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "SeriesPoint")]
 pub struct PointView {
-    /// When.
+    /// The sample's time.
     pub at: Timestamp,
-    /// The value judged: for a counter its rate per second.
+    /// The evaluated value; for a counter, its rate per second.
     pub value: f64,
-    /// What was expected.
+    /// The expected value.
     pub expected: f64,
-    /// The least that was normal.
+    /// The lower bound of the normal range.
     pub low: f64,
-    /// The most that was normal.
+    /// The upper bound of the normal range.
     pub high: f64,
-    /// How many spreads from what was expected.
+    /// The distance from the expected value, in spreads.
     pub sigma: f64,
 }
 
-/// A time in which the series was anomalous.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A period in which a series was anomalous.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "AnomalyPeriod")]
 pub struct EpisodeView {
-    /// Since when.
+    /// The start time.
     pub from: Timestamp,
-    /// Until when; none while it goes on.
+    /// The end time. Null while the anomaly continues.
     pub until: Option<Timestamp>,
-    /// The gravest it was.
+    /// The highest severity reached.
     pub severity: Severity,
 }
 
-/// Why a reading is as it is said to be.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// The reasons for a reading's anomaly score.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Explanation")]
 pub struct ExplanationView {
-    /// In sentences, the most telling first.
+    /// Human-readable reasons, most significant first.
     pub why: Vec<String>,
-    /// How surprising: 1 is a warning.
+    /// The anomaly score. 1 is the warning threshold.
+    #[schemars(range(min = 0))]
     pub surprise: f64,
-    /// False alerts per series and week if all that surprises so much is told.
+    /// The expected false alerts per series and week if every reading with this score raised an
+    /// alert.
+    #[schemars(range(min = 0))]
     pub false_alerts_per_week: f64,
-    /// How new the value is.
+    /// The score for how rarely this value has been seen.
     pub novelty: f64,
-    /// How sudden.
+    /// The score for how sudden the change is.
     pub deviation: f64,
-    /// How unlike this time of the day.
+    /// The score for how unusual the value is at this time of day.
     pub time_of_day: f64,
-    /// `starting`, `learning` or `seasonal`.
+    /// The baseline's learning phase.
+    #[schemars(extend("enum" = ["starting", "learning", "seasonal"]))]
     pub phase: String,
 }
 
-/// What a host's baselines know.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// Exported baseline states.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct States {
-    /// Of the series that were asked for, those that it has watched for long enough.
+    /// The states of the requested series that the host has observed for long enough.
     pub states: Vec<StateView>,
 }
 
-/// A baseline's state.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The exported state of one baseline.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BaselineState")]
 pub struct StateView {
-    /// Of which series.
+    /// The series name.
     pub series: String,
-    /// The state, in hexadecimal.
+    /// The hex-encoded state.
     pub state: String,
 }
 
-/// What was excluded from what is normal.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The result of excluding a period from baseline learning.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Excluded {
-    /// How many series fit.
+    /// The number of matching series.
     pub series: u64,
 }

@@ -1,6 +1,7 @@
 //! What the table's rows are made of: parameters and the kinds of rows.
 
-use super::{Access, AnswerSpec, BodySpec, Handler, Pace, Parameter, Route, ValueKind, Verb};
+use super::{Access, Content, Handler, Pace, Parameter, Route, ValueKind, Verb};
+use schemars::JsonSchema;
 
 pub(super) const fn parameter(
     name: &'static str,
@@ -88,11 +89,8 @@ pub(super) const EVENTS: &[Parameter] = &[
     ),
 ];
 
-pub(super) const fn json(schema: &'static str) -> AnswerSpec {
-    AnswerSpec {
-        media: "application/json",
-        schema,
-    }
+pub(super) const fn json<T: JsonSchema>() -> Content {
+    Content::json::<T>()
 }
 
 pub(super) const fn get(
@@ -100,7 +98,7 @@ pub(super) const fn get(
     name: &'static str,
     about: &'static str,
     query: &'static [Parameter],
-    answer: AnswerSpec,
+    response: Content,
     handler: Handler,
 ) -> Route {
     let (verb, access, pace, body) = (Verb::Get, Access::Token, Pace::Quick, None);
@@ -113,7 +111,7 @@ pub(super) const fn get(
         pace,
         query,
         body,
-        answer,
+        response,
         handler,
     }
 }
@@ -122,18 +120,14 @@ pub(super) const fn post(
     path: &'static str,
     name: &'static str,
     about: &'static str,
-    body: &'static str,
-    answer: AnswerSpec,
+    body: Content,
+    response: Content,
     handler: Handler,
 ) -> Route {
-    let body = Some(BodySpec {
-        media: "application/json",
-        schema: body,
-    });
     Route {
         verb: Verb::Post,
-        body,
-        ..get(path, name, about, NONE, answer, handler)
+        body: Some(body),
+        ..get(path, name, about, NONE, response, handler)
     }
 }
 
@@ -141,13 +135,13 @@ pub(super) const fn delete(
     path: &'static str,
     name: &'static str,
     about: &'static str,
-    body: &'static str,
-    answer: AnswerSpec,
+    body: Content,
+    response: Content,
     handler: Handler,
 ) -> Route {
     Route {
         verb: Verb::Delete,
-        ..post(path, name, about, body, answer, handler)
+        ..post(path, name, about, body, response, handler)
     }
 }
 

@@ -212,7 +212,7 @@ impl Backend for Fake {
         now(Why {
             incident: IncidentRow::of(&incident(), Some(&decision()), Some(OutcomeStatus::Success)),
             decision: Some(decision()),
-            story: vec![happening("a story")],
+            story: vec![timeline_event("a story")],
             outcome: Some(outcome()),
             entry: entry_ref(),
         })

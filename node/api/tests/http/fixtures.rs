@@ -1,4 +1,4 @@
-//! One of each noun, as the fake backend tells it.
+//! An example of each domain type, as the fake backend returns it.
 
 use hale_api::*;
 use hale_model::chain::Entry;
@@ -107,7 +107,15 @@ pub(crate) fn decision() -> Decision {
             version: "1.4.2".into(),
             similarity: 0.94,
             features: BTreeMap::from([("dense".into(), 0.9)]),
-            findings: vec![],
+            findings: vec![Finding {
+                probe: "idle_sessions".into(),
+                found: Some(true),
+                is_strong: true,
+                rules_out: false,
+                timed_out: false,
+                saw: "40 idle sessions".into(),
+                took_ms: 3,
+            }],
         }],
         confidence: Confidence {
             similarity: 0.94,
@@ -124,7 +132,7 @@ pub(crate) fn decision() -> Decision {
             needed: "0.90".into(),
             flip: "below 0.90 it would ask".into(),
         }],
-        read_by: "a glance at its words".into(),
+        read_by: "first-stage ranker".into(),
         took_us: 900,
     }
 }
@@ -241,7 +249,7 @@ pub(crate) fn freeze(frozen: bool, by: Option<String>) -> FreezeState {
     }
 }
 
-pub(crate) fn happening(text: &str) -> TimelineEvent {
+pub(crate) fn timeline_event(text: &str) -> TimelineEvent {
     TimelineEvent {
         seq: 1,
         at: at(),
@@ -291,7 +299,7 @@ pub(crate) fn voters() -> VotersView {
         }],
         quorum: 1,
         age_ms: 12,
-        plan: Some("seat db-02 as a learner".into()),
+        plan: Some("add db-02 as a learner".into()),
     }
 }
 

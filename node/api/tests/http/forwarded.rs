@@ -1,7 +1,7 @@
 //! Requests that another member forwarded.
 
 use crate::fake::Fake;
-use crate::fixtures::happening;
+use crate::fixtures::timeline_event;
 use hale_api::{Internal, InternalAnswer, MAX_PIECE_BYTES};
 use serde_json::Value;
 use std::sync::Arc;
@@ -31,12 +31,14 @@ async fn every_route_answers_a_member_as_it_answers_a_client() {
     let (internal, _, _stop) = internal();
     for route in hale_api::routes::ROUTES {
         let method = route.verb.as_str().to_uppercase();
-        let body = route.body.map_or("", |b| crate::body_for(b.schema));
+        let body = route
+            .body
+            .map_or("", |b| crate::body_for(&(b.schema_name)()));
         let path = crate::filled(route.path);
         let answer = internal.call(&method, &path, body.into(), LIMIT).await;
         assert_eq!(answer.status, 200, "{method} {path}: {answer:?}");
         let media = answer.content_type.split(';').next();
-        assert_eq!(media, Some(route.answer.media), "{method} {path}");
+        assert_eq!(media, Some(route.response.media), "{method} {path}");
     }
 }
 
@@ -172,7 +174,7 @@ async fn a_follower_that_goes_leaves_its_place_and_a_node_that_stops_ends_it() {
     }
     let (status, media, mut pieces) = internal.call_streaming("GET", follow, vec![]).await;
     assert_eq!((status, media.as_str()), (200, "application/x-ndjson"));
-    fake.feed.tell(happening("here"));
+    fake.feed.tell(timeline_event("here"));
     let line = pieces.recv().await.unwrap().unwrap();
     assert!(String::from_utf8(line).unwrap().contains("\"here\""));
     stop.send(true).unwrap();

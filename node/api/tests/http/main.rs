@@ -13,7 +13,7 @@ mod schema;
 mod streams;
 
 use client::{Answer, TOKEN, node};
-use fixtures::{happening, incident_id};
+use fixtures::{incident_id, timeline_event};
 use serde_json::{Value, json};
 use std::sync::atomic::Ordering;
 
@@ -99,11 +99,11 @@ fn body_for(schema: &str) -> &'static str {
 #[tokio::test]
 async fn every_answer_has_the_shape_that_the_openapi_document_promises() {
     let node = node().await;
-    node.fake.feed.tell(happening("one"));
+    node.fake.feed.tell(timeline_event("one"));
     let document = node.get("/openapi.json").await.json();
     for route in hale_api::routes::ROUTES {
         let method = route.verb.as_str().to_uppercase();
-        let body = route.body.map_or("", |b| body_for(b.schema));
+        let body = route.body.map_or("", |b| body_for(&(b.schema_name)()));
         let answer = node
             .ask(&method, &filled(route.path), Some(TOKEN), body)
             .await;
@@ -155,7 +155,7 @@ async fn a_window_needs_a_reason_and_lasts_at_most_30_days() {
 
 #[test]
 fn every_route_is_in_the_openapi_document_and_the_other_way_round() {
-    let document = hale_api::openapi_document().unwrap();
+    let document = hale_api::openapi_document();
     let mut described: Vec<(String, String)> = vec![];
     for (path, methods) in document["paths"].as_object().unwrap() {
         described.extend(

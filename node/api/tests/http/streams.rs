@@ -1,7 +1,7 @@
 //! Answers that come piece by piece.
 
 use crate::client::{Node, TOKEN, node};
-use crate::fixtures::happening;
+use crate::fixtures::timeline_event;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -39,10 +39,10 @@ async fn until(reader: &mut BufReader<tokio::net::TcpStream>, what: &str) -> Str
 #[tokio::test]
 async fn a_follower_hears_what_happens_as_it_happens() {
     let node = node().await;
-    node.fake.feed.tell(happening("before"));
+    node.fake.feed.tell(timeline_event("before"));
     let mut lines = follow(&node, "*/*").await;
     let mut events = follow(&node, "text/event-stream").await;
-    node.fake.feed.tell(happening("after"));
+    node.fake.feed.tell(timeline_event("after"));
     let line = until(&mut lines, "seq").await;
     let told: hale_model::TimelineEvent = serde_json::from_str(&line).unwrap();
     assert_eq!((told.seq, told.text.as_str()), (2, "after"));
