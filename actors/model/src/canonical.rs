@@ -6,7 +6,7 @@ use serde::Serialize;
 
 /// Why a value has no canonical form: a map key that is no text, or a float that is not finite.
 #[derive(Debug, thiserror::Error)]
-#[error("this value has no canonical JSON form")]
+#[error("failed to encode the value as canonical JSON")]
 pub struct NotCanonical(#[source] serde_json::Error);
 
 /// The canonical bytes of a value.

@@ -5,7 +5,7 @@
 //! Its hash is the SHA-256 of those bytes; the next entry carries it as `previous`. A Merkle leaf
 //! is the same bytes under RFC 6962's leaf prefix.
 
-use crate::crypto::{CryptoError, Digest, NodeId, Signature, all_hold};
+use crate::crypto::{CryptoError, Digest, NodeId, Signature, verify_batch};
 use crate::id::Fence;
 use crate::ledger::{EntryKind, MAX_BODY_BYTES, Signed};
 use std::collections::{HashSet, VecDeque};
@@ -38,7 +38,7 @@ pub struct Entry {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChainError {
     /// Fewer bytes than an entry has, or more.
-    #[error("an entry of {expected} bytes was expected, {found} are there")]
+    #[error("invalid entry length: expected {expected} bytes, found {found}")]
     Length {
         /// How many there should be.
         expected: usize,
@@ -46,13 +46,13 @@ pub enum ChainError {
         found: usize,
     },
     /// It does not begin with the magic, or has an unknown version or kind.
-    #[error("these bytes are not an entry of a version this binary knows")]
+    #[error("not an audit log entry, or an unsupported entry version or type")]
     NotAnEntry,
     /// A body over the limit.
-    #[error("a body of {0} bytes is over the limit of {MAX_BODY_BYTES}")]
+    #[error("the entry body of {0} bytes exceeds the limit of {MAX_BODY_BYTES}")]
     TooLarge(usize),
     /// It does not carry the number that comes next.
-    #[error("entry {expected} was expected, number {found} is there")]
+    #[error("expected entry {expected}, found entry {found}")]
     Index {
         /// The number that comes next.
         expected: u64,
@@ -60,7 +60,7 @@ pub enum ChainError {
         found: u64,
     },
     /// It does not point at the entry before it.
-    #[error("entry {index} points at {found}, the entry before it is {expected}")]
+    #[error("entry {index} links to {found}, but the previous entry's hash is {expected}")]
     Broken {
         /// Which.
         index: u64,
@@ -183,7 +183,7 @@ impl Signed {
                 .iter()
                 .map(|(s, bytes, _)| (s.signer, &bytes[..], &s.signature))
                 .collect();
-            if all_hold(&claims) {
+            if verify_batch(&claims) {
                 let mut proven = proven();
                 for (_, _, proof) in some {
                     proven.insert(*proof);

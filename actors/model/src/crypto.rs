@@ -2,7 +2,7 @@
 
 mod batch_verify;
 
-pub use batch_verify::{Claim, all_hold};
+pub use batch_verify::{BatchItem, verify_batch};
 
 use crate::bytes;
 use ed25519_dalek::{Signer, SigningKey, Verifier, VerifyingKey};
@@ -17,7 +17,7 @@ use std::str::FromStr;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CryptoError {
     /// The text is not lower-case hexadecimal of the right length.
-    #[error("`{text}` is not {bytes} bytes in lower-case hexadecimal")]
+    #[error("`{text}` is not {bytes} bytes of lowercase hexadecimal")]
     NotHex {
         /// The text, cut to 80 characters.
         text: String,
@@ -25,13 +25,13 @@ pub enum CryptoError {
         bytes: usize,
     },
     /// The 32 bytes are not a point of the curve.
-    #[error("these 32 bytes are not an Ed25519 public key")]
+    #[error("invalid Ed25519 public key")]
     NotAKey,
     /// The signature is not the key's over these bytes.
-    #[error("the signature does not belong to this key and these bytes")]
+    #[error("the signature does not match the key and the data")]
     BadSignature,
     /// The system has no randomness to give.
-    #[error("the system gave no randomness: {0}")]
+    #[error("failed to get random bytes from the system: {0}")]
     NoEntropy(String),
 }
 
@@ -253,7 +253,7 @@ thread_local! {
 
 impl NodeId {
     /// Checks that `signature` is this node's over `bytes` (RFC 8032 §5.1.7, with the cofactor): no
-    /// malleable signature, no key and no `R` of small order. [`all_hold`] gives the same answer
+    /// malleable signature, no key and no `R` of small order. [`verify_batch`] gives the same answer
     /// for many at once.
     ///
     /// # Errors
@@ -261,7 +261,7 @@ impl NodeId {
     pub fn verify(&self, bytes: &[u8], signature: &Signature) -> Result<(), CryptoError> {
         match self.verify_strictly(bytes, signature) {
             // What holds without the cofactor holds with it.
-            Err(CryptoError::BadSignature) if all_hold(&[(*self, bytes, signature)]) => Ok(()),
+            Err(CryptoError::BadSignature) if verify_batch(&[(*self, bytes, signature)]) => Ok(()),
             result => result,
         }
     }

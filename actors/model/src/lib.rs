@@ -1,8 +1,8 @@
-//! The nouns of Hale: what every actor and every node agrees on.
+//! The domain types that all actors and nodes share.
 //!
 //! A sample becomes a [`Reading`], readings become an [`Anomaly`], anomalies and events an
 //! [`Incident`], an incident a [`Decision`], a decision an execution, an execution a
-//! [`record::Record`] in the chain. This crate holds those types, the bytes they become
+//! [`record::Record`] in the audit log. This crate defines those types, their encodings
 //! ([`canonical`], [`wire`]), and the keys that sign them ([`crypto`]). It does no I/O, runs no
 //! task, reads no clock: time comes in as a [`Timestamp`].
 

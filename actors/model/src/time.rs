@@ -13,7 +13,7 @@ pub struct Timestamp(i64);
 
 /// Why a text is not a point in time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not a time; write it like 2026-02-12T11:26:00Z")]
+#[error("`{text}` is not a valid timestamp; use RFC 3339, such as 2026-02-12T11:26:00Z")]
 pub struct InvalidTimestamp {
     text: String,
 }

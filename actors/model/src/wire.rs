@@ -22,25 +22,25 @@ const MAGIC: [u8; 4] = *b"hale";
 #[derive(Debug, thiserror::Error)]
 pub enum WireError {
     /// The value can't be encoded, or is over the limit.
-    #[error("the value can't be encoded")]
+    #[error("failed to encode the value")]
     Encode(#[source] bincode::error::EncodeError),
     /// The bytes are not such a value, or are over the limit.
-    #[error("the bytes are not the value expected")]
+    #[error("failed to decode the value")]
     Decode(#[source] bincode::error::DecodeError),
     /// Bytes were left over.
-    #[error("{0} bytes are left over after the value")]
+    #[error("{0} trailing bytes after the value")]
     Trailing(usize),
     /// It does not begin with the magic.
-    #[error("these bytes are not a frame of Hale")]
+    #[error("not a Hale frame")]
     NotAFrame,
     /// A frame of another version.
-    #[error("a frame of version {0}; this binary speaks {VERSION}")]
+    #[error("unsupported frame version {0}; expected {VERSION}")]
     Version(u8),
     /// A frame of another cluster.
-    #[error("a frame of another cluster, {0:016x}")]
+    #[error("the frame belongs to another cluster ({0:016x})")]
     ForeignCluster(u64),
     /// A frame over the limit.
-    #[error("a frame of {len} bytes is over the limit of {limit}")]
+    #[error("the frame of {len} bytes exceeds the limit of {limit}")]
     TooLarge {
         /// What it says.
         len: usize,
@@ -48,7 +48,7 @@ pub enum WireError {
         limit: usize,
     },
     /// A frame cut short.
-    #[error("a frame cut short")]
+    #[error("truncated frame")]
     Short,
 }
 

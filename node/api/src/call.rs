@@ -93,12 +93,12 @@ async fn answer(
     let permit = match route.access {
         Access::Open => None,
         Access::Token => Some(api.in_flight.clone().try_acquire_owned().map_err(|_| {
-            Problem::unavailable("too many requests at once", "try again in a second")
+            Problem::unavailable("too many concurrent requests", "retry in 1 second")
         })?),
     };
     let path = path.map_err(|_| {
-        let next = "write it as UTF-8, percent-encoded";
-        Problem::new(Code::BadRequest, "a part of the path is not UTF-8", next)
+        let next = "use percent-encoded UTF-8";
+        Problem::new(Code::BadRequest, "a path segment is not valid UTF-8", next)
     })?;
     let path = path
         .iter()
@@ -108,8 +108,8 @@ async fn answer(
         let limit = route.pace.limit().as_secs();
         Problem::new(
             Code::TimedOut,
-            format!("no answer within {limit} s"),
-            "hale status shows what the node is busy with; then try again",
+            format!("the request timed out after {limit} s"),
+            "check the node with `hale status`, then retry",
         )
     };
     let headers = request.headers().clone();
@@ -133,7 +133,7 @@ async fn answer(
     match task.await {
         Ok(Ok(response)) => response,
         Ok(Err(_)) => Err(late()),
-        Err(_) => Err(Problem::internal("the request's handler failed")),
+        Err(_) => Err(Problem::internal("the request handler failed")),
     }
 }
 
@@ -152,7 +152,7 @@ async fn read_body(route: &'static Route, request: Request) -> Result<Bytes, Pro
         return Err(Problem::new(
             Code::UnsupportedMediaType,
             format!(
-                "the body is `{}`, JSON is wanted",
+                "unsupported content type `{}`; expected JSON",
                 media.unwrap_or_default()
             ),
             "add the header content-type: application/json",
@@ -171,8 +171,8 @@ async fn read_body(route: &'static Route, request: Request) -> Result<Bytes, Pro
             } else {
                 Problem::new(
                     Code::BadRequest,
-                    "the body could not be read to its end",
-                    "send it again",
+                    "failed to read the complete request body",
+                    "retry the request",
                 )
             }
         })
@@ -181,8 +181,8 @@ async fn read_body(route: &'static Route, request: Request) -> Result<Bytes, Pro
 fn too_large() -> Problem {
     Problem::new(
         Code::TooLarge,
-        format!("the body is over the limit of {MAX_BODY_BYTES} bytes"),
-        "send less; a playbook can be checked on disk with hale playbook lint FILE",
+        format!("the request body exceeds the limit of {MAX_BODY_BYTES} bytes"),
+        "send a smaller body; to check a playbook locally, run `hale playbook lint FILE`",
     )
 }
 
@@ -191,12 +191,12 @@ fn known_query(route: &Route, uri: &Uri) -> Result<BTreeMap<String, String>, Pro
         let names: Vec<_> = route.query.iter().map(|p| p.name).collect();
         match names.is_empty() {
             true => "this path takes no query parameters".to_owned(),
-            false => format!("known here: {}", names.join(", ")),
+            false => format!("supported parameters: {}", names.join(", ")),
         }
     };
     let bad = |message| Problem::new(Code::BadRequest, message, known());
     let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(uri)
-        .map_err(|_| bad("the query is not name=value&…".into()))?;
+        .map_err(|_| bad("malformed query string; expected name=value&…".into()))?;
     let mut query = BTreeMap::new();
     for (name, value) in pairs {
         let shown: String = name.chars().filter(|c| !c.is_control()).take(40).collect();
@@ -204,10 +204,10 @@ fn known_query(route: &Route, uri: &Uri) -> Result<BTreeMap<String, String>, Pro
             return Err(bad(format!("unknown query parameter `{shown}`")));
         };
         if let Some(wanted) = parameter.kind.unlike(&value) {
-            return Err(bad(format!("`{shown}` has to be {wanted}")));
+            return Err(bad(format!("`{shown}` must be {wanted}")));
         }
         if query.insert(name, value).is_some() {
-            return Err(bad(format!("`{shown}` is given twice")));
+            return Err(bad(format!("`{shown}` is specified more than once")));
         }
     }
     Ok(query)
@@ -218,12 +218,12 @@ impl ValueKind {
     fn unlike(self, value: &str) -> Option<String> {
         match self {
             Self::Text if value.len() > 512 || value.chars().any(char::is_control) => {
-                Some("a text of at most 512 bytes".into())
+                Some("a string of at most 512 bytes without control characters".into())
             }
             Self::Integer { min, max } => match value.parse::<u64>() {
                 Ok(n) if (min..=max).contains(&n) => None,
-                _ if max == u64::MAX => Some(format!("a whole number from {min}")),
-                _ => Some(format!("a whole number from {min} to {max}")),
+                _ if max == u64::MAX => Some(format!("an integer of at least {min}")),
+                _ => Some(format!("an integer from {min} to {max}")),
             },
             Self::OneOf(words) if !words.contains(&value) => Some(words.join(" or ")),
             // `?follow` alone says yes.
@@ -240,7 +240,7 @@ impl Call {
         &*self.api.backend
     }
 
-    /// A part of the path, as the noun it names.
+    /// A part of the path, parsed as `T`.
     pub(crate) fn part<T: FromStr<Err: std::fmt::Display>>(
         &self,
         name: &str,
@@ -260,8 +260,8 @@ impl Call {
         self.query.get(name).map(String::as_str)
     }
 
-    /// A query parameter as the noun it names.
-    pub(crate) fn noun<T: FromStr<Err: std::fmt::Display>>(
+    /// A query parameter parsed as `T`.
+    pub(crate) fn parsed<T: FromStr<Err: std::fmt::Display>>(
         &self,
         name: &str,
     ) -> Result<Option<T>, Problem> {
@@ -293,8 +293,8 @@ impl Call {
             let at = e.utf8_error().valid_up_to();
             Problem::new(
                 Code::BadRequest,
-                format!("the body is not UTF-8: byte {at} is the first that is not"),
-                "send it as UTF-8",
+                format!("the request body has invalid UTF-8 at byte {at}"),
+                "encode the body as UTF-8",
             )
         })
     }
@@ -306,8 +306,8 @@ impl Call {
                 serde_json::error::Category::Data => Code::Invalid,
                 _ => Code::BadRequest,
             };
-            let next = "GET /openapi.json shows the body's shape";
-            Problem::new(code, format!("the body can't be read: {e}"), next)
+            let next = "see GET /openapi.json for the request schema";
+            Problem::new(code, format!("failed to parse the request body: {e}"), next)
         })?;
         value.validate()?;
         Ok(value)

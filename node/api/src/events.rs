@@ -1,22 +1,22 @@
-//! What happens, live: a bounded ring that any number of followers read at their own pace. A slow
-//! follower never holds up the node; it misses what the ring forgot and sees so by the gap in `seq`.
+//! The live event feed: a bounded ring buffer that each subscriber reads at its own pace. A slow
+//! subscriber never blocks the node; it misses evicted events and sees a gap in `seq`.
 
 use hale_model::TimelineEvent;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
-/// How many happenings are remembered: an incident tells some fifteen.
-pub(crate) const REMEMBERED: usize = 2048;
+/// The number of retained events. An incident produces about 15.
+pub(crate) const MAX_RETAINED_EVENTS: usize = 2048;
 
-/// What happens, live. Cloning shares it.
+/// The live event feed. Clones share the buffer.
 #[derive(Debug, Clone)]
 pub struct Feed(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
     ring: Mutex<VecDeque<Arc<TimelineEvent>>>,
-    /// The number of the last one told.
+    /// The sequence number of the last published event.
     last: watch::Sender<u64>,
 }
 
@@ -27,7 +27,7 @@ impl Default for Feed {
 }
 
 impl Feed {
-    /// A feed that nothing was told yet.
+    /// Creates an empty feed.
     pub fn new() -> Self {
         let ring = Mutex::new(VecDeque::with_capacity(64));
         Self(Arc::new(Inner {
@@ -36,32 +36,32 @@ impl Feed {
         }))
     }
 
-    /// Tells one. Its `seq` is given here, whatever it was before; returned as it was told.
-    pub fn tell(&self, happening: TimelineEvent) -> Arc<TimelineEvent> {
+    /// Assigns the next `seq` to an event, publishes it and returns it.
+    pub fn tell(&self, event: TimelineEvent) -> Arc<TimelineEvent> {
         let mut ring = self.ring();
         let seq = *self.0.last.borrow() + 1;
-        let told = Arc::new(TimelineEvent { seq, ..happening });
-        if ring.len() == REMEMBERED {
+        let published = Arc::new(TimelineEvent { seq, ..event });
+        if ring.len() == MAX_RETAINED_EVENTS {
             ring.pop_front();
         }
-        ring.push_back(told.clone());
+        ring.push_back(published.clone());
         self.0.last.send_replace(seq);
-        told
+        published
     }
 
-    /// The number of the last one told; 0 if none was.
+    /// Returns the sequence number of the last published event, or 0.
     pub fn last(&self) -> u64 {
         *self.0.last.borrow()
     }
 
-    /// At most `limit` of those remembered that came after number `seq`, oldest first.
+    /// Returns up to `limit` retained events after `seq`, oldest first.
     pub fn after(&self, seq: u64, limit: usize) -> Vec<Arc<TimelineEvent>> {
         let ring = self.ring();
         let start = ring.partition_point(|h| h.seq <= seq);
         ring.range(start..).take(limit).cloned().collect()
     }
 
-    /// Waits for those that come after number `seq`: at least one, at most `limit`.
+    /// Waits for at least one event after `seq` and returns up to `limit`.
     pub async fn next(&self, seq: u64, limit: usize) -> Vec<Arc<TimelineEvent>> {
         let mut last = self.0.last.subscribe();
         loop {
@@ -69,13 +69,13 @@ impl Feed {
             if !found.is_empty() {
                 return found;
             }
-            // The sender lives in self: it can't be gone.
+            // `self` owns the sender, so the channel cannot be closed.
             last.wait_for(|last| *last > seq).await.ok();
         }
     }
 
     fn ring(&self) -> MutexGuard<'_, VecDeque<Arc<TimelineEvent>>> {
-        // A push or a read can't leave it half done: what a panicking thread left is whole.
+        // Every operation leaves the buffer consistent, so a poisoned lock is safe to use.
         self.0.ring.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
     use hale_model::{HostName, Stage, Timestamp};
 
-    fn happening() -> TimelineEvent {
+    fn event() -> TimelineEvent {
         TimelineEvent {
             seq: 0,
             at: Timestamp::from_secs(1),
@@ -101,25 +101,25 @@ mod tests {
     #[test]
     fn numbers_have_no_gap_and_the_ring_has_a_bound() {
         let feed = Feed::new();
-        for _ in 0..REMEMBERED + 10 {
-            feed.tell(happening());
+        for _ in 0..MAX_RETAINED_EVENTS + 10 {
+            feed.tell(event());
         }
         let all = feed.after(0, usize::MAX);
-        assert_eq!(all.len(), REMEMBERED);
+        assert_eq!(all.len(), MAX_RETAINED_EVENTS);
         assert!(all.windows(2).all(|w| w[1].seq == w[0].seq + 1));
         assert_eq!(all.last().unwrap().seq, feed.last());
         assert_eq!(feed.after(feed.last() - 3, 2).len(), 2);
     }
 
     #[tokio::test]
-    async fn a_follower_is_woken_by_what_it_has_not_seen() {
+    async fn a_new_event_wakes_a_subscriber() {
         let feed = Feed::new();
-        feed.tell(happening());
+        feed.tell(event());
         let waiting = tokio::spawn({
             let feed = feed.clone();
             async move { feed.next(1, 10).await }
         });
-        feed.tell(happening());
+        feed.tell(event());
         assert_eq!(waiting.await.unwrap()[0].seq, 2);
     }
 }

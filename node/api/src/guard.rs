@@ -71,13 +71,13 @@ impl Token {
                 Code::Unauthorized,
                 format!("{what}; the token is in {file}, readable by the node's user"),
                 format!(
-                    "use the hale command on this host, or \
+                    "use the hale command on this host, or run \
                      curl -H \"Authorization: Bearer $(cat {file})\" …"
                 ),
             ))
         };
         let Some(value) = headers.get(header::AUTHORIZATION) else {
-            return refused("this needs a bearer token");
+            return refused("missing bearer token");
         };
         // RFC 9110 section 11.1: the scheme's name is case-insensitive.
         let given = value
@@ -88,7 +88,7 @@ impl Token {
         match given {
             None => refused("the Authorization header is not `Bearer TOKEN`"),
             Some((_, token)) if self.is(token.trim()) => Ok(()),
-            Some(_) => refused("this is not the token of this node"),
+            Some(_) => refused("invalid bearer token for this node"),
         }
     }
 
@@ -114,9 +114,9 @@ fn check_host(headers: &HeaderMap, uri: &Uri) -> Result<(), Problem> {
     let named: String = named.chars().filter(|c| !c.is_control()).take(80).collect();
     Err(Problem::new(
         Code::Misdirected,
-        format!("this node listens on loopback and does not answer to `{named}`"),
-        "ask for http://localhost or http://127.0.0.1, or set `listen` in the configuration to an \
-         address that others may reach",
+        format!("this node listens on loopback and does not serve the host name `{named}`"),
+        "use http://localhost or http://127.0.0.1, or set `listen` in the configuration to a \
+         non-loopback address",
     ))
 }
 

@@ -70,8 +70,8 @@ pub(crate) async fn series(c: Call) -> Answered {
     let series = series.ok_or_else(|| {
         Problem::new(
             Code::BadRequest,
-            format!("`{}` is no series", text.chars().take(80).collect::<String>()),
-            "write it like system.cpu_percent or system.disk_usage_percent{mount=\"/var\"}, percent-encoded",
+            format!("invalid series name `{}`", text.chars().take(80).collect::<String>()),
+            "use a percent-encoded name such as system.cpu_percent or system.disk_usage_percent{mount=\"/var\"}",
         )
     })?;
     c.json(&c.backend().series(c.part("host")?, series).await?)
@@ -94,7 +94,7 @@ pub(crate) async fn incidents(c: Call) -> Answered {
             Some("all") => IncidentFilter::All,
             _ => IncidentFilter::Open,
         },
-        service: c.noun("service")?,
+        service: c.parsed("service")?,
         limit: size(&c, 50),
         consistency: c.consistency(),
     };
@@ -185,7 +185,7 @@ pub(crate) async fn entries(c: Call) -> Answered {
         from: c.number("from"),
         limit: size(&c, 50),
         kind: c.text("kind").and_then(kind),
-        incident: c.noun("incident")?,
+        incident: c.parsed("incident")?,
         consistency: c.consistency(),
     };
     let page = c.backend().entries(query).await?;
@@ -229,7 +229,7 @@ fn fed(
         loop {
             let piece = tokio::select! {
                 piece = from.recv() => piece,
-                () = stopped(&mut stopping) => Some(Err(Problem::internal("the node stops"))),
+                () = stopped(&mut stopping) => Some(Err(Problem::internal("the node is shutting down"))),
             };
             let gone = match piece {
                 Some(Ok(piece)) => !pieces.send(piece).await,
@@ -355,12 +355,11 @@ fn lines(batch: &[Arc<TimelineEvent>], sse: bool) -> Vec<u8> {
 
 /// A place among those that follow a stream.
 fn place(c: &Call) -> Result<tokio::sync::OwnedSemaphorePermit, Problem> {
-    c.api.streams.clone().try_acquire_owned().map_err(|_| {
-        Problem::unavailable(
-            "too many clients follow a stream",
-            "end one of them, or try again later",
-        )
-    })
+    c.api
+        .streams
+        .clone()
+        .try_acquire_owned()
+        .map_err(|_| Problem::unavailable("too many open streams", "close a stream or retry later"))
 }
 
 pub(crate) async fn metrics(c: Call) -> Answered {

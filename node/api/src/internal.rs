@@ -112,16 +112,15 @@ impl Internal {
 
 fn request(method: &str, path_and_query: &str, body: Vec<u8>) -> Result<Request<Body>, Problem> {
     let bad = |what: &str| {
-        let next = "GET /openapi.json lists every path and its methods";
+        let next = "see GET /openapi.json for the paths and methods";
         Problem::new(Code::BadRequest, what, next)
     };
     if path_and_query.len() > MAX_HEAD_BYTES || !path_and_query.starts_with('/') {
-        return Err(bad("the path does not begin with / or is too long"));
+        return Err(bad("the path does not start with / or is too long"));
     }
     let path = PathAndQuery::try_from(path_and_query)
-        .map_err(|_| bad("the path holds what a path can't"))?;
-    let method =
-        Method::from_bytes(method.as_bytes()).map_err(|_| bad("the method is not a word"))?;
+        .map_err(|_| bad("the path contains invalid characters"))?;
+    let method = Method::from_bytes(method.as_bytes()).map_err(|_| bad("invalid HTTP method"))?;
     let mut request = Request::new(Body::from(body));
     *request.method_mut() = method;
     *request.uri_mut() = Uri::from(path);
@@ -143,8 +142,8 @@ async fn whole(answer: Response, limit_bytes: usize) -> Result<InternalAnswer, P
         if piece.len() > limit_bytes - all.len() {
             return Err(Problem::new(
                 Code::TooLarge,
-                format!("the answer is over the limit of {limit_bytes} bytes"),
-                "ask for less with limit=, or ask the node itself",
+                format!("the response exceeds the limit of {limit_bytes} bytes"),
+                "request fewer results with limit=, or query that node directly",
             ));
         }
         all.extend_from_slice(&piece);

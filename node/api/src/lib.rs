@@ -1,8 +1,8 @@
 //! How operators reach a node: HTTP routes, the bearer token, limits, live events, metrics, the
 //! OpenAPI document and one page. It knows a [`Backend`] and nothing of the actors behind it.
 //!
-//! [`routes`] is the one table of what there is: the router, the check of query parameters and
-//! the OpenAPI document are all made of it, so they can't tell different stories.
+//! [`routes`] has the route table. The router, query validation and the OpenAPI document are all
+//! built from it, so they cannot disagree.
 
 mod backend;
 mod call;

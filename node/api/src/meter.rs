@@ -58,12 +58,12 @@ impl Meter {
             self.durations(),
             gauge(
                 "hale_http_connections",
-                "Connections open now.",
+                "Open HTTP connections.",
                 &self.connections,
             ),
             gauge(
                 "hale_http_followers",
-                "Clients that follow events now.",
+                "Clients connected to the event stream.",
                 &self.followers,
             ),
         ]
@@ -73,7 +73,7 @@ impl Meter {
         let mut family = Family::new(
             Kind::Histogram,
             "hale_http_request_duration_seconds",
-            "From a request's head to its answer's head.",
+            "Time from receiving the request headers to sending the response headers.",
         );
         let times = self.times.lock().unwrap_or_else(PoisonError::into_inner);
         for (route, times) in &*times {

@@ -108,7 +108,7 @@ pub fn of_samples(host: &HostName, samples: &[Sample]) -> Vec<Family> {
             Family::new(
                 kind,
                 name,
-                format!("{} as the sensors last saw it.", sample.series.metric),
+                format!("Latest collected value of {}.", sample.series.metric),
             )
         });
         let mut labels = vec![("host".to_owned(), host.to_string())];
@@ -163,7 +163,7 @@ pub fn encode(families: &[Family]) -> String {
     }
     let _ = writeln!(
         out,
-        "# HELP hale_metrics_left_out Series left out of this page: twice the same, or over the limit.\n\
+        "# HELP hale_metrics_left_out Series omitted from this scrape as duplicates or over the limit.\n\
          # TYPE hale_metrics_left_out gauge\nhale_metrics_left_out {left_out}"
     );
     out

@@ -1,39 +1,39 @@
-//! What went wrong, told so that an operator knows what to type next.
+//! API errors. Each has a code, a message and a suggested next action.
 
 use axum::http::StatusCode;
 use hale_model::ledger::{LedgerError, Refusal};
 
-/// The kinds of problems, each with one HTTP status and one word.
+/// An error code. Each maps to one HTTP status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Code {
-    /// The request can't be read: broken JSON, an unknown query parameter.
+    /// The request is malformed, such as invalid JSON or an unknown query parameter.
     BadRequest,
-    /// No token, or not the right one.
+    /// The bearer token is missing or invalid.
     Unauthorized,
-    /// There is no such thing.
+    /// The resource does not exist.
     NotFound,
-    /// The path exists, the method does not.
+    /// The path does not support the method.
     MethodNotAllowed,
-    /// The cluster's state forbids it: frozen, already answered, the plan changed.
+    /// The request conflicts with the cluster's state, such as a freeze or a changed plan.
     Refused,
-    /// The body is over the limit.
+    /// The body exceeds the size limit.
     TooLarge,
-    /// The body is of a type that is not understood.
+    /// The body's media type is not supported.
     UnsupportedMediaType,
     /// The request names a host that this listener does not serve.
     Misdirected,
-    /// The request can be read, but a field is unknown, missing or out of range.
+    /// The request is well-formed, but a field is unknown, missing or out of range.
     Invalid,
-    /// Something inside failed.
+    /// An internal error occurred.
     Internal,
-    /// Too much at once, or not ready: the same request may work later.
+    /// The node is overloaded or not ready; a retry may succeed.
     Unavailable,
-    /// It took too long.
+    /// The request timed out.
     TimedOut,
 }
 
 impl Code {
-    /// All of them.
+    /// All codes.
     pub const ALL: [Self; 12] = [
         Self::BadRequest,
         Self::Unauthorized,
@@ -49,7 +49,7 @@ impl Code {
         Self::TimedOut,
     ];
 
-    /// The word in `error.code`.
+    /// Returns the value of `error.code`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::BadRequest => "bad_request",
@@ -86,20 +86,20 @@ impl Code {
     }
 }
 
-/// Why a request was not done, and what to type next.
+/// The reason why a request failed, with a suggested next action.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Problem {
-    /// Of which kind.
+    /// The error code.
     pub code: Code,
-    /// What is wrong, in a sentence.
+    /// A human-readable description.
     pub message: String,
-    /// The next command to type, or what to change.
+    /// The next command to run, or the change to make.
     pub next: String,
 }
 
 impl Problem {
-    /// A problem of a kind.
+    /// Creates a problem.
     pub fn new(code: Code, message: impl Into<String>, next: impl Into<String>) -> Self {
         Self {
             code,
@@ -108,33 +108,29 @@ impl Problem {
         }
     }
 
-    /// There is no `what` named `name`; `next` lists those that are there.
+    /// Reports that the `what` named `name` does not exist. `next` should list those that do.
     pub fn not_found(what: &str, name: impl std::fmt::Display, next: impl Into<String>) -> Self {
-        Self::new(Code::NotFound, format!("there is no {what} {name}"), next)
+        Self::new(Code::NotFound, format!("{what} {name} not found"), next)
     }
 
-    /// The state of the cluster forbids it.
+    /// Reports a conflict with the cluster's state.
     pub fn refused(message: impl Into<String>, next: impl Into<String>) -> Self {
         Self::new(Code::Refused, message, next)
     }
 
-    /// A field is unknown, missing or out of range.
+    /// Reports a field that is unknown, missing or out of range.
     pub fn invalid(message: impl Into<String>, next: impl Into<String>) -> Self {
         Self::new(Code::Invalid, message, next)
     }
 
-    /// The same request may work later.
+    /// Reports a temporary failure.
     pub fn unavailable(message: impl Into<String>, next: impl Into<String>) -> Self {
         Self::new(Code::Unavailable, message, next)
     }
 
-    /// Something inside failed; the message is shown, so it holds no secret.
+    /// Reports an internal error. The client sees the message, so it must not contain secrets.
     pub fn internal(message: impl Into<String>) -> Self {
-        Self::new(
-            Code::Internal,
-            message,
-            "look at the node's log, then try again",
-        )
+        Self::new(Code::Internal, message, "check the node's log, then retry")
     }
 }
 
@@ -150,7 +146,7 @@ impl From<Refusal> for Problem {
             }
             Refusal::StaleFence(_) | Refusal::AlreadyClosed(_) => (Code::Refused, "hale leases"),
             Refusal::BadSignature | Refusal::BadEntry(_) => (Code::Internal, "hale audit verify"),
-            Refusal::Full { .. } => (Code::Unavailable, "try again in a minute; hale status"),
+            Refusal::Full { .. } => (Code::Unavailable, "retry in 1 minute; see `hale status`"),
             Refusal::Queued { .. } | Refusal::LookedAt { .. } => (Code::Refused, "hale leases"),
             Refusal::BudgetSpent { .. } => (Code::Refused, "hale budget ls"),
             Refusal::UnknownBudget(_) => (Code::NotFound, "hale budget ls"),
@@ -163,12 +159,13 @@ impl From<Refusal> for Problem {
             }
             Refusal::NoMajority { .. } => (
                 Code::Refused,
-                "try again in some seconds, when another host has taken a seat: `hale leave` on the host \
-                 itself waits for that; if voters are lost for good, `hale recover` on one that is left",
+                "retry in a few seconds, after another host has become a voter; `hale leave` on the \
+                 host itself waits for this. If voters are permanently lost, run `hale recover` on \
+                 a remaining one",
             ),
             Refusal::WasRemoved(_) => (
                 Code::Refused,
-                "wipe the data directory and join as a new node: hale join",
+                "wipe the data directory and join as a new node with `hale join`",
             ),
         };
         Self::new(code, message, next)
@@ -178,10 +175,12 @@ impl From<Refusal> for Problem {
 impl From<LedgerError> for Problem {
     fn from(error: LedgerError) -> Self {
         let next = match &error {
-            LedgerError::NoLeader(_) => "hale voters shows who votes and who is silent",
-            LedgerError::Storage(_) => "free space on the data directory's disk, then hale status",
-            LedgerError::Stopping => "start the node again with hale node",
-            LedgerError::Busy => "try again in a second",
+            LedgerError::NoLeader(_) => "run `hale voters` to see which voters are unreachable",
+            LedgerError::Storage(_) => {
+                "free space on the data directory's disk, then run `hale status`"
+            }
+            LedgerError::Stopping => "restart the node with `hale node`",
+            LedgerError::Busy => "retry in 1 second",
         };
         Self::unavailable(error.to_string(), next)
     }
@@ -193,7 +192,7 @@ mod tests {
     use hale_model::Fence;
 
     #[test]
-    fn without_a_leader_the_same_request_may_work_later_and_the_voters_tell_why() {
+    fn a_missing_leader_is_temporary_and_suggests_hale_voters() {
         let problem = Problem::from(LedgerError::NoLeader(5000));
         assert_eq!(problem.code, Code::Unavailable);
         assert_eq!(problem.code.status(), StatusCode::SERVICE_UNAVAILABLE);
@@ -201,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_keeps_its_words() {
+    fn a_refusal_keeps_its_message() {
         let node = hale_model::Keypair::from_seed(&[1; 32]).node_id();
         for refusal in [Refusal::UnknownNode(node), Refusal::StaleFence(Fence(3))] {
             let problem = Problem::from(refusal.clone());

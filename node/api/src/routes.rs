@@ -1,5 +1,5 @@
-//! What a route is, and the router made of their table. The check of query parameters and the
-//! OpenAPI document are made of the same table.
+//! The definition of a route, and the router built from the route table. Query validation and the
+//! OpenAPI document use the same table.
 
 mod parts;
 mod table;
@@ -26,58 +26,58 @@ use std::sync::Arc;
 pub enum Verb {
     /// Reads.
     Get,
-    /// Does something.
+    /// Creates a resource or performs an action.
     Post,
-    /// Takes something back.
+    /// Removes a resource.
     Delete,
 }
 
-/// Who may ask.
+/// The authentication that a route requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
-    /// Anybody who reaches the listener.
+    /// None.
     Open,
-    /// Who has the token.
+    /// The bearer token.
     Token,
 }
 
-/// How long the handler may take.
+/// A route's timeout class.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
     /// 30 s.
     Quick,
-    /// 10 min: it reads the whole chain.
+    /// 10 min, for handlers that read the whole audit log.
     Long,
-    /// 30 s until the answer begins; then as long as the client stays.
+    /// 30 s until the response starts, then unlimited.
     Stream,
 }
 
-/// What values a query parameter takes.
+/// The type of a query parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueKind {
     /// Any text, up to 512 bytes.
     Text,
-    /// A whole number.
+    /// An integer.
     Integer {
-        /// The least.
+        /// The minimum.
         min: u64,
-        /// The most.
+        /// The maximum.
         max: u64,
     },
-    /// One of these words.
+    /// One of these values.
     OneOf(&'static [&'static str]),
-    /// `true` or `false`; the bare name says true.
+    /// `true` or `false`; the name alone means true.
     Flag,
 }
 
 /// A query parameter.
 #[derive(Debug, Clone, Copy)]
 pub struct Parameter {
-    /// Its name.
+    /// The parameter's name.
     pub name: &'static str,
-    /// What values it takes.
+    /// The parameter's type.
     pub kind: ValueKind,
-    /// What it is for.
+    /// The description in the OpenAPI document.
     pub about: &'static str,
 }
 
@@ -108,7 +108,7 @@ impl Content {
     }
 }
 
-/// What answers a request.
+/// A request handler.
 pub(crate) type Handler = fn(Call) -> Later<Result<Response, Problem>>;
 
 /// One method of one path.
@@ -117,25 +117,25 @@ pub struct Route {
     pub verb: Verb,
     /// The path, with its parts in braces.
     pub path: &'static str,
-    /// A name for programs.
+    /// The OpenAPI operation ID.
     pub name: &'static str,
-    /// What it does, in a line.
+    /// The summary in the OpenAPI document.
     pub about: &'static str,
-    /// Who may ask.
+    /// The required authentication.
     pub access: Access,
-    /// How long it may take.
+    /// The timeout class.
     pub pace: Pace,
-    /// The query parameters it knows; others are refused.
+    /// The supported query parameters; others are rejected.
     pub query: &'static [Parameter],
-    /// What it takes.
+    /// The request body.
     pub body: Option<Content>,
-    /// What it answers.
+    /// The body of a successful response.
     pub response: Content,
     pub(crate) handler: Handler,
 }
 
 impl Verb {
-    /// As OpenAPI writes it.
+    /// Returns the lowercase name that OpenAPI uses.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Get => "get",
@@ -153,7 +153,7 @@ impl Verb {
     }
 }
 
-/// The router made of the table.
+/// Builds the router from the route table.
 pub(crate) fn router(api: Arc<Api>) -> Router {
     let mut paths: BTreeMap<&'static str, MethodRouter<Arc<Api>>> = BTreeMap::new();
     for route in ROUTES {
@@ -176,7 +176,7 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
         .with_state(api)
 }
 
-/// Around every request, known or not: the host it names, and headers that keep answers private.
+/// Checks the Host header of every request and adds the headers that keep responses private.
 async fn around(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
     let mut response = match api.door.check_host(request.headers(), request.uri()) {
         Ok(()) => next.run(request).await,
@@ -205,8 +205,8 @@ async fn unknown_path(State(api): State<Arc<Api>>, request: Request) -> Response
     let path: String = request.uri().path().chars().take(80).collect();
     Problem::new(
         Code::NotFound,
-        format!("there is nothing at {path}"),
-        "GET /openapi.json lists every path; / is a page to look at",
+        format!("unknown path {path}"),
+        "see GET /openapi.json for the paths, or open / for the status page",
     )
     .into_response()
 }
@@ -219,8 +219,8 @@ async fn wrong_method(State(api): State<Arc<Api>>, request: Request) -> Response
     );
     Problem::new(
         Code::MethodNotAllowed,
-        format!("{} is not a method of this path", request.method()),
-        "the Allow header names its methods; GET /openapi.json describes them",
+        format!("method {} is not allowed for this path", request.method()),
+        "use a method from the Allow header; see GET /openapi.json for details",
     )
     .into_response()
 }

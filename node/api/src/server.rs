@@ -26,7 +26,7 @@ const MAX_HEADERS: usize = 64;
 /// How long a head may take to arrive; an idle connection is closed after it.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long requests under way may take once the node stops.
-const GRACE: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Where the API listens and who may use it.
 #[derive(Debug, Clone)]
@@ -42,8 +42,8 @@ pub struct ApiConfig {
 pub enum ServerError {
     /// The address can't be bound.
     #[error(
-        "can't listen on {listen}; `hale status` tells whether a node runs already, `listen` in the \
-         configuration or `hale node --listen 127.0.0.1:0` takes another address"
+        "failed to listen on {listen}; check for a running node with `hale status`, or choose \
+         another address with `listen` in the configuration or `hale node --listen 127.0.0.1:0`"
     )]
     Bind {
         /// The address.
@@ -72,7 +72,7 @@ pub async fn bind(config: ApiConfig) -> Result<Server, ServerError> {
     let listener = TcpListener::bind(listen).await.map_err(failed)?;
     let addr = listener.local_addr().map_err(failed)?;
     if !addr.ip().is_loopback() {
-        tracing::warn!(%addr, "the API listens beyond loopback, without TLS: keep it behind a proxy or in a trusted network");
+        tracing::warn!(%addr, "the API listens on a non-loopback address without TLS; use a proxy or a trusted network");
     }
     Ok(Server {
         listener,
@@ -117,8 +117,8 @@ impl Server {
         }
         drop(self.listener);
         let all = async { while open.join_next().await.is_some() {} };
-        if tokio::time::timeout(GRACE, all).await.is_err() {
-            tracing::info!("requests still under way were cut off");
+        if tokio::time::timeout(SHUTDOWN_TIMEOUT, all).await.is_err() {
+            tracing::info!("shutdown timed out; aborted in-flight requests");
         }
     }
 }
@@ -140,7 +140,7 @@ async fn accept(
         }
         Err(error) => {
             // Out of file descriptors, most likely: trying again at once would spin.
-            tracing::warn!(%error, "a connection could not be accepted");
+            tracing::warn!(%error, "failed to accept a connection");
             tokio::time::sleep(Duration::from_millis(100)).await;
             None
         }
@@ -163,6 +163,6 @@ async fn connection(stream: TcpStream, router: Router, mut stop: watch::Receiver
         }
     };
     if let Err(error) = ended {
-        tracing::debug!(%error, "a connection ended early");
+        tracing::debug!(%error, "connection closed with an error");
     }
 }

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 /// How many pieces wait for a slow client before its feeder waits too.
 const QUEUE: usize = 16;
 /// A client that takes nothing for this long is let go.
-const STALLED: Duration = Duration::from_secs(60);
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Where the feeder puts its pieces.
 pub(crate) struct Pieces(mpsc::Sender<Result<Bytes, Broken>>);
@@ -18,19 +18,19 @@ pub(crate) struct Pieces(mpsc::Sender<Result<Bytes, Broken>>);
 /// The body ended before its end: the connection is closed without the last chunk, so a client
 /// can't take a part for the whole.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("the stream was broken off: {0}")]
+#[error("the stream was aborted: {0}")]
 pub(crate) struct Broken(pub(crate) String);
 
 impl Pieces {
     /// Hands on one piece. `false` if the client is gone or takes nothing any more.
     pub(crate) async fn send(&self, piece: impl Into<Bytes>) -> bool {
-        let sent = tokio::time::timeout(STALLED, self.0.send(Ok(piece.into())));
+        let sent = tokio::time::timeout(STALL_TIMEOUT, self.0.send(Ok(piece.into())));
         matches!(sent.await, Ok(Ok(())))
     }
 
     /// Breaks the body off.
     pub(crate) async fn break_off(&self, why: String) {
-        tokio::time::timeout(STALLED, self.0.send(Err(Broken(why))))
+        tokio::time::timeout(STALL_TIMEOUT, self.0.send(Err(Broken(why))))
             .await
             .ok();
     }

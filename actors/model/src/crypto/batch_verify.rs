@@ -1,11 +1,11 @@
-//! Many signatures verified at once.
+//! Batch verification of Ed25519 signatures.
 //!
-//! What is checked of each is RFC 8032 §5.1.7 as it stands there, with the cofactor:
-//! `[8][S]B = [8]R + [8][k]A`. That equation can be checked of many by one random linear combination
-//! (Bernstein et al., "High-speed high-security signatures", 2012, section 5), and gives the same
-//! answer as one by one, which the plain equation does not (Chalkias, Garillot and Nikolaenko,
-//! "Taming the Many EdDSAs", 2020). Beyond the RFC, `A` and `R` have to be canonical and not of small
-//! order.
+//! Each signature must satisfy the cofactored equation of RFC 8032 §5.1.7:
+//! `[8][S]B = [8]R + [8][k]A`. One random linear combination checks it for a whole batch
+//! (Bernstein et al., "High-speed high-security signatures", 2012, section 5), with the same result
+//! as individual verification. The cofactorless equation lacks this property (Chalkias, Garillot and
+//! Nikolaenko, "Taming the Many EdDSAs", 2020). In addition to the RFC, `A` and `R` must be canonical
+//! and not of small order.
 
 use super::{NodeId, SMALL_ORDER, Signature};
 use curve25519_dalek::constants::ED25519_BASEPOINT_POINT;
@@ -14,15 +14,15 @@ use curve25519_dalek::scalar::Scalar;
 use curve25519_dalek::traits::{IsIdentity, VartimeMultiscalarMul};
 use sha2::{Digest as _, Sha512};
 
-/// What is verified: whose it should be, over which bytes.
-pub type Claim<'a> = (NodeId, &'a [u8], &'a Signature);
+/// A signature to verify: the signer, the message and the signature.
+pub type BatchItem<'a> = (NodeId, &'a [u8], &'a Signature);
 
-/// `R` as it has to be: canonical (RFC 8032 §5.1.3), and not of small order.
+/// Decodes `R`, which must be canonical (RFC 8032 §5.1.3) and not of small order.
 fn commitment(bytes: &[u8; 32]) -> Option<EdwardsPoint> {
-    // Not below 2^255 - 19.
+    // `y` must be below 2^255 - 19.
     let is_reduced =
         bytes[0] < 0xed || bytes[31] & 0x7f != 0x7f || bytes[1..31].iter().any(|b| *b != 0xff);
-    // The sign of an `x` that is zero.
+    // A sign bit on x = 0 is a non-canonical encoding of a small-order point.
     let mut unsigned = *bytes;
     unsigned[31] &= 0x7f;
     let is_small = |b: &[u8; 32]| SMALL_ORDER.contains(b);
@@ -32,33 +32,33 @@ fn commitment(bytes: &[u8; 32]) -> Option<EdwardsPoint> {
     CompressedEdwardsY(*bytes).decompress()
 }
 
-/// A point for each key, and how often it counts.
+/// The point of each distinct key, with the sum of its coefficients.
 #[derive(Default)]
 struct Keys(Vec<(NodeId, EdwardsPoint, Scalar)>);
 
 impl Keys {
-    fn add(&mut self, node: &NodeId, times: Scalar) -> Option<()> {
+    fn add(&mut self, node: &NodeId, weight: Scalar) -> Option<()> {
         if let Some((_, _, sum)) = self.0.iter_mut().find(|(n, _, _)| n == node) {
-            *sum += times;
+            *sum += weight;
             return Some(());
         }
         let point = node.point()?.to_edwards();
-        self.0.push((*node, point, times));
+        self.0.push((*node, point, weight));
         Some(())
     }
 }
 
-/// Whether all of these signatures hold; if not, it does not tell which. The coefficients come from
-/// a hash over all that is claimed: nobody can choose a signature to fit them, and every node gets
-/// the same answer.
-pub fn all_hold(claims: &[Claim<'_>]) -> bool {
-    check(claims).is_some_and(|sum| sum.mul_by_cofactor().is_identity())
+/// Returns whether all signatures are valid; it does not identify an invalid one. The coefficients
+/// are derived from a hash of the whole batch, so an attacker cannot choose a signature to fit them
+/// and every node computes the same result.
+pub fn verify_batch(items: &[BatchItem<'_>]) -> bool {
+    linear_combination(items).is_some_and(|sum| sum.mul_by_cofactor().is_identity())
 }
 
-fn check(claims: &[Claim<'_>]) -> Option<EdwardsPoint> {
+fn linear_combination(items: &[BatchItem<'_>]) -> Option<EdwardsPoint> {
     let mut transcript = Sha512::new();
-    let mut parts = Vec::with_capacity(claims.len());
-    for (node, bytes, signature) in claims {
+    let mut parts = Vec::with_capacity(items.len());
+    for (node, bytes, signature) in items {
         let (r, s) = signature.0.split_at(32);
         let (r, s): ([u8; 32], [u8; 32]) = (r.try_into().ok()?, s.try_into().ok()?);
         let s = Option::<Scalar>::from(Scalar::from_canonical_bytes(s))?;
@@ -74,7 +74,7 @@ fn check(claims: &[Claim<'_>]) -> Option<EdwardsPoint> {
     let transcript: [u8; 64] = transcript.finalize().into();
     let (mut base, mut keys) = (Scalar::ZERO, Keys::default());
     let (mut scalars, mut points) = (vec![], vec![]);
-    for (n, ((node, ..), (r, s, k))) in (0u64..).zip(claims.iter().zip(parts)) {
+    for (n, ((node, ..), (r, s, k))) in (0u64..).zip(items.iter().zip(parts)) {
         let z = coefficient(&transcript, n);
         base += z * s;
         keys.add(node, z * k)?;
@@ -90,7 +90,7 @@ fn check(claims: &[Claim<'_>]) -> Option<EdwardsPoint> {
     Some(EdwardsPoint::vartime_multiscalar_mul(scalars, points))
 }
 
-/// 128 bits for each claim.
+/// Derives the 128-bit coefficient of item `n`.
 fn coefficient(transcript: &[u8; 64], n: u64) -> Scalar {
     let mut hash = Sha512::new();
     hash.update(b"hale-batch-v1\0");
@@ -109,7 +109,8 @@ mod tests {
     use curve25519_dalek::constants::EIGHT_TORSION;
     use proptest::prelude::*;
 
-    /// A signature whose `R` has a part of small order: by the plain equation it does not hold.
+    /// Creates a signature whose `R` has a small-order component, so the cofactorless equation
+    /// rejects it.
     fn with_torsion(seed: &[u8; 32], message: &[u8], torsion: usize) -> (NodeId, Signature) {
         let node = Keypair::from_seed(seed).node_id();
         let expanded: [u8; 64] = Sha512::digest(seed).into();
@@ -133,12 +134,12 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_by_small_order_holds_alone_and_together_but_not_strictly() {
+    fn a_torsion_component_fails_only_strict_verification() {
         for torsion in 0..8 {
             let (node, signature) = with_torsion(&[7; 32], b"message", torsion);
             assert_eq!(node.verify(b"message", &signature), Ok(()));
             assert!(node.verify(b"massage", &signature).is_err());
-            assert!(all_hold(&[(node, b"message", &signature)]));
+            assert!(verify_batch(&[(node, b"message", &signature)]));
             let strictly = node.verify_strictly(b"message", &signature);
             assert_eq!(strictly.is_ok(), torsion == 0);
         }
@@ -148,9 +149,9 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
         #[test]
-        fn together_they_hold_if_each_holds(
+        fn batch_verification_agrees_with_individual_verification(
             signed in prop::collection::vec((0u8..4, prop::collection::vec(any::<u8>(), 0..40), 0usize..8), 1..40),
-            spoilt in prop::option::of((0usize..40, 0usize..64, 0u8..8)),
+            corrupted in prop::option::of((0usize..40, 0usize..64, 0u8..8)),
             small in prop::option::of((0usize..40, 0usize..8)),
         ) {
             let mut all: Vec<(NodeId, Vec<u8>, Signature)> = signed
@@ -160,20 +161,20 @@ mod tests {
                     (node, message, signature)
                 })
                 .collect();
-            if let Some((at, byte, bit)) = spoilt && let Some((_, _, s)) = all.get_mut(at) {
+            if let Some((at, byte, bit)) = corrupted && let Some((_, _, s)) = all.get_mut(at) {
                 s.0[byte] ^= 1 << bit;
             }
             if let Some((at, small)) = small && let Some((_, _, s)) = all.get_mut(at) {
                 s.0[..32].copy_from_slice(&SMALL_ORDER[small]);
             }
             let each = all.iter().all(|(n, m, s)| n.verify(m, s).is_ok());
-            let claims: Vec<_> = all.iter().map(|(n, m, s)| (*n, &m[..], s)).collect();
-            prop_assert_eq!(all_hold(&claims), each);
+            let items: Vec<_> = all.iter().map(|(n, m, s)| (*n, &m[..], s)).collect();
+            prop_assert_eq!(verify_batch(&items), each);
         }
     }
 
     #[test]
-    fn an_r_that_is_not_canonical_is_refused() {
+    fn a_non_canonical_r_is_rejected() {
         // y = 2^255 - 19 + 3, which is 3 mod p.
         let mut bytes = [0xff; 32];
         bytes[0] = 0xf0;
@@ -189,9 +190,9 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_none_holds_for_nothing() {
+    fn a_small_order_key_is_rejected() {
         let signature = Keypair::from_seed(&[1; 32]).sign(b"a");
-        assert!(!all_hold(&[(NodeId(SMALL_ORDER[0]), b"a", &signature)]));
-        assert!(all_hold(&[]));
+        assert!(!verify_batch(&[(NodeId(SMALL_ORDER[0]), b"a", &signature)]));
+        assert!(verify_batch(&[]));
     }
 }

@@ -1,163 +1,166 @@
-//! Why the ledger says no, or says nothing. Each message names the next command to type.
+//! Rejections and errors of the ledger. The messages are only for display: the state machine stores
+//! none of them, and the serialized form of a [`Refusal`] does not contain them.
 
 use super::{ApprovalState, Scope};
 use crate::crypto::{Digest, NodeId};
 use crate::id::{ApprovalId, ExecutionId, Fence, HostName, PlaybookName, TokenId};
 use serde::{Deserialize, Serialize};
 
-/// Why the ledger said no.
+/// The reason why the ledger rejected a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// Another holds a lease that conflicts.
+    /// Another execution holds a conflicting lease.
     #[error("{scope} is leased under fence {fence} by node {} for {playbook}", holder.short())]
     Held {
-        /// What is held.
+        /// The leased scope.
         scope: Scope,
-        /// Its fence.
+        /// The lease's fencing token.
         fence: Fence,
-        /// By whom.
+        /// The node that holds the lease.
         holder: NodeId,
-        /// For which playbook.
+        /// The playbook that runs under the lease.
         playbook: PlaybookName,
     },
-    /// The cluster is frozen.
-    #[error("the cluster is frozen by {by}: {reason}; `hale thaw` lifts it")]
+    /// Remediation is paused.
+    #[error("the cluster is frozen by {by}: {reason}; run `hale thaw` to resume remediation")]
     Frozen {
-        /// By whom.
+        /// The operator who paused it.
         by: String,
-        /// Why.
+        /// The operator's reason.
         reason: String,
     },
-    /// There is no such lease, or it has ended.
-    #[error("fence {0} is not a live lease of this holder")]
+    /// The lease does not exist or has ended.
+    #[error("fence {0} does not match an active lease of this node")]
     StaleFence(Fence),
-    /// The grant was closed before.
-    #[error("the grant under fence {0} was closed before")]
+    /// The grant is already closed.
+    #[error("the lease with fence {0} is already closed")]
     AlreadyClosed(Fence),
-    /// The node is not on the roster.
-    #[error("node {} is not on the roster", .0.short())]
+    /// The node is not a registered member.
+    #[error("node {} is not a cluster member", .0.short())]
     UnknownNode(NodeId),
-    /// A signature does not hold, or its signer is not who it should be.
-    #[error("the entry's signature is not this node's over these bytes")]
+    /// The signature is invalid or is from the wrong node.
+    #[error("the audit entry has an invalid signature or the wrong signer")]
     BadSignature,
     /// The entry is of the wrong kind, not canonical JSON, or too large.
-    #[error("the entry can't be written: {0}")]
+    #[error("the ledger rejected the entry: {0}")]
     BadEntry(String),
-    /// There is no such approval.
-    #[error("there is no approval {0}; `hale status` lists those that wait")]
+    /// The approval request does not exist.
+    #[error("approval {0} not found; run `hale approve` to list pending approvals")]
     UnknownApproval(ApprovalId),
-    /// The approval does not wait any more.
-    #[error("approval {id} is {state:?}, it can't be answered any more")]
+    /// The approval request is no longer pending.
+    #[error("approval {id} is no longer pending (state: {state:?})")]
     NotWaiting {
-        /// Which.
+        /// The request's ID.
         id: ApprovalId,
-        /// What it is now.
+        /// The request's current state.
         state: ApprovalState,
     },
-    /// The plan is not the one that was approved.
-    #[error("the plan is not the one that was approved: {approved} was, {asked} is asked for")]
+    /// The plan differs from the approved one.
+    #[error("plan digest mismatch: approved {approved}, requested {asked}")]
     PlanChanged {
-        /// What was approved.
+        /// The approved plan's digest.
         approved: Digest,
-        /// What is asked for.
+        /// The requested plan's digest.
         asked: Digest,
     },
-    /// Too many wait already.
-    #[error("{what}: {limit} is the limit")]
+    /// A size limit of the ledger is reached.
+    #[error("limit of {limit} reached: {what}")]
     Full {
-        /// Of what.
+        /// The limited items.
         what: String,
-        /// How many there may be.
+        /// The maximum number of items.
         limit: u64,
     },
-    /// Another node has this host's name.
+    /// Another node uses this host name.
     #[error(
-        "host {host} is node {} already; `hale remove {host}` on a member takes that node out, or \
-         join under another name with --host; `hale members` lists them", node.short()
+        "host name {host} is already used by node {}; run `hale remove {host}` on a member, or \
+         join under another name with --host; `hale members` lists the names in use", node.short()
     )]
     HostTaken {
-        /// The name.
+        /// The host name.
         host: HostName,
-        /// Whose it is.
+        /// The node that uses it.
         node: NodeId,
     },
-    /// There is no such token.
-    #[error("there is no join token {0}; `hale token create` makes one")]
+    /// The join token does not exist.
+    #[error("join token {0} not found; create one with `hale token create`")]
     UnknownToken(TokenId),
-    /// All its uses are spent.
-    #[error("join token {0} is used up; `hale token create` makes another")]
+    /// The join token has no uses left.
+    #[error("join token {0} is used up; create another with `hale token create`")]
     TokenUsedUp(TokenId),
-    /// Its time is over, or it was revoked.
-    #[error("join token {0} has expired or was revoked; `hale token create` makes another")]
+    /// The join token expired or was revoked.
+    #[error("join token {0} has expired or was revoked; create another with `hale token create`")]
     TokenExpired(TokenId),
-    /// Nobody would be left.
-    #[error("the last node of a cluster can't be removed; `hale status` lists the nodes")]
+    /// The node is the last member.
+    #[error("cannot remove the last node of a cluster; `hale members` lists the nodes")]
     LastNode,
-    /// It was taken off the roster, which is for good.
+    /// The node was removed, which is permanent.
     #[error(
-        "node {} was removed from the cluster and can't come back: wipe its data directory and \
+        "node {} was removed from the cluster and cannot rejoin; wipe its data directory and \
          join as a new node with `hale join`", .0.short()
     )]
     WasRemoved(NodeId),
-    /// The scope is free, but others asked before.
-    #[error("{scope} is next for {ahead}; this execution is number {position} in line")]
+    /// The scope is free, but other executions are ahead in the queue.
+    #[error(
+        "{scope} is reserved for {ahead}; this execution is at position {position} in the queue"
+    )]
     Queued {
-        /// What is waited for.
+        /// The requested scope.
         scope: Scope,
-        /// The place in the line, from 1.
+        /// The position in the queue, from 1.
         position: u32,
-        /// Whose turn it is.
+        /// The execution at the front of the queue.
         ahead: ExecutionId,
     },
-    /// A budget allows no more for now.
-    #[error("budget `{budget}` is spent: {limit_text}, {used} used; `hale budget ls` shows it")]
+    /// A budget is exhausted.
+    #[error("budget `{budget}` is exhausted: {limit_text}, {used} used; see `hale budget ls`")]
     BudgetSpent {
-        /// Which.
+        /// The budget's name.
         budget: String,
-        /// What it allows.
+        /// A description of the limit.
         limit_text: String,
-        /// How much is used.
+        /// The current usage.
         used: u64,
     },
-    /// There is no such budget.
-    #[error("there is no budget `{0}`; `hale budget ls` lists them")]
+    /// The budget does not exist.
+    #[error("budget `{0}` not found; see `hale budget ls`")]
     UnknownBudget(String),
-    /// The votes that are left could decide nothing.
+    /// The remaining voters would not form a quorum.
     #[error(
-        "without it only {left} of {voters} voters are left that can be counted on, and no majority \
-         could decide anything any more; `hale voters` shows who votes"
+        "removing the node would leave no majority: only {left} of {voters} voters would be \
+         available; see `hale voters`"
     )]
     NoMajority {
-        /// Voters that would be left, enrolled and alive.
+        /// The number of voters that would remain registered and alive.
         left: u64,
-        /// All that vote now.
+        /// The current number of voters.
         voters: u64,
     },
-    /// Somebody looks at it: for some seconds nobody acts there.
-    #[error("{scope} is being looked at under fence {fence} by node {}", node.short())]
+    /// A shared lease blocks executions on the scope for a few seconds.
+    #[error("{scope} is being probed under shared lease {fence} by node {}", node.short())]
     LookedAt {
-        /// What is looked at.
+        /// The probed scope.
         scope: Scope,
-        /// Under which fence.
+        /// The shared lease's fencing token.
         fence: Fence,
-        /// By whom.
+        /// The node that holds the shared lease.
         node: NodeId,
     },
 }
 
-/// Why there is no answer from the ledger. The command may or may not have been applied.
+/// A failure to get a response from the ledger. The command may or may not have been applied.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LedgerError {
-    /// No leader within the time a write waits.
-    #[error("no leader answered within {0} ms; `hale status` shows the group")]
+    /// No leader responded within the write timeout, in milliseconds.
+    #[error("no leader responded within {0} ms; see `hale status`")]
     NoLeader(u64),
-    /// The disk does not take writes.
-    #[error("the ledger's disk does not take writes: {0}")]
+    /// A disk write failed.
+    #[error("failed to write the ledger to disk: {0}")]
     Storage(String),
     /// The node is stopping.
-    #[error("the ledger is stopping")]
+    #[error("the ledger is shutting down")]
     Stopping,
-    /// Too much waits.
-    #[error("the ledger has too much waiting; try again")]
+    /// Too many requests are pending.
+    #[error("the ledger has too many pending requests; retry later")]
     Busy,
 }

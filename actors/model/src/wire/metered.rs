@@ -33,7 +33,9 @@ impl Meter {
 
     fn charge<E: Error>(&self, bytes: usize) -> Result<(), E> {
         let left = self.0.get().checked_sub(bytes);
-        let left = left.ok_or_else(|| E::custom("it would take far more memory than bytes"))?;
+        let left = left.ok_or_else(|| {
+            E::custom("the decoded value exceeds the memory limit for its encoded size")
+        })?;
         self.0.set(left);
         Ok(())
     }

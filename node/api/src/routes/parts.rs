@@ -1,4 +1,4 @@
-//! What the table's rows are made of: parameters and the kinds of rows.
+//! Query parameters and constructors for the route table.
 
 use super::{Access, Content, Handler, Pace, Parameter, Route, ValueKind, Verb};
 use schemars::JsonSchema;
@@ -14,7 +14,7 @@ pub(super) const fn parameter(
 pub(super) const CONSISTENCY: Parameter = parameter(
     "consistency",
     ValueKind::OneOf(&["linearizable", "stale"]),
-    "linearizable (default): confirmed by the group; stale: what this node knows, its age in the header hale-age-ms",
+    "`linearizable` (default) is confirmed by a Raft quorum. `stale` reads this node's local state and returns its age in the `hale-age-ms` header.",
 );
 pub(super) const READ: &[Parameter] = &[CONSISTENCY];
 pub(super) const NONE: &[Parameter] = &[];
@@ -27,19 +27,19 @@ pub(super) const INCIDENTS: &[Parameter] = &[
     parameter(
         "state",
         ValueKind::OneOf(&["open", "resolved", "all"]),
-        "where they stand (default: open)",
+        "Filters by state. Default: `open`.",
     ),
-    parameter("service", ValueKind::Text, "of this service only"),
-    limit(1000, "how many at most (default: 50)"),
+    parameter("service", ValueKind::Text, "Filters by service."),
+    limit(1000, "The maximum number of results. Default: 50."),
     CONSISTENCY,
 ];
 pub(super) const BASELINES: &[Parameter] = &[
     parameter(
         "series",
         ValueKind::Text,
-        "a part of the series' text, or a glob with *",
+        "Filters by a substring of the series name, or by a glob with `*`.",
     ),
-    limit(10_000, "how many at most (default: 1000)"),
+    limit(10_000, "The maximum number of results. Default: 1000."),
     CONSISTENCY,
 ];
 pub(super) const ENTRIES: &[Parameter] = &[
@@ -49,9 +49,9 @@ pub(super) const ENTRIES: &[Parameter] = &[
             min: 0,
             max: u64::MAX,
         },
-        "the first index (default: the newest entries)",
+        "The first index. By default, the newest entries are returned.",
     ),
-    limit(1000, "how many at most (default: 50)"),
+    limit(1000, "The maximum number of results. Default: 50."),
     parameter(
         "kind",
         ValueKind::OneOf(&[
@@ -68,16 +68,16 @@ pub(super) const ENTRIES: &[Parameter] = &[
             "note",
             "maintenance",
         ]),
-        "of this kind only",
+        "Filters by entry type.",
     ),
-    parameter("incident", ValueKind::Text, "of this incident only"),
+    parameter("incident", ValueKind::Text, "Filters by incident ID."),
     CONSISTENCY,
 ];
 pub(super) const EVENTS: &[Parameter] = &[
     parameter(
         "follow",
         ValueKind::Flag,
-        "stay and tell what happens; without it: what is remembered, then the end",
+        "Keeps the connection open and streams new events. By default, the response ends after the retained events.",
     ),
     parameter(
         "after",
@@ -85,7 +85,7 @@ pub(super) const EVENTS: &[Parameter] = &[
             min: 0,
             max: u64::MAX,
         },
-        "only those with a higher seq",
+        "Returns only events with a higher `seq`.",
     ),
 ];
 
