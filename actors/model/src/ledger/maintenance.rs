@@ -1,5 +1,6 @@
 //! Maintenance windows: periods in which no playbook runs on a host or service.
 
+use crate::id::MAX_NAME_BYTES;
 use crate::{HostName, ServiceName, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,6 +20,7 @@ pub struct Window {
     /// Always `hale.maintenance.v1`.
     pub schema: String,
     /// The window's ID.
+    #[schemars(length(min = 1, max = MAX_NAME_BYTES))]
     pub id: String,
     /// The host. Null means every host.
     pub host: Option<HostName>,

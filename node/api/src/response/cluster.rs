@@ -356,7 +356,7 @@ pub struct WaitView {
     pub holder: NodeId,
     /// The target service.
     pub service: Option<ServiceName>,
-    /// What the execution is blocked on: `its turn`, or the exhausted budgets.
+    /// The reason for waiting: `its turn`, or the exhausted budgets.
     pub waits_for: String,
     /// The position in the queue; 1 is next.
     #[schemars(range(min = 1))]
