@@ -1,40 +1,42 @@
-//! What is said to the ledger and what it answers. The state machine itself lives in
-//! `node/consensus`; these are its words. They hold no clock, no float and no hash map: applying
-//! the same commands gives the same bytes on every node.
+//! Commands and responses of the ledger, the state that Raft replicates. The state machine is in
+//! `node/consensus`. These types contain no clock, float or hash map, so applying the same commands
+//! produces the same bytes on every node.
 
 mod autonomy;
+mod command;
 mod maintenance;
 mod policy;
 mod refusal;
 
 pub use autonomy::{Closing, History, LEVEL_SCHEMA, Level, LevelChange, NOTE_SCHEMA, Note};
+pub use command::{Command, MAX_EDITIONS, MAX_SERVICES};
 pub use maintenance::{MAINTENANCE_SCHEMA, MAX_WINDOW, Window, WindowEnd};
 pub use policy::{Budget, BudgetLimit, HOST_SHARE_BREAKER, Token, Waiting, WaitsFor};
 pub use refusal::{LedgerError, Refusal};
 
 use crate::chain::Entry;
 use crate::crypto::{Digest, NodeId, Signature};
-use crate::execution::OutcomeStatus;
-use crate::id::{
-    ApprovalId, ExecutionId, Fence, HostName, IncidentId, PlaybookName, ServiceName, TokenId,
-};
+use crate::id::{ApprovalId, ExecutionId, Fence, HostName, IncidentId, PlaybookName, ServiceName};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// What a lease is on.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// The resource that a lease covers.
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Scope {
-    /// One host as a whole.
+    /// A whole host.
     Host(HostName),
-    /// One service on one host.
+    /// One service on one host, as `[host, service]`.
     Service(HostName, ServiceName),
-    /// A name of the operators' own, cluster-wide.
+    /// A cluster-wide name defined by operators.
     Custom(String),
 }
 
 impl Scope {
-    /// Whether holding one must keep others from the other: a host excludes its services.
+    /// Returns whether leases on the two scopes exclude each other. A host includes its services.
     pub fn conflicts(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Host(a), Self::Host(b) | Self::Service(b, _))
@@ -54,38 +56,39 @@ impl fmt::Display for Scope {
     }
 }
 
-/// What an entry of the chain tells.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+/// The type of an audit log entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum EntryKind {
     /// A node was enrolled.
     Enrolment,
-    /// A lease was granted: what is about to be done, before it is done.
+    /// A lease was granted; the plan is recorded before it runs.
     Intent,
-    /// How it ended.
+    /// The outcome of an incident or execution.
     Record,
-    /// A human was asked, or answered, or did not.
+    /// An approval was requested, granted or denied, or the request lapsed.
     Approval,
-    /// The cluster was frozen or thawed.
+    /// Remediation was paused or resumed.
     Freeze,
-    /// A node was taken off the roster.
+    /// A node was removed from the cluster.
     Removal,
-    /// A join token was made or revoked.
+    /// A join token was created or revoked.
     Token,
-    /// A budget was set or dropped.
+    /// A budget was set or removed.
     Budget,
-    /// The ledger goes on from one node's copy, after its quorum or all of its nodes were lost.
+    /// The replicated state was recovered from one node's copy after the loss of the quorum or of
+    /// all nodes.
     Recovery,
     /// A playbook was promoted or demoted.
     Level,
-    /// A root-cause note was opened or closed.
+    /// A problem record was opened or closed.
     Note,
     /// A maintenance window was started or ended.
     Maintenance,
 }
 
 impl EntryKind {
-    /// Its number in an entry's bytes.
+    /// Returns the kind's number in an encoded entry.
     pub const fn code(self) -> u8 {
         match self {
             Self::Enrolment => 0,
@@ -103,7 +106,7 @@ impl EntryKind {
         }
     }
 
-    /// The kind with this number.
+    /// Returns the kind with this number.
     pub const fn from_code(code: u8) -> Option<Self> {
         Some(match code {
             0 => Self::Enrolment,
@@ -122,7 +125,7 @@ impl EntryKind {
         })
     }
 
-    /// As text.
+    /// Returns the serialized name.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Enrolment => "enrolment",
@@ -141,521 +144,206 @@ impl EntryKind {
     }
 }
 
-/// Canonical JSON with its node's signature: what becomes an entry.
+/// Canonical JSON signed by a node: the content of an audit log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signed {
-    /// What it tells.
+    /// The entry's type.
     pub kind: EntryKind,
     /// Canonical JSON (RFC 8785), at most [`MAX_BODY_BYTES`].
     #[serde(with = "crate::bytes")]
     pub body: Vec<u8>,
-    /// Who says it.
+    /// The signing node.
     pub signer: NodeId,
-    /// Over [`crate::chain::signing_bytes`] of kind and body.
+    /// The signature over [`crate::chain::signing_bytes`] of the kind and body.
     pub signature: Signature,
 }
 
 /// The largest body of an entry, in bytes.
 pub const MAX_BODY_BYTES: usize = 1 << 20;
 
-/// How a grant is closed.
+/// The way in which a grant is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Disposition {
-    /// The work was done.
+    /// The execution completed.
     Done,
-    /// It was undone.
+    /// The changes were rolled back.
     RolledBack,
-    /// Nothing was touched.
+    /// Nothing was changed.
     Released,
-    /// Nobody finished it.
+    /// The execution did not finish.
     Abandoned,
 }
 
-/// What a node may ask of the ledger.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Command {
-    /// Puts a node on the roster.
-    Enrol {
-        /// Its key.
-        node: NodeId,
-        /// Its host.
-        host: HostName,
-        /// For the chain.
-        entry: Signed,
-    },
-    /// Asks for the exclusive right to act.
-    Acquire(Acquire),
-    /// Runs a lease for another full ttl, counted from the leader's applying it.
-    Renew {
-        /// Which.
-        fence: Fence,
-        /// Who holds it.
-        holder: NodeId,
-        /// For how long, in milliseconds.
-        ttl_ms: u64,
-    },
-    /// The leader's own clock has run the full ttl since it applied the grant (or its last
-    /// renewal, `generation` of them): the lease ends, its grant stays open until it is closed.
-    Expire {
-        /// Which.
-        fence: Fence,
-        /// How many renewals the leader had seen; a later renewal makes this stale.
-        generation: u64,
-    },
-    /// Closes a grant, exactly once, with its record.
-    Close {
-        /// Which grant.
-        fence: Fence,
-        /// Who held it.
-        holder: NodeId,
-        /// How.
-        disposition: Disposition,
-        /// How the run ended, for the playbook's statistics.
-        outcome: OutcomeStatus,
-        /// For the chain.
-        entry: Signed,
-    },
-    /// Writes a record that needed no lease: escalated, denied, expired, resolved by itself.
-    Append {
-        /// For the chain.
-        entry: Signed,
-    },
-    /// Puts a plan before a human.
-    AskApproval(Approval),
-    /// A human's answer.
-    Answer {
-        /// To which question.
-        approval: ApprovalId,
-        /// The digest of the plan that was shown.
-        plan_digest: Digest,
-        /// Yes or no.
-        approve: bool,
-        /// Who.
-        by: String,
-        /// For the chain.
-        entry: Signed,
-    },
-    /// An approval that no longer waits: the leader's clock ran out, or the plan changed.
-    CloseApproval {
-        /// Which.
-        approval: ApprovalId,
-        /// Why.
-        state: ApprovalState,
-        /// For the chain; the leader signs it.
-        entry: Signed,
-    },
-    /// Stops or allows all execution.
-    Freeze {
-        /// Stop or allow.
-        frozen: bool,
-        /// Who.
-        by: String,
-        /// Why.
-        reason: String,
-        /// For the chain.
-        entry: Signed,
-    },
-    /// Makes a join token.
-    CreateToken {
-        /// Its id.
-        id: TokenId,
-        /// The hash of its secret: what both ends of a join prove knowledge of. The secret itself
-        /// is never said to the ledger, nor to the chain.
-        verifier: Digest,
-        /// How many nodes may join with it.
-        uses: u32,
-        /// For how long, in milliseconds, by the leader's clock.
-        ttl_ms: u64,
-        /// Who made it.
-        by: String,
-        /// When it ends by its maker's wall clock, in milliseconds since the epoch: shown, and
-        /// checked outside the ledger.
-        expires_at_ms: i64,
-        /// For the chain.
-        entry: Signed,
-    },
-    /// Ends a join token at once.
-    RevokeToken {
-        /// Which.
-        id: TokenId,
-        /// Who.
-        by: String,
-        /// For the chain.
-        entry: Signed,
-    },
-    /// The leader's own clock has run a token's full ttl. Only a leader says so.
-    ExpireToken {
-        /// Which.
-        id: TokenId,
-    },
-    /// Puts a node that showed a token on the roster, and spends one use of it.
-    Admit {
-        /// Which token it showed.
-        token: TokenId,
-        /// Its key.
-        node: NodeId,
-        /// Its host.
-        host: HostName,
-        /// An enrolment, for the chain; a member that vouches signs it.
-        entry: Signed,
-    },
-    /// Takes a node off the roster, for good.
-    Remove {
-        /// Which.
-        node: NodeId,
-        /// Who.
-        by: String,
-        /// Why.
-        reason: String,
-        /// A removal that names the node, for the chain; any member signs it, the node itself to
-        /// leave.
-        entry: Signed,
-    },
-    /// A waiting execution has not asked again for as long as it may. Only a leader says so.
-    ExpireWait {
-        /// Which.
-        execution: ExecutionId,
-        /// The [`Waiting::generation`] that was seen; a later question makes this stale.
-        generation: u64,
-    },
-    /// Sets a budget, or another one of the same name anew.
-    SetBudget {
-        /// Which, and how much.
-        budget: Budget,
-        /// Who.
-        by: String,
-        /// For the chain.
-        entry: Signed,
-    },
-    /// Drops a budget.
-    DropBudget {
-        /// Which.
-        name: String,
-        /// Who.
-        by: String,
-        /// For the chain.
-        entry: Signed,
-    },
-    /// Tells what a node runs, by which the hosts of a service are counted.
-    Services {
-        /// Which node.
-        node: NodeId,
-        /// Its services, sorted, each once, at most [`MAX_SERVICES`].
-        services: Vec<ServiceName>,
-    },
-    /// An hour of the leader's own clock has gone since it applied a grant: its mark on an hourly
-    /// budget is taken back. Only a leader says so.
-    Refill {
-        /// Which budget.
-        budget: String,
-        /// The grant that left the mark.
-        fence: Fence,
-    },
-    /// From here on the ledger follows these rules; a version below those in force changes
-    /// nothing. What an older binary wrote is applied by the older rules, so that it leads to the
-    /// same chain. Only a leader says so.
-    Rules {
-        /// Their version.
-        version: u32,
-    },
-    /// The ledger goes on from one node's copy: its quorum was lost for good, or it was restored
-    /// from a backup. What the lost nodes had acknowledged and this copy lacks is gone.
-    Recovered {
-        /// Whose copy. On the roster, or the node that the restored state names.
-        by: NodeId,
-        /// Who had a log of its own and is taken off the roster, for good; sorted.
-        lost: Vec<NodeId>,
-        /// A recovery that says the same, for the chain; `by` signs it.
-        entry: Signed,
-    },
-    /// Which texts of its playbooks a node runs, where the ledger knows of others or of none. A
-    /// playbook with another text begins anew: what the one before it earned or lost is forgotten.
-    Editions {
-        /// Which node.
-        node: NodeId,
-        /// The digest of each text, sorted by name, each once, at most [`MAX_EDITIONS`].
-        editions: Vec<(PlaybookName, Digest)>,
-    },
-    /// Reports what became of an incident for which a playbook was chosen.
-    Seen {
-        /// By which node.
-        node: NodeId,
-        /// Which playbook.
-        playbook: PlaybookName,
-        /// For which service.
-        service: Option<ServiceName>,
-        /// What.
-        what: Sighting,
-    },
-    /// Asks for a share of a scope: while it lives nobody is given the right to act there, and others
-    /// may look at the same time. Nothing of it is on the chain.
-    Look(Look),
-    /// Gives a share back, by what it was asked for: who never heard of its fence can do so too.
-    EndLook {
-        /// Who held it.
-        node: NodeId,
-        /// The [`Look::id`].
-        id: ExecutionId,
-    },
-    /// The leader's own clock has run a share's full ttl. Only a leader says so.
-    ExpireLook {
-        /// Which.
-        fence: Fence,
-    },
-    /// Tells a node's environment: what playbooks earn or lose on it counts there alone.
-    Environment {
-        /// Which node.
-        node: NodeId,
-        /// Its environment.
-        environment: String,
-    },
-    /// Promotes or demotes a playbook on a service, in the signer's environment.
-    SetLevel {
-        /// A [`LevelChange`], for the chain.
-        entry: Signed,
-    },
-    /// Opens or closes a root-cause note.
-    Note {
-        /// A [`Note`], for the chain.
-        entry: Signed,
-    },
-    /// Starts or ends a maintenance window.
-    Maintenance {
-        /// A [`Window`], for the audit log.
-        entry: Signed,
-    },
-}
-
-/// Asks for a share of a scope, to look at it.
+/// A request for a shared lease, under which diagnostic probes run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Look {
-    /// Of what.
+    /// The scope to probe.
     pub scope: Scope,
-    /// Who asks.
+    /// The requesting node.
     pub node: NodeId,
-    /// For how long, in milliseconds.
+    /// The lease's TTL in milliseconds.
     pub ttl_ms: u64,
-    /// For what: asking twice gives the one share.
+    /// The idempotency key: a repeated request returns the same lease.
     pub id: ExecutionId,
 }
 
-/// A share of a scope that is held to look at it: a lease that excludes who wants to act, and nobody
-/// else.
+/// A lease for probing. It excludes executions but not other shared leases.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedLease {
-    /// Its number.
+    /// The fencing token.
     pub fence: Fence,
-    /// What was asked for.
+    /// The request that was granted.
     pub look: Look,
 }
 
-/// What became of an incident for which a playbook was chosen.
+/// The result of an incident for which a playbook was chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Sighting {
-    /// It went away by itself.
+    /// The incident resolved without intervention.
     WentAway,
-    /// It was mended by this playbook, which a human started: in shadow it had been right.
+    /// An operator ran this playbook and it fixed the incident, which confirms the shadow choice.
     Agreed,
-    /// It was mended by another playbook: in shadow it had been wrong.
+    /// Another playbook fixed the incident, which contradicts the shadow choice.
     Disagreed,
     /// The playbook ran and passed its verification, and the incident then resolved.
     Resolved,
 }
 
-impl Command {
-    /// Whether it may be asked for again when no answer came, whatever others asked for meanwhile: the
-    /// ledger recognises it, or it does nothing more. A value that is set again would take back what
-    /// another set in between; a thaw that is said again would end a later freeze; what was seen
-    /// would count twice. To freeze again errs on the safe side.
-    pub fn may_be_repeated(&self) -> bool {
-        !matches!(
-            self,
-            Self::SetBudget { .. }
-                | Self::DropBudget { .. }
-                | Self::Freeze { frozen: false, .. }
-                | Self::Seen { .. }
-        )
-    }
-
-    /// The entry it puts on the chain, if it carries one.
-    pub fn entry(&self) -> Option<&Signed> {
-        match self {
-            Self::Acquire(ask) => Some(&ask.entry),
-            Self::AskApproval(ask) => Some(&ask.entry),
-            Self::Enrol { entry, .. }
-            | Self::Close { entry, .. }
-            | Self::Append { entry }
-            | Self::SetLevel { entry }
-            | Self::Note { entry }
-            | Self::Maintenance { entry }
-            | Self::Answer { entry, .. }
-            | Self::CloseApproval { entry, .. }
-            | Self::Freeze { entry, .. }
-            | Self::CreateToken { entry, .. }
-            | Self::RevokeToken { entry, .. }
-            | Self::Admit { entry, .. }
-            | Self::Remove { entry, .. }
-            | Self::SetBudget { entry, .. }
-            | Self::DropBudget { entry, .. }
-            | Self::Recovered { entry, .. } => Some(entry),
-            Self::Renew { .. }
-            | Self::Expire { .. }
-            | Self::ExpireToken { .. }
-            | Self::ExpireWait { .. }
-            | Self::Refill { .. }
-            | Self::Services { .. }
-            | Self::Rules { .. }
-            | Self::Editions { .. }
-            | Self::Environment { .. }
-            | Self::Seen { .. }
-            | Self::Look(_)
-            | Self::EndLook { .. }
-            | Self::ExpireLook { .. } => None,
-        }
-    }
-}
-
-/// The most playbooks whose texts one command tells of.
-pub const MAX_EDITIONS: usize = 512;
-
-/// The most services that one node tells of.
-pub const MAX_SERVICES: usize = 64;
-
-/// Asks for the exclusive right to act on a scope.
+/// A request for an exclusive lease on a scope.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acquire {
-    /// On what.
+    /// The scope to lease.
     pub scope: Scope,
-    /// Who asks.
+    /// The requesting node.
     pub holder: NodeId,
-    /// For how long, in milliseconds.
+    /// The lease's TTL in milliseconds.
     pub ttl_ms: u64,
-    /// For which run. Asking twice for one run gives the one grant.
+    /// The execution's ID. A repeated request for one execution returns the same grant.
     pub execution: ExecutionId,
-    /// What for.
+    /// The digest of the plan to run.
     pub plan_digest: Digest,
-    /// Which playbook.
+    /// The playbook's name.
     pub playbook: PlaybookName,
-    /// For which service.
+    /// The target service.
     pub service: Option<ServiceName>,
-    /// The approval it rests on; it is used up by the grant.
+    /// The approval that authorizes the run. The grant consumes it.
     pub approval: Option<ApprovalId>,
-    /// The intent, for the chain: there before any command runs.
+    /// The intent, which is in the audit log before any command runs.
     pub entry: Signed,
 }
 
-/// Where an approval stands.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+/// The state of an approval request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ApprovalState {
-    /// Nobody has answered yet.
+    /// The request is pending.
     Waiting,
-    /// A human agreed.
+    /// An operator approved the plan.
     Approved,
-    /// A human refused.
+    /// An operator denied the plan.
     Denied,
-    /// Nobody answered in time.
+    /// The request expired without a response.
     Expired,
-    /// The plan it was for is no longer what would be run, or the incident resolved by itself.
+    /// The plan changed, or the incident resolved without intervention.
     Superseded,
-    /// It was used by a grant.
+    /// A lease grant consumed the approval.
     Used,
 }
 
-/// A question put to a human.
+/// A request for an operator's approval.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Approval {
-    /// Its id.
+    /// The request's ID.
     pub id: ApprovalId,
-    /// For which incident.
+    /// The incident's ID.
     pub incident: IncidentId,
-    /// On which host.
+    /// The target host.
     pub host: HostName,
-    /// The node that will run it.
+    /// The node that will run the plan.
     pub node: NodeId,
-    /// Which playbook.
+    /// The playbook's name.
     pub playbook: PlaybookName,
-    /// Its version.
+    /// The playbook's version.
     pub version: String,
-    /// What exactly is agreed to.
+    /// The digest of the plan that the approval is bound to.
     pub plan_digest: Digest,
-    /// The plan as canonical JSON, to be shown.
+    /// The plan as canonical JSON, for display.
     #[serde(with = "crate::bytes")]
     pub plan: Vec<u8>,
-    /// Why Hale proposes it and why it asks.
+    /// The reason for the proposal and for requiring approval.
     pub rationale: String,
     /// Confidence in parts per million (no floats in the ledger).
     pub confidence_ppm: u32,
-    /// How long it waits, in milliseconds, by the leader's clock.
+    /// The request's TTL in milliseconds, measured by the leader's clock.
     pub ttl_ms: u64,
-    /// When it was asked, by the asking node's clock, in milliseconds since the epoch: shown only.
+    /// The request time by the requesting node's clock, in Unix milliseconds. For display only.
     pub asked_at_ms: i64,
-    /// Where it stands.
+    /// The request's state.
     pub state: ApprovalState,
-    /// Who answered.
+    /// The operator who responded.
     pub answered_by: Option<String>,
-    /// For the chain.
+    /// The audit log entry.
     pub entry: Signed,
 }
 
-/// A lease as the ledger knows it.
+/// An exclusive lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
-    /// Its number.
+    /// The fencing token.
     pub fence: Fence,
-    /// On what.
+    /// The leased scope.
     pub scope: Scope,
-    /// Who holds it.
+    /// The node that holds the lease.
     pub holder: NodeId,
-    /// For how long, in milliseconds, from the grant or the last renewal.
+    /// The TTL in milliseconds, from the grant or the last renewal.
     pub ttl_ms: u64,
-    /// How often it was renewed.
+    /// The number of renewals.
     pub generation: u64,
-    /// For which run.
+    /// The execution's ID.
     pub execution: ExecutionId,
-    /// What for.
+    /// The digest of the plan that runs.
     pub plan_digest: Digest,
-    /// Which playbook.
+    /// The playbook's name.
     pub playbook: PlaybookName,
-    /// For which service.
+    /// The target service.
     pub service: Option<ServiceName>,
-    /// Whether it still excludes others. False once expired: the grant waits to be closed.
+    /// Whether the lease still excludes others. False once it has expired and awaits closing.
     pub live: bool,
 }
 
-/// What the ledger answers.
+/// The ledger's response to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// The lease is yours.
+    /// The lease was granted.
     Granted {
-        /// Its number.
+        /// The fencing token.
         fence: Fence,
-        /// For how long, in milliseconds.
+        /// The TTL in milliseconds.
         ttl_ms: u64,
     },
-    /// It ran for another ttl.
+    /// The lease was extended by another TTL.
     Renewed {
-        /// How often now.
+        /// The number of renewals so far.
         generation: u64,
     },
-    /// It was done; where something was written, the entry.
+    /// The command was applied.
     Done {
-        /// The entry written.
+        /// The audit log entry, if one was written.
         entry: Option<EntryRef>,
     },
-    /// It was not done.
+    /// The command was rejected.
     Refused(Refusal),
 }
 
-/// Where an entry stands in the chain.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The position of an entry in the audit log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EntryRef {
-    /// Its number, from 0.
+    /// The entry's index, from 0.
     pub index: u64,
-    /// Its hash.
+    /// The entry's hash.
     pub hash: Digest,
-    /// The hash before it.
+    /// The previous entry's hash.
     pub previous: Digest,
 }
 

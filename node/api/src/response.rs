@@ -1,0 +1,559 @@
+//! Response bodies, where they differ from the domain types. The OpenAPI schemas are derived from
+//! these types, and their doc comments are the published descriptions.
+
+mod cluster;
+pub(crate) mod envelopes;
+mod series;
+pub(crate) mod untyped;
+
+pub use cluster::*;
+pub use series::*;
+
+use hale_model::chain::Entry;
+use hale_model::decision::{Decision, Route};
+use hale_model::execution::{Mode, Outcome, OutcomeStatus, Plan};
+use hale_model::ledger::{Approval, ApprovalState, EntryKind, EntryRef, History, Level, Window};
+use hale_model::record::Record;
+use hale_model::schema::Optional;
+use hale_model::{
+    ApprovalId, Digest, ExecutionId, Fence, HostName, Incident, IncidentId, IncidentState, NodeId,
+    NodeMode, PlaybookName, ServiceName, Severity, Signature, TimelineEvent, Timestamp,
+};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// An error response.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Error")]
+pub struct ErrorBody {
+    /// The error.
+    pub error: ErrorView,
+}
+
+/// An error and the suggested next action.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ErrorDetail")]
+pub struct ErrorView {
+    /// A machine-readable code, such as `not_found` or `refused`.
+    pub code: String,
+    /// A human-readable description.
+    pub message: String,
+    /// The next command to run, or the change to make.
+    pub next: String,
+}
+
+/// The node's readiness.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Readiness {
+    /// Whether the node is ready.
+    pub ready: bool,
+    /// The reasons why the node is not ready.
+    pub reasons: Vec<String>,
+}
+
+/// A summary of the node's state.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(transform = Optional(&["mode", "mode_note", "maintenance"]))]
+pub struct Status {
+    /// The Hale version.
+    pub version: String,
+    /// The node's host.
+    pub host: HostName,
+    /// The host's environment.
+    pub environment: String,
+    /// The ceiling on what the node does unattended. A 0.5.0 node omits it and acts as `auto`.
+    #[serde(default = "mode_of_0_5")]
+    pub mode: NodeMode,
+    /// The reason why the mode differs from the default although none is configured.
+    #[serde(default)]
+    pub mode_note: Option<String>,
+    /// The node's ID.
+    pub node: NodeId,
+    /// The node's start time.
+    pub started_at: Timestamp,
+    /// The node's uptime.
+    pub uptime_seconds: u64,
+    /// Whether the node is ready.
+    pub ready: bool,
+    /// Current problems, each with a suggested action.
+    pub problems: Vec<String>,
+    /// The collection interval.
+    pub interval_ms: u64,
+    /// The time of the last collection cycle (scrape).
+    pub last_round_at: Option<Timestamp>,
+    /// The number of series with a baseline.
+    pub series: u64,
+    /// The number of samples collected since the node started.
+    pub samples: u64,
+    /// The number of samples and events dropped by limits since the node started.
+    pub dropped: u64,
+    /// The number of open incidents.
+    pub incidents_open: u64,
+    /// The number of pending approval requests.
+    pub approvals_waiting: u64,
+    /// The number of running executions.
+    pub executions_running: u64,
+    /// The number of loaded playbooks.
+    pub playbooks: u64,
+    /// Whether remediation is paused.
+    pub freeze: FreezeState,
+    /// The active maintenance windows that apply to this host or to a service on it.
+    #[serde(default)]
+    pub maintenance: Vec<Window>,
+    /// This node's view of the replicated state (Raft).
+    pub ledger: LedgerStatus,
+}
+
+const fn mode_of_0_5() -> NodeMode {
+    NodeMode::Auto
+}
+
+/// A newly started maintenance window.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct StartedWindow {
+    /// The window.
+    pub window: Window,
+    /// Likely mistakes in the request, such as a service that is not configured.
+    pub warnings: Vec<String>,
+}
+
+/// Whether remediation is paused (frozen) across the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+pub struct FreezeState {
+    /// True while remediation is paused.
+    pub frozen: bool,
+    /// The operator who last paused or resumed remediation.
+    pub by: Option<String>,
+    /// The operator's reason.
+    pub reason: Option<String>,
+    /// The time of the last change.
+    pub since: Option<Timestamp>,
+}
+
+/// A host in the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Host")]
+pub struct HostView {
+    /// The host's name.
+    pub host: HostName,
+    /// The ID of the host's node.
+    pub node: Option<NodeId>,
+    /// The host's environment.
+    pub environment: String,
+    /// The host's tags.
+    pub tags: BTreeMap<String, String>,
+    /// The node's liveness according to gossip.
+    #[schemars(with = "MemberState")]
+    pub state: String,
+    /// The time of the last collection cycle (scrape).
+    pub last_round_at: Option<Timestamp>,
+    /// The number of open incidents. Null if only the host's own node has this information.
+    pub incidents_open: Option<u64>,
+}
+
+/// Results collected from several hosts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gathered<T> {
+    /// The combined results.
+    pub items: Vec<T>,
+    /// The hosts that did not respond in time. Their results are missing.
+    pub silent: Vec<HostName>,
+}
+
+impl<T> From<Vec<T>> for Gathered<T> {
+    fn from(items: Vec<T>) -> Self {
+        let silent = Vec::new();
+        Self { items, silent }
+    }
+}
+
+/// A summary of an incident.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct IncidentRow {
+    /// The incident's ID.
+    pub id: IncidentId,
+    /// The affected host.
+    pub host: HostName,
+    /// The affected service.
+    pub service: Option<ServiceName>,
+    /// The incident's severity.
+    pub severity: Severity,
+    /// The incident's state.
+    pub state: IncidentState,
+    /// A one-line summary.
+    pub title: String,
+    /// The time of the first signal.
+    pub opened_at: Timestamp,
+    /// The time of the last change.
+    pub updated_at: Timestamp,
+    /// The time when the signals returned to normal.
+    pub resolved_at: Option<Timestamp>,
+    /// The top-ranked playbook.
+    pub playbook: Option<PlaybookName>,
+    /// The confidence in that playbook.
+    pub confidence: Option<f64>,
+    /// The automation level.
+    pub route: Option<Route>,
+    /// The result, once there is one.
+    pub outcome: Option<OutcomeStatus>,
+}
+
+impl IncidentRow {
+    /// Summarizes an incident with its decision and outcome.
+    pub fn of(
+        incident: &Incident,
+        decision: Option<&Decision>,
+        outcome: Option<OutcomeStatus>,
+    ) -> Self {
+        Self {
+            id: incident.id.clone(),
+            host: incident.host.clone(),
+            service: incident.service.clone(),
+            severity: incident.severity,
+            state: incident.state,
+            title: incident.title.clone(),
+            opened_at: incident.opened_at,
+            updated_at: incident.updated_at,
+            resolved_at: incident.resolved_at,
+            playbook: decision
+                .and_then(|d| d.chosen())
+                .map(|m| m.playbook.clone()),
+            confidence: decision.map(|d| d.confidence.total),
+            route: decision.map(|d| d.route),
+            outcome,
+        }
+    }
+}
+
+/// An incident with its decision, execution and outcome.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct IncidentView {
+    /// The incident.
+    pub incident: Incident,
+    /// The decision.
+    pub decision: Option<Decision>,
+    /// The running execution.
+    pub execution: Option<ExecutionView>,
+    /// The approval request.
+    pub approval: Option<ApprovalView>,
+    /// The outcome.
+    pub outcome: Option<Outcome>,
+    /// The incident's record in the audit log.
+    pub entry: Option<EntryRef>,
+}
+
+/// An explanation of how an incident was handled.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Why {
+    /// The incident.
+    pub incident: IncidentRow,
+    /// The decision, with its candidates, confidence and gates.
+    pub decision: Option<Decision>,
+    /// The incident timeline, oldest first, as far as this node has retained it.
+    pub story: Vec<TimelineEvent>,
+    /// The outcome.
+    pub outcome: Option<Outcome>,
+    /// The incident's record in the audit log.
+    pub entry: Option<EntryRef>,
+}
+
+/// A request for an operator's approval.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Approval")]
+pub struct ApprovalView {
+    /// The request's ID.
+    pub id: ApprovalId,
+    /// The incident's ID.
+    pub incident: IncidentId,
+    /// The target host.
+    pub host: HostName,
+    /// The node that will run the plan.
+    pub node: NodeId,
+    /// The playbook's name.
+    pub playbook: PlaybookName,
+    /// The playbook's version.
+    pub version: String,
+    /// The digest of the plan that the approval is bound to.
+    pub plan_digest: Digest,
+    /// The plan.
+    pub plan: Value,
+    /// The reason for the proposal and for requiring approval.
+    pub rationale: String,
+    /// The confidence in the playbook.
+    #[schemars(range(min = 0, max = 1))]
+    pub confidence: f64,
+    /// The time of the request.
+    pub asked_at: Timestamp,
+    /// The approximate expiry time. The leader's clock is authoritative.
+    pub expires_at: Timestamp,
+    /// The request's state.
+    pub state: ApprovalState,
+    /// The operator who responded.
+    pub answered_by: Option<String>,
+}
+
+impl From<&Approval> for ApprovalView {
+    fn from(a: &Approval) -> Self {
+        let asked_at = Timestamp::from_millis(a.asked_at_ms);
+        Self {
+            id: a.id.clone(),
+            incident: a.incident.clone(),
+            host: a.host.clone(),
+            node: a.node,
+            playbook: a.playbook.clone(),
+            version: a.version.clone(),
+            plan_digest: a.plan_digest,
+            plan: serde_json::from_slice(&a.plan).unwrap_or(Value::Null),
+            rationale: a.rationale.clone(),
+            confidence: f64::from(a.confidence_ppm) / 1e6,
+            asked_at,
+            expires_at: asked_at.plus(Duration::from_millis(a.ttl_ms)),
+            state: a.state,
+            answered_by: a.answered_by.clone(),
+        }
+    }
+}
+
+/// A summary of a playbook.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(transform = Optional(&["impact", "unattended", "steps_needing_approval", "levels"]))]
+pub struct PlaybookRow {
+    /// The playbook's name.
+    pub name: PlaybookName,
+    /// The playbook's version.
+    pub version: String,
+    /// The fault that the playbook addresses and the actions it takes.
+    pub description: String,
+    /// The playbook's tags.
+    pub tags: Vec<String>,
+    /// The services that the playbook applies to.
+    pub services: Vec<String>,
+    /// Whether the playbook is safe to run repeatedly.
+    pub idempotent: bool,
+    /// The highest automation level allowed.
+    pub max_route: Route,
+    /// The playbook's impact class. A 0.5.0 node omits it.
+    #[serde(default)]
+    #[schemars(extend("enum" = ["routine", "change"]))]
+    pub impact: String,
+    /// Whether the playbook may run without approval on this node. False if it needs approval for
+    /// any service.
+    #[serde(default)]
+    pub unattended: bool,
+    /// The steps that need approval even in an unattended run.
+    #[serde(default)]
+    pub steps_needing_approval: Vec<String>,
+    /// `proven` if tested end to end, `linted` if only statically checked.
+    #[schemars(extend("enum" = ["linted", "proven"]))]
+    pub proof: String,
+    /// The configured or earned autonomy level on this node: the lowest among `levels`.
+    #[schemars(with = "Level")]
+    pub level: String,
+    /// The reason for the level.
+    pub level_reason: String,
+    /// The SHA-256 of the playbook's canonical form.
+    pub digest: Digest,
+    /// `library`, or the path of the playbook's file.
+    pub source: String,
+    /// The verified outcomes in this node's environment, across all services.
+    pub history: History,
+    /// The level for each service on which the playbook has a track record.
+    #[serde(default)]
+    pub levels: Vec<ServiceLevel>,
+}
+
+/// A playbook's autonomy level for one service in this node's environment.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ServiceLevel {
+    /// The service. Null means the host itself.
+    pub service: Option<ServiceName>,
+    /// The autonomy level.
+    #[schemars(with = "Level")]
+    pub level: String,
+    /// The reason for the level.
+    pub reason: String,
+    /// The track record on this service.
+    pub history: History,
+}
+
+/// A playbook with its definition.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct PlaybookView {
+    /// The summary.
+    #[serde(flatten)]
+    pub row: PlaybookRow,
+    /// The parsed playbook.
+    pub definition: Value,
+    /// The YAML source.
+    pub text: String,
+}
+
+/// A lint finding in a playbook.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "LintFinding")]
+pub struct FindingView {
+    /// The file name.
+    pub file: String,
+    /// The line number, from 1.
+    pub line: u64,
+    /// The column number, from 1.
+    pub column: u64,
+    /// The finding's severity.
+    #[schemars(extend("enum" = ["error", "warning"]))]
+    pub severity: String,
+    /// The problem.
+    pub message: String,
+    /// The suggested fix.
+    pub instead: String,
+}
+
+/// A step of a plan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PlannedStep {
+    /// The phase that the step belongs to.
+    #[schemars(extend("enum" = ["pre_check", "step", "verification", "rollback"]))]
+    pub phase: String,
+    /// The step's name.
+    pub name: String,
+    /// The step's type, such as `sql_query` or `command`.
+    pub kind: String,
+    /// The step summary, with every value that is known before the run.
+    pub does: String,
+}
+
+/// A manually started run, or its plan.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Run")]
+pub struct RunView {
+    /// The plan.
+    pub plan: Plan,
+    /// The plan's digest, which an approval would be bound to.
+    pub plan_digest: Digest,
+    /// The steps, in order.
+    pub steps: Vec<PlannedStep>,
+    /// Whether this was a dry run.
+    pub dry_run: bool,
+    /// The execution's ID, if one was started.
+    pub execution: Option<ExecutionId>,
+    /// The ID of the approval request, if the run needs approval.
+    pub approval: Option<ApprovalId>,
+    /// The next command to run.
+    pub next: String,
+}
+
+/// A running execution.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Execution")]
+pub struct ExecutionView {
+    /// The execution's ID.
+    pub id: ExecutionId,
+    /// The incident's ID.
+    pub incident: IncidentId,
+    /// The target host.
+    pub host: HostName,
+    /// The target service.
+    pub service: Option<ServiceName>,
+    /// The playbook's name.
+    pub playbook: PlaybookName,
+    /// The playbook's version.
+    pub version: String,
+    /// How the execution was started.
+    pub mode: Mode,
+    /// The fencing token of the execution's lease, once granted.
+    pub fence: Option<Fence>,
+    /// The current phase: `leasing`, `pre_checks`, `steps`, `verification`, `rollback` or
+    /// `closing`.
+    pub phase: String,
+    /// The current step.
+    pub step: Option<String>,
+    /// The time when the execution was planned.
+    pub started_at: Timestamp,
+}
+
+/// A page of the audit log, as the backend returns it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct EntryPage {
+    /// The entries, by index.
+    pub entries: Vec<Entry>,
+    /// The first index of the next page; `None` on the last page.
+    pub next: Option<u64>,
+    /// The number of entries in the audit log.
+    pub total: u64,
+}
+
+/// A decoded audit log entry. Hashes and signatures cover the stored bytes, which
+/// `/v1/audit/export` returns.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Entry")]
+pub struct EntryView {
+    /// The entry's index, from 0.
+    pub index: u64,
+    /// The entry's type.
+    pub kind: EntryKind,
+    /// The fencing token of the associated lease. Null if no lease was needed.
+    pub fence: Option<Fence>,
+    /// The entry's hash.
+    pub hash: Digest,
+    /// The previous entry's hash.
+    pub previous: Digest,
+    /// The signing node.
+    pub signer: NodeId,
+    /// The signature.
+    pub signature: Signature,
+    /// The entry's content. A record includes its proof in `audit_metadata.hash_chain` and
+    /// `audit_metadata.signature`.
+    pub body: Value,
+}
+
+impl From<&Entry> for EntryView {
+    fn from(e: &Entry) -> Self {
+        let record = (e.kind == EntryKind::Record)
+            .then(|| Record::with_proof(e))
+            .flatten();
+        Self {
+            index: e.index,
+            kind: e.kind,
+            fence: (e.fence.0 != 0).then_some(e.fence),
+            hash: e.hash(),
+            previous: e.previous,
+            signer: e.signer,
+            signature: e.signature,
+            body: record.unwrap_or_else(|| {
+                serde_json::from_slice(&e.body)
+                    .unwrap_or_else(|_| Value::String(String::from_utf8_lossy(&e.body).into()))
+            }),
+        }
+    }
+}
+
+/// The result of verifying the audit log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Verification {
+    /// Whether every check passed.
+    pub valid: bool,
+    /// The number of entries checked.
+    pub entries: u64,
+    /// The number of entries that link correctly to their predecessor.
+    pub chain: u64,
+    /// The number of valid signatures.
+    pub signatures: u64,
+    /// The head hash: the hash of the last entry.
+    pub tip: Digest,
+    /// The Merkle tree root over all entries (RFC 6962).
+    pub root: Digest,
+    /// The failed checks.
+    pub problems: Vec<ChainProblem>,
+}
+
+/// A failed check of the audit log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "VerificationProblem")]
+pub struct ChainProblem {
+    /// The affected entry's index, if the problem is in one entry.
+    pub index: Option<u64>,
+    /// The problem.
+    pub what: String,
+}
