@@ -1,5 +1,5 @@
-//! What reads bytes from outside here, to be held against hostile ones: the configuration, backups,
-//! the host's own state, replayed files, histories.
+//! Fuzz targets for this crate's parsers: the configuration, backups, the local store, replay
+//! files, backtest histories and embeddings responses.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -16,7 +16,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
 
-/// All of them.
+/// All fuzz targets of this crate.
 pub const PARSERS: &[Parser] = &[
     Parser {
         name: "config",
@@ -93,14 +93,14 @@ fn config(bytes: &[u8]) {
     }
 }
 
-/// A backup of a cluster of one.
+/// A backup of a single-node cluster.
 static BACKUP: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let dir = tempfile::tempdir().unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(backup::tests::backup(dir.path()))
 });
 
-/// Only what was written is a backup.
+/// Checks that only the unmodified backup is accepted.
 fn read_backup(bytes: &[u8]) {
     let mut entries = 0u64;
     let read = backup::read(bytes, |_| {
@@ -113,7 +113,7 @@ fn read_backup(bytes: &[u8]) {
     }
 }
 
-/// The files of a state by their names, and the rows of its journal.
+/// The files of a store by name, and the rows of its journal.
 type State = (BTreeMap<String, Vec<u8>>, Vec<crate::storage::store::Row>);
 
 static STORE: LazyLock<State> = LazyLock::new(|| {
@@ -134,8 +134,8 @@ static STORE: LazyLock<State> = LazyLock::new(|| {
     (files.collect(), rows)
 });
 
-/// Six bytes a change: which file, whether it is cut there, the place among its bytes that are not
-/// zero, what is changed in it.
+/// Corrupts a store and opens it. Each change takes 6 bytes: the file and whether to truncate it
+/// (1), the position among its non-zero bytes (4), and the bits to flip (1).
 fn host_store(how: &[u8]) {
     let mut files = STORE.0.clone();
     for change in how.chunks_exact(6) {
@@ -159,7 +159,7 @@ fn host_store(how: &[u8]) {
     }
     match HostStore::open(dir.path()) {
         Ok(store) => {
-            // What was changed held nothing, or what it held is told to be gone.
+            // Either the changed bytes were unused, or the loss is reported.
             let rows = store.scan(Part::Journal).unwrap();
             assert!(rows.len() <= STORE.1.len());
             let row = (b"new".to_vec(), Some(vec![1]));

@@ -1,6 +1,5 @@
-//! What a node remembers of its cluster between two starts: how it was told to take part, and where
-//! it last saw the others. The first is settled once, by `hale init` or `hale join`; the second is
-//! a cache that may be wrong.
+//! Cluster data that persists across restarts: the settings written by `hale init` or `hale join`,
+//! and a cache of peer addresses that may be out of date.
 
 use crate::storage::data_dir::{IdentityError, at, write_private};
 use hale_model::NodeId;
@@ -11,29 +10,29 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-/// How a node takes part in its cluster.
+/// A node's cluster settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Settings {
-    /// Where it listens for the others; none if it runs alone.
+    /// The address for cluster traffic; `None` on a standalone node.
     pub(crate) bind: Option<SocketAddr>,
-    /// Where the others reach it, if that is not where it listens.
+    /// The address at which other nodes reach this one, if it differs from `bind`.
     pub(crate) advertise: Option<SocketAddr>,
-    /// Whom it asks when it knows nobody.
+    /// Addresses to contact when no peer is known.
     pub(crate) seeds: Vec<String>,
-    /// Its failure domain.
+    /// The node's failure domain.
     pub(crate) zone: Option<String>,
 }
 
 impl Settings {
     const FILE: &str = "cluster.json";
 
-    /// What was settled in this data directory.
+    /// Reads the settings from a data directory.
     pub(crate) fn read(dir: &Path) -> Result<Self, IdentityError> {
         read(&dir.join(Self::FILE))
     }
 
-    /// Settles it.
+    /// Writes the settings to a data directory.
     pub(crate) fn write(&self, dir: &Path) -> Result<(), IdentityError> {
         write(&dir.join(Self::FILE), self)
     }
@@ -52,7 +51,7 @@ fn write<T: Serialize>(path: &Path, value: &T) -> Result<(), IdentityError> {
     write_private(path, &bytes)
 }
 
-/// Where other nodes were last seen.
+/// The last known addresses of other nodes.
 pub(crate) struct Book {
     path: PathBuf,
     known: Mutex<BTreeMap<NodeId, SocketAddr>>,
@@ -61,12 +60,12 @@ pub(crate) struct Book {
 impl Book {
     const FILE: &str = "peers.json";
 
-    /// Opens what is in the data directory. A book that can't be read is begun anew: the seeds and
-    /// the others' gossip fill it.
+    /// Opens the address book of a data directory. An unreadable one starts empty; seeds and gossip
+    /// refill it.
     pub(crate) fn open(dir: &Path) -> Self {
         let path = dir.join(Self::FILE);
         let known = read(&path).unwrap_or_else(|error| {
-            tracing::warn!(%error, "where the others were is not known any more; the seeds tell");
+            tracing::warn!(%error, "failed to read peer addresses; falling back to the seeds");
             BTreeMap::new()
         });
         Self {
@@ -75,19 +74,19 @@ impl Book {
         }
     }
 
-    /// Where a node was last seen.
+    /// Returns a node's last known address.
     pub(crate) fn addr_of(&self, node: &NodeId) -> Option<SocketAddr> {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.get(node).copied()
     }
 
-    /// All that is known.
+    /// Returns all known addresses.
     pub(crate) fn all(&self) -> Vec<(NodeId, SocketAddr)> {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.iter().map(|(n, a)| (*n, *a)).collect()
     }
 
-    /// Notes where nodes are, and forgets those that `keep` does not want; stored if it changed.
+    /// Adds addresses, drops the nodes that `keep` rejects, and saves the book if it changed.
     pub(crate) fn note(
         &self,
         seen: impl IntoIterator<Item = (NodeId, SocketAddr)>,
@@ -103,15 +102,15 @@ impl Book {
         if let Some(known) = changed
             && let Err(error) = write(&self.path, &known)
         {
-            tracing::warn!(%error, "where the others are could not be stored");
+            tracing::warn!(%error, "failed to save peer addresses");
         }
     }
 }
 
-/// The address under which this host is reached from `towards`, or from anywhere.
+/// Returns this host's source address on the route to `towards`, or on the default route.
 pub(crate) fn own_ip(towards: Option<SocketAddr>) -> IpAddr {
-    // Connecting a UDP socket sends nothing; it asks the routing table. 192.0.2.1 is nobody's
-    // (RFC 5737).
+    // Connecting a UDP socket sends nothing; it only consults the routing table. 192.0.2.1 is
+    // reserved for documentation (RFC 5737).
     let anyone = SocketAddr::from(([192, 0, 2, 1], 9));
     let routed = |to: SocketAddr| {
         let any: SocketAddr = match to {
@@ -129,7 +128,7 @@ pub(crate) fn own_ip(towards: Option<SocketAddr>) -> IpAddr {
         .unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
 }
 
-/// The first address of this host that is not loopback, where no route leads outside.
+/// Returns the lowest non-loopback address, for hosts without a default route.
 fn local_ip() -> Option<IpAddr> {
     let table = std::fs::read_to_string("/proc/net/fib_trie").ok()?;
     let lines: Vec<&str> = table.lines().map(str::trim).collect();

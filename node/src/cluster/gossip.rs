@@ -1,5 +1,5 @@
-//! The shell around [`hale_membership::Membership`]: packets and timers in, effects out. One task
-//! owns it; what it sees is written to [`Members`].
+//! The driver of [`hale_membership::Membership`]. One task feeds it packets and timers, performs
+//! its effects and publishes its view to [`Members`].
 
 use super::members::Members;
 use super::raft_transport::Wires;
@@ -13,35 +13,33 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 /// The first byte of a gossip datagram.
 pub(crate) const PACKET: u8 = 0x01;
-/// A stream that exchanges all that two nodes know.
+/// The frame kind of a full state exchange between two nodes.
 pub(crate) const EXCHANGE: u8 = 0x20;
-/// Events that wait; packets beyond it are dropped, as a network would.
+/// Capacity of the event queue. Packets are dropped when it is full.
 const QUEUE: usize = 1024;
-/// Packets that wait for a connection: those to nodes that don't answer give up after a while, and
-/// meanwhile must not pile up.
+/// Maximum number of packets waiting for a connection. Dials to unreachable nodes take a while to
+/// time out and must not accumulate.
 const DIALS: usize = 64;
-/// Exchanges that peers begin and that are worked on at a time; each may be of some megabytes.
+/// Maximum number of concurrent incoming state exchanges. Each can be several megabytes.
 const EXCHANGES: usize = 2;
-/// How long an exchange may take.
+/// Timeout for a state exchange.
 const EXCHANGE_TIME: Duration = Duration::from_secs(5);
-/// What is known is shown to the rest of the node at most this often while nothing happens to
-/// members.
+/// Interval at which the view is published while the membership does not change.
 const SHOW: Duration = Duration::from_secs(1);
 
-/// How many packets may wait for connections.
+/// Returns the semaphore that limits packets waiting for a connection.
 pub(crate) fn dials() -> Arc<Semaphore> {
     Arc::new(Semaphore::new(DIALS))
 }
 
-/// What the driving task is asked.
+/// A message to the driver task.
 pub(crate) enum Ask {
-    /// Something happened.
     Event(Event),
-    /// A peer tells what it knows and is told what this node does.
+    /// A peer's full state, and the channel for this node's state in response.
     Exchange(Vec<u8>, oneshot::Sender<Vec<u8>>),
 }
 
-/// Where gossip is told what happens. Cloning shares it.
+/// A handle to the driver task.
 #[derive(Clone)]
 pub(crate) struct Gossip {
     asks: mpsc::Sender<Ask>,
@@ -58,20 +56,20 @@ impl Gossip {
         (asks, receive)
     }
 
-    /// A packet; dropped where too many wait.
+    /// Queues a packet, or drops it if the queue is full.
     pub(crate) fn packet(&self, from: NodeId, bytes: Vec<u8>) {
         let _ = self
             .asks
             .try_send(Ask::Event(Event::Packet { from, bytes }));
     }
 
-    /// Something that must not get lost.
+    /// Queues an event that must not be dropped.
     pub(crate) async fn tell(&self, event: Event) {
-        // A driver that has ended hears nothing any more, and need not.
+        // Sending fails only after the driver has stopped, when the event no longer matters.
         let _ = self.asks.send(Ask::Event(event)).await;
     }
 
-    /// What this node knows, for a peer that tells what it does; nothing while others exchange.
+    /// Merges a peer's state and returns this node's, or `None` if too many exchanges are running.
     pub(crate) async fn exchange(&self, theirs: &[u8]) -> Option<Vec<u8>> {
         let _turn = self.exchanges.try_acquire().ok()?;
         let (reply, answer) = oneshot::channel();
@@ -81,18 +79,18 @@ impl Gossip {
     }
 }
 
-/// What the driver needs beside the membership.
+/// The resources that the driver needs to perform effects.
 pub(crate) struct Shell {
     pub(crate) wires: Wires,
     pub(crate) members: Arc<Members>,
     pub(crate) cluster: u64,
     pub(crate) gossip: Gossip,
     pub(crate) dials: Arc<Semaphore>,
-    /// A node that is down: its connections are closed.
+    /// Closes the connections to a node that is down.
     pub(crate) forget: Arc<dyn Fn(&NodeId) + Send + Sync>,
 }
 
-/// Drives the membership until its queue is closed.
+/// Runs the membership state machine until its queue closes or the node leaves.
 pub(crate) async fn run(mut membership: Membership, mut asks: mpsc::Receiver<Ask>, shell: Shell) {
     let began = Instant::now();
     let mut shown = Instant::now();
@@ -111,7 +109,7 @@ pub(crate) async fn run(mut membership: Membership, mut asks: mpsc::Receiver<Ask
         let event = match asked {
             Ask::Event(event) => event,
             Ask::Exchange(theirs, reply) => {
-                // Whoever asked may have gone.
+                // The requester may have disconnected.
                 let _ = reply.send(membership.everything().unwrap_or_default());
                 Event::Everything(theirs)
             }
@@ -129,7 +127,7 @@ pub(crate) async fn run(mut membership: Membership, mut asks: mpsc::Receiver<Ask
             shell.members.set(membership.members(), membership.counts());
         }
         if left {
-            // What was said last is on its way: the transport is closed by whoever leaves.
+            // The final packets are queued. The leaving node closes the transport itself.
             return;
         }
     }
@@ -140,7 +138,7 @@ impl Shell {
         match effect {
             Effect::Send { to, bytes } => {
                 let endpoint = self.wires.endpoint.clone();
-                // A packet may get lost.
+                // Gossip tolerates lost packets.
                 if let Some(link) = endpoint.linked(peer(to), Lane::Main) {
                     let _ = link.datagram(PACKET, &bytes);
                     return;
@@ -173,17 +171,14 @@ impl Shell {
                 });
             }
             Effect::Up(contact) => {
-                tracing::info!(node = %contact.node.short(), addr = %contact.addr, "a member is up");
+                tracing::info!(node = %contact.node.short(), addr = %contact.addr, "member is up");
             }
             Effect::Down(contact) => {
-                tracing::warn!(node = %contact.node.short(), addr = %contact.addr, "a member is down");
+                tracing::warn!(node = %contact.node.short(), addr = %contact.addr, "member is down");
                 (self.forget)(&contact.node);
             }
             Effect::Rejoined { incarnation } => {
-                tracing::info!(
-                    incarnation,
-                    "the others took this node for down; it has said that it lives"
-                );
+                tracing::info!(incarnation, "refuted a report that this node is down");
             }
         }
     }
@@ -196,7 +191,7 @@ fn peer(contact: Contact) -> Peer {
     }
 }
 
-/// A contact where a node is thought to be.
+/// Returns the contact for a node at its presumed address.
 pub(crate) fn contact(node: NodeId, addr: SocketAddr) -> Contact {
     Contact { node, addr }
 }

@@ -1,5 +1,5 @@
-//! How a node joins a cluster, and how a member lets one in. The checks are in
-//! [`hale_membership::join`]; here are the connections, the ledger and the files.
+//! Both sides of joining a cluster. [`hale_membership::join`] has the checks; this module handles
+//! the connections, the ledger and the files.
 
 use super::Shared;
 use super::address_book::{Book, Settings, own_ip};
@@ -17,78 +17,58 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A stranger's first frame, and a member's answer.
+/// Frame kinds of the join request and its response.
 pub(crate) const HELLO: u8 = 0x40;
 const ANSWER: u8 = 0x41;
-/// How long a stranger may take to say what it wants.
+/// How long a joining node may take to send its request.
 const HELLO_TIME: Duration = Duration::from_secs(5);
-/// How long one seed may take.
+/// Timeout for one join attempt.
 const ONE_SEED: Duration = Duration::from_secs(15);
-/// Between two rounds over all seeds.
+/// Delay between passes over all seeds.
 const PAUSE: Duration = Duration::from_secs(2);
-/// How long the port may take to be free again: closed connections hold it while they drain, for
-/// three probe timeouts (RFC 9000 §10.2), which are seconds where the path or the host is slow.
+/// How long to wait for the port to be free again. Closed connections hold it while they drain, for
+/// 3 probe timeouts (RFC 9000 §10.2), which can be seconds on a slow path or host.
 const RELEASED: Duration = Duration::from_secs(20);
-/// The most contacts a new member is told.
+/// Maximum number of peers sent to a new member.
 const CONTACTS: usize = 64;
 
-/// Why a node did not join.
+/// An error in joining a cluster.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum JoinError {
-    /// No seed was given.
     #[error(
-        "no seed is given; type `hale join HOST:PORT --token TOKEN`, with one or more members of the cluster"
+        "cannot join: no seed address was given; run `hale join HOST:PORT --token TOKEN` with \
+         one or more cluster members"
     )]
     NoSeeds,
-    /// No token was given.
-    #[error(
-        "this host is not a member yet and no token is given; `hale token create` on a member prints one"
-    )]
+    #[error("cannot join: no join token was given; run `hale token create` on a member")]
     NoToken,
-    /// It can't even try.
     #[error(transparent)]
     Transport(#[from] hale_transport::TransportError),
-    /// A member said no.
-    #[error("{seed} does not let this host in: {why}")]
-    Rejected {
-        /// Who.
-        seed: String,
-        /// Why.
-        why: Rejection,
-    },
-    /// What answers there does not know the token.
+    #[error("{seed} rejected the join request: {why}")]
+    Rejected { seed: String, why: Rejection },
     #[error(
-        "{0} does not know the token: it is no member of the cluster that made it; check the address, or somebody is in between"
+        "cannot join through {0}: it does not know the token, so it is not in the cluster that \
+         issued it; check the address, and that the connection is not intercepted"
     )]
     FalseSeed(String),
-    /// Nobody answered.
     #[error(
-        "no seed could be reached within {} s: {}; `hale members` on a member shows the addresses, UDP \
-         has to get through", .waited.as_secs(), .why.join("; ")
+        "cannot join: no seed could be reached within {} s: {}; check the addresses with `hale \
+         members` on a member, and that UDP is not blocked", .waited.as_secs(), .why.join("; ")
     )]
     Unreachable {
-        /// For how long it was tried.
         waited: Duration,
-        /// What each said last.
+        /// The last error of each seed.
         why: Vec<String>,
     },
-    /// The files.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The ledger's copy.
     #[error(transparent)]
     Store(#[from] hale_consensus::StoreError),
-    /// What the member sent can't be used.
-    #[error("what {seed} sent can't be used: {why}")]
-    Unusable {
-        /// Who.
-        seed: String,
-        /// Why.
-        why: String,
-    },
+    #[error("invalid join response from {seed}: {why}")]
+    Unusable { seed: String, why: String },
 }
 
-/// What a node joins with.
+/// The inputs for joining a cluster.
 pub(crate) struct Joining<'a> {
     pub(crate) data: &'a DataDir,
     pub(crate) key: &'a Keypair,
@@ -98,10 +78,10 @@ pub(crate) struct Joining<'a> {
     pub(crate) patience: Duration,
 }
 
-/// Joins through any of the seeds and settles in the data directory what was learnt.
+/// Joins through any of the seeds and stores the result in the data directory.
 ///
 /// # Errors
-/// If a member says no, or none is reached in time. The directory is unchanged then.
+/// Fails if a member rejects the request or none responds in time. The directory is then unchanged.
 pub(crate) async fn join(joining: Joining<'_>) -> Result<(), JoinError> {
     if joining.settings.seeds.is_empty() {
         return Err(JoinError::NoSeeds);
@@ -127,7 +107,7 @@ pub(crate) async fn join(joining: Joining<'_>) -> Result<(), JoinError> {
     joined
 }
 
-/// The port is let go of by the transport's own task, a moment after the last who used it.
+/// Waits for the port. The transport's task releases it shortly after the last handle is dropped.
 async fn released(port: SocketAddr) {
     let began = Instant::now();
     while std::net::UdpSocket::bind(port).is_err() && began.elapsed() < RELEASED {
@@ -144,7 +124,7 @@ async fn try_seeds(joining: &Joining<'_>, endpoint: &Endpoint) -> Result<(), Joi
                 Ok((addr, welcome)) => return settle(joining, endpoint, seed, addr, welcome),
                 Err(Tried::Final(error)) => return Err(error),
                 Err(Tried::Again(text)) => {
-                    tracing::warn!(seed, why = text, "not joined through this seed");
+                    tracing::warn!(seed, why = text, "failed to join through this seed");
                     why.push(format!("{seed}: {text}"));
                 }
             }
@@ -169,12 +149,12 @@ async fn try_seed(
 ) -> Result<(SocketAddr, Welcome), Tried> {
     let again = |e: &dyn std::fmt::Display| Tried::Again(e.to_string());
     let found = tokio::net::lookup_host(seed).await;
-    let found = found.map_err(|e| Tried::Again(format!("the name is not known: {e}")))?;
-    let mut last = Tried::Again("the name has no address".into());
+    let found = found.map_err(|e| Tried::Again(format!("cannot resolve the name: {e}")))?;
+    let mut last = Tried::Again("the name resolves to no address".into());
     for addr in found {
         let asked = tokio::time::timeout(ONE_SEED, ask(joining, endpoint, addr)).await;
         match asked {
-            Err(_) => last = Tried::Again(format!("no answer within {ONE_SEED:?}")),
+            Err(_) => last = Tried::Again(format!("timed out after {ONE_SEED:?}")),
             Ok(Err(e)) => last = again(&e),
             Ok(Ok((answer, exported))) => {
                 return believe(joining, seed, answer, &exported).map(|w| (addr, w));
@@ -184,7 +164,7 @@ async fn try_seed(
     Err(last)
 }
 
-/// Says hello and hears the answer, with the bytes that both proofs are bound to.
+/// Sends the join request. Returns the response and the TLS exporter value that binds both proofs.
 async fn ask(
     joining: &Joining<'_>,
     endpoint: &Endpoint,
@@ -192,9 +172,10 @@ async fn ask(
 ) -> Result<(Answer, [u8; 32]), String> {
     let text = |e: hale_transport::TransportError| {
         let told = e.to_string();
-        // A member that has no token at all ends every stranger's handshake.
+        // A member without any join token aborts the handshake of every unknown node.
         if told.contains("crypto") || told.contains("not on the roster") {
-            return "it lets no stranger in: it has no join token; make one with `hale token create`".into();
+            return "it accepts no new nodes because it has no join token; run `hale token create`"
+                .into();
         }
         told
     };
@@ -214,12 +195,12 @@ async fn ask(
     stream.send(HELLO, &bytes).await.map_err(text)?;
     stream.finish();
     let frame = stream.recv().await.map_err(text)?;
-    let frame = frame.ok_or("it ended the connection without an answer")?;
+    let frame = frame.ok_or("it closed the connection without a response")?;
     let answer = wire::decode::<Answer>(frame.payload()).map_err(|e| e.to_string())?;
     Ok((answer, exported))
 }
 
-/// What a seed says is believed once it has proven that it knows the token.
+/// Accepts a seed's response only if the seed proves that it knows the token.
 fn believe(
     joining: &Joining<'_>,
     seed: &str,
@@ -246,7 +227,7 @@ fn believe(
     Ok(welcome)
 }
 
-/// Writes what makes this a member, the cluster's number last: before it is there, nothing is.
+/// Stores the membership. The cluster ID is written last, because it marks the join as complete.
 fn settle(
     joining: &Joining<'_>,
     endpoint: &Endpoint,
@@ -261,16 +242,16 @@ fn settle(
     let copy: Copy = wire::decode(&welcome.copy).map_err(|e| unusable(e.to_string()))?;
     let ledger = copy.ledger().map_err(|e| unusable(e.to_string()))?;
     if !ledger.is_enrolled(&joining.key.node_id()) {
-        return Err(unusable("this node is not on its roster".into()));
+        return Err(unusable("this node is not in the member list".into()));
     }
     let mut settings = joining.settings.clone();
     let bound = endpoint.local_addr()?;
     settings.bind.get_or_insert(bound);
     if settings.advertise.is_none() && bound.ip().is_unspecified() {
-        // Seen through an address translation it would be another's: the route's own end it is,
-        // unless that is not what the member saw on its own network.
+        // Behind NAT the address that the member saw belongs to another machine, so the local
+        // address of the route is used. Both are logged in case they differ.
         let own = own_ip(Some(addr));
-        tracing::info!(%own, seen = %welcome.seen_at, "others will reach this node there; --advertise says otherwise");
+        tracing::info!(%own, seen = %welcome.seen_at, "advertising this address to other nodes; override it with --advertise");
     }
     copy.write(&joining.data.join("ledger"))?;
     let dir = joining.data.path();
@@ -282,8 +263,8 @@ fn settle(
     Ok(())
 }
 
-/// A member's side: one stranger's stream. It has a moment to say what it wants, so that those who
-/// say nothing keep nobody out; only what was said is then considered, a few at a time.
+/// Serves one join request. The request must arrive promptly and takes a slot only once it has
+/// arrived, so idle connections cannot block other nodes from joining.
 pub(super) async fn serve(shared: &Shared, mut stream: Stream) {
     let stranger = stream.peer();
     let said = tokio::time::timeout(HELLO_TIME, stream.recv()).await;
@@ -297,24 +278,28 @@ pub(super) async fn serve(shared: &Shared, mut stream: Stream) {
         Ok(_turn) => {
             let considered = consider(shared, &stream, stranger, frame.payload());
             let considered = tokio::time::timeout(ONE_SEED, considered).await;
-            considered.unwrap_or_else(|_| Err(Rejection::Unavailable("it took too long".into())))
+            considered.unwrap_or_else(|_| {
+                Err(Rejection::Unavailable("the join request timed out".into()))
+            })
         }
-        Err(_) => Err(Rejection::Unavailable("too many ask at once".into())),
+        Err(_) => Err(Rejection::Unavailable(
+            "too many concurrent join requests".into(),
+        )),
     };
     let answer = answer.unwrap_or_else(|why| {
-        tracing::warn!(node = %stranger.short(), %why, "a stranger was not let in");
+        tracing::warn!(node = %stranger.short(), %why, "rejected a join request");
         shared.counters.rejected_joins();
         Answer::Rejected(why)
     });
-    // The connection lives until the stranger has heard it, or goes.
+    // Keep the connection open until the joining node has read the response or disconnected.
     let told = tokio::time::timeout(ONE_SEED, tell(&mut stream, &answer)).await;
     match told {
         Ok(Ok(())) => {}
         Ok(Err(error)) => {
-            tracing::warn!(node = %stranger.short(), %error, "a stranger could not be answered");
+            tracing::warn!(node = %stranger.short(), %error, "failed to send a join response");
         }
         Err(_) => {
-            tracing::warn!(node = %stranger.short(), "a stranger did not hear its answer in time")
+            tracing::warn!(node = %stranger.short(), "timed out sending a join response")
         }
     }
 }
@@ -322,13 +307,13 @@ pub(super) async fn serve(shared: &Shared, mut stream: Stream) {
 async fn tell(stream: &mut Stream, answer: &Answer) -> Result<(), hale_transport::TransportError> {
     let sent = stream.send(ANSWER, &wire::encode(answer)?).await;
     if let Err(hale_transport::TransportError::Frame(error)) = &sent {
-        // Better than none: it says what to look at.
-        let why = Rejection::Unavailable(format!("its answer can't be sent: {error}"));
+        // Send a rejection instead, so that the joining node can report the cause.
+        let why = Rejection::Unavailable(format!("cannot send the join response: {error}"));
         let bytes = wire::encode(&Answer::Rejected(why))?;
         stream.send(ANSWER, &bytes).await?;
     }
     stream.finish();
-    // It ends its own half once it has heard.
+    // The joining node closes its side after it has read the response.
     let _ = stream.recv().await;
     sent
 }
@@ -339,7 +324,7 @@ async fn consider(
     stranger: NodeId,
     said: &[u8],
 ) -> Result<Answer, Rejection> {
-    let bad = |_| Rejection::Refused("what this host said is not understood".into());
+    let bad = |_| Rejection::Refused("malformed join request".into());
     let proven: Proven = wire::decode(said).map_err(bad)?;
     let hello: Hello = wire::decode(&proven.said).map_err(bad)?;
     hello.check(now().as_millis())?;
@@ -352,7 +337,7 @@ async fn consider(
     let token = shared.consensus.read_stale(|l| l.token(&id).cloned());
     let token = match token {
         Some(token) => Some(token),
-        // It may have been made a moment ago.
+        // The token may be too new for the local copy of the ledger.
         None => {
             let read = shared.consensus.read(|l| l.token(&id).cloned()).await;
             read.map_err(|e| Rejection::Unavailable(e.to_string()))?
@@ -362,7 +347,7 @@ async fn consider(
     if !proven.holds(&token.verifier, End::Stranger, &exported) {
         return Err(Rejection::WrongSecret(hello.token));
     }
-    // Who is a member already comes for what it lost the answer with.
+    // A node that is already a member is retrying after a lost response.
     let enrolled = shared
         .consensus
         .read_stale(|l| l.roster().any(|(n, h)| *n == stranger && *h == hello.host));
@@ -419,7 +404,7 @@ async fn admit(
         }
         Ok(Applied::Refused(refusal)) => Err(Rejection::Refused(refusal.to_string())),
         Ok(_) => {
-            tracing::info!(node = %node.short(), host = %hello.host, token = %token, "a host was let in");
+            tracing::info!(node = %node.short(), host = %hello.host, token = %token, "admitted a new member");
             Ok(())
         }
         Err(e) => Err(Rejection::Unavailable(e.to_string())),

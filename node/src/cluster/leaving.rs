@@ -1,5 +1,4 @@
-//! How a node leaves, and how another is removed: off the roster, which every other node enforces
-//! at once.
+//! Leaving a cluster and removing a member. Every other node enforces a removal immediately.
 
 use super::Shared;
 use crate::support::now;
@@ -11,23 +10,20 @@ use hale_model::ledger::{Answer, Command, LedgerError, Refusal};
 use hale_model::{HostName, NodeId};
 use std::time::{Duration, Instant};
 
-/// How long a node that has left waits to see it in its own ledger.
+/// How long a leaving node waits for its removal to appear in its own copy of the ledger.
 const SEEN: Duration = Duration::from_secs(2);
-/// How long it waits for another to take the seat of a voter that is gone, or its own.
+/// How long a leaving node waits for the Raft group to replace a failed voter, or this node.
 const REPLACED: Duration = Duration::from_secs(20);
-/// How often it asks again meanwhile.
+/// Delay between removal attempts during that wait.
 const AGAIN: Duration = Duration::from_millis(500);
 
-/// Why a node could not be taken off the roster.
+/// An error in removing a member.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LeaveError {
-    /// The ledger gave no answer.
     #[error(transparent)]
     Ledger(#[from] LedgerError),
-    /// The ledger said no.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The lead could not be handed over.
     #[error(transparent)]
     Handover(#[from] hale_consensus::HandoverError),
 }
@@ -42,8 +38,8 @@ impl From<LeaveError> for Problem {
     }
 }
 
-/// Does not stand for election, until it is dropped without having left: also when nobody waits for
-/// the leaving any more.
+/// Keeps this node from campaigning. Dropping the guard before the node has left, including by
+/// cancellation, lets it campaign again.
 struct StandsDown<'a> {
     consensus: &'a Consensus,
     has_left: bool,
@@ -68,7 +64,7 @@ impl Drop for StandsDown<'_> {
 }
 
 impl Shared {
-    /// Takes a node off the roster.
+    /// Removes a member from the cluster.
     pub(crate) async fn remove(
         &self,
         node: NodeId,
@@ -90,8 +86,8 @@ impl Shared {
         }
     }
 
-    /// This node leaves: it hands over the lead, is taken off the roster, and says good-bye. The
-    /// process is then to stop.
+    /// Transfers leadership, removes this node and announces its departure by gossip. The process
+    /// must then stop.
     pub(crate) async fn leave(&self, by: String, reason: String) -> Result<(), LeaveError> {
         let me = self.key.node_id();
         let others = self
@@ -99,7 +95,7 @@ impl Shared {
             .read_stale(|l| l.roster().any(|(n, _)| *n != me));
         if self.consensus.group().leader == Some(me) && others {
             let next = self.consensus.transfer_leadership(None).await?;
-            tracing::info!(to = %next.short(), "the lead is handed over");
+            tracing::info!(to = %next.short(), "transferred leadership");
         }
         let mut standing = StandsDown::new(&self.consensus);
         let began = Instant::now();
@@ -114,10 +110,11 @@ impl Shared {
             if !waits || began.elapsed() > REPLACED {
                 break removed;
             }
-            tracing::info!("leaves once the group can decide without this node's vote");
+            tracing::info!("waiting to leave until the Raft group has a quorum without this node");
             tokio::time::sleep(AGAIN).await;
         };
-        // The others shut this node out as soon as they know; its answer may have got lost by that.
+        // The other nodes disconnect this one once they apply the removal, so the response may be
+        // lost.
         let is_gone = || !self.consensus.read_stale(|l| l.is_enrolled(&me));
         if let Err(error) = removed
             && !is_gone()

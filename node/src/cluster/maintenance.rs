@@ -1,5 +1,5 @@
-//! What a node does for its cluster now and then: looks for the others while it knows nobody, tells
-//! them how far its chain goes, remembers where they are, and shuts out who was removed.
+//! Background tasks of a cluster member: finding peers while isolated, advertising the audit log's
+//! head, saving peer addresses and disconnecting removed members.
 
 use super::gossip::contact;
 use super::{Shared, Telling};
@@ -12,14 +12,14 @@ use tokio::runtime::Handle;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
 
-/// Between two looks for others while there is nobody.
+/// Interval between attempts to find peers while none is alive.
 const LOOK: Duration = Duration::from_secs(2);
-/// How many known nodes are tried at a time.
+/// Maximum number of known nodes contacted in one attempt.
 const TRIED: usize = 8;
-/// What a node that was removed asked before is still answered, so that one that leaves hears that
-/// it has: its connections are closed after this time. Nothing new of it is served.
+/// Delay before a removed node is disconnected, so that a leaving node receives the response to its
+/// removal. Its new requests are not served.
 const LAST_ANSWERS: Duration = Duration::from_millis(300);
-/// How often the profile is renewed, and the book.
+/// Interval at which the profile and the address book are refreshed.
 const RENEW: Duration = Duration::from_secs(5);
 
 pub(super) fn spawn(on: &Handle, shared: &Arc<Shared>, telling: &Telling) {
@@ -34,7 +34,7 @@ pub(super) fn spawn(on: &Handle, shared: &Arc<Shared>, telling: &Telling) {
     on.spawn(renew(Arc::downgrade(shared), telling));
 }
 
-/// While nobody is known to live: asks nodes where they were last seen, and the seeds.
+/// Contacts the last known addresses and the seeds whenever no peer is alive.
 async fn find_others(shared: Weak<Shared>) {
     loop {
         let Some(shared) = shared.upgrade() else {
@@ -73,8 +73,8 @@ fn known(shared: &Shared) -> Vec<Contact> {
     known
 }
 
-/// Joins through whoever answers at the seeds' addresses, if it is a member. All are dialed at
-/// once: one that is down takes seconds to be given up.
+/// Rejoins gossip through any member at a seed address. Dials all seeds concurrently, because a
+/// dial to a dead one takes seconds to time out.
 async fn ask_seeds(shared: &Shared) {
     let mut dials = JoinSet::new();
     for seed in shared.settings.seeds.clone() {
@@ -84,7 +84,7 @@ async fn ask_seeds(shared: &Shared) {
             let others = found.into_iter().flatten().filter(|a| *a != own);
             let mut answered = vec![];
             for addr in others.collect::<Vec<SocketAddr>>() {
-                // A dial without a name: whoever answers shows its key, and the roster tells.
+                // The peer's ID is not known yet. Its key is checked against the member list below.
                 if let Ok(link) = endpoint.join(addr).await {
                     answered.push((link.peer(), addr));
                 }
@@ -104,7 +104,7 @@ async fn ask_seeds(shared: &Shared) {
     }
 }
 
-/// Whoever is off the roster is shut out, and down for gossip.
+/// Disconnects removed members and evicts them from gossip.
 async fn keep_roster(shared: Weak<Shared>) {
     let Some(mut news) = shared.upgrade().map(|s| s.consensus.subscribe()) else {
         return;
@@ -127,7 +127,7 @@ async fn keep_roster(shared: Weak<Shared>) {
             let node = member.contact.node;
             let stays = shared.consensus.read_stale(|l| l.is_enrolled(&node));
             if !stays && node != shared.key.node_id() {
-                tracing::info!(node = %node.short(), "shut out: it is not on the roster any more");
+                tracing::info!(node = %node.short(), "disconnected a removed member");
                 shared.gossip.tell(Event::Evict(node)).await;
             }
         }
@@ -157,7 +157,7 @@ async fn renew(shared: Weak<Shared>, telling: Telling) {
     }
 }
 
-/// A number from 0 up to 1. A fresh `RandomState` is seeded from the system's randomness.
+/// Returns a random number in [0, 1). A new `RandomState` is seeded by the operating system.
 pub(super) fn jitter() -> f64 {
     use std::hash::{BuildHasher, Hasher, RandomState};
     (RandomState::new().build_hasher().finish() % 1024) as f64 / 1024.0

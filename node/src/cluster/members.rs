@@ -1,4 +1,5 @@
-//! Who is known and where, for all of the node to read. Gossip writes it; it decides nothing.
+//! The gossip view of the members and their addresses. It is only a hint; the ledger decides who
+//! belongs.
 
 use hale_consensus::{Alive, Peer};
 use hale_membership::{Contact, Counts, Member, State};
@@ -11,12 +12,12 @@ use std::time::Instant;
 #[derive(Default)]
 struct NodeState {
     members: Vec<Member>,
-    /// Since when each is alive.
+    /// When each live member was first seen alive.
     since: BTreeMap<NodeId, Instant>,
     counts: Counts,
 }
 
-/// The members as gossip last saw them.
+/// The latest gossip view of the members.
 #[derive(Default)]
 pub(crate) struct Members(RwLock<NodeState>);
 
@@ -25,7 +26,7 @@ impl Members {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What gossip sees now.
+    /// Replaces the view.
     pub(crate) fn set(&self, members: Vec<Member>, counts: Counts) {
         let mut inner = self.0.write().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
@@ -42,38 +43,38 @@ impl Members {
         inner.counts = counts;
     }
 
-    /// Where a node is reached.
+    /// Returns a node's last known address.
     pub(crate) fn addr_of(&self, node: &NodeId) -> Option<SocketAddr> {
         let inner = self.read();
         let found = inner.members.iter().find(|m| m.contact.node == *node);
         found.map(|m| m.contact.addr)
     }
 
-    /// Where a node is that is alive, or only suspected not to be.
+    /// Returns the address of a node that is alive or suspect.
     pub(crate) fn living(&self, node: &NodeId) -> Option<SocketAddr> {
         let inner = self.read();
         let alive = |m: &&Member| m.contact.node == *node && m.state != State::Down;
         inner.members.iter().find(alive).map(|m| m.contact.addr)
     }
 
-    /// Everybody known, this node too.
+    /// Returns all known members, including this node.
     pub(crate) fn all(&self) -> Vec<Member> {
         self.read().members.clone()
     }
 
-    /// How many are alive, this node among them.
+    /// Returns the number of live members, including this node.
     pub(crate) fn alive_count(&self) -> usize {
         self.read().since.len()
     }
 
-    /// Who is alive besides `me`.
+    /// Returns the members other than `me` that are alive or suspect.
     pub(crate) fn others(&self, me: &NodeId) -> Vec<Contact> {
         let inner = self.read();
         let alive = inner.members.iter().filter(|m| m.state != State::Down);
         alive.map(|m| m.contact).filter(|c| c.node != *me).collect()
     }
 
-    /// Who is alive besides `me`, for the ledger's group.
+    /// Returns the live members other than `me`, as candidates for the Raft group.
     pub(crate) fn alive(&self, me: &NodeId) -> Vec<Alive> {
         let inner = self.read();
         let alive = |m: &&Member| m.state == State::Alive && m.contact.node != *me;
@@ -105,7 +106,7 @@ impl Members {
             .collect()
     }
 
-    /// What gossip counted.
+    /// Returns the gossip counters.
     pub(crate) fn counts(&self) -> Counts {
         self.read().counts
     }

@@ -1,6 +1,5 @@
-//! This node among others: one QUIC port, gossip over it, strangers let in by it, and the ledger's
-//! words carried by it. It runs on threads of its own, and the ledger's group with it, so that a
-//! busy node still answers heartbeats.
+//! Cluster networking: one QUIC port that carries gossip, joins and Raft. It runs on dedicated
+//! threads together with Raft, so that a busy node still responds to heartbeats.
 
 pub(crate) mod address_book;
 pub(crate) mod backup;
@@ -33,35 +32,30 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{Semaphore, mpsc, watch};
 
-/// Where a node of a cluster listens unless told otherwise.
+/// The default address for cluster traffic.
 pub(crate) const DEFAULT_BIND: SocketAddr =
     SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 7118);
-/// A node that is said to be down has so long to answer on the connections that are open.
+/// How long a node that gossip reports as down has to respond on its open connections.
 const SILENT: Duration = Duration::from_secs(1);
-/// Strangers that are considered at a time.
+/// Maximum number of join requests processed concurrently.
 const STRANGERS: usize = 8;
 
-/// Why this node can't take part.
+/// An error in starting cluster networking.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClusterError {
-    /// The port.
     #[error(transparent)]
     Transport(#[from] TransportError),
-    /// What it says of itself.
     #[error(transparent)]
     Membership(#[from] MembershipError),
-    /// The files.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// Live questions.
     #[error(transparent)]
     Gateway(#[from] GatewayError),
-    /// The system gives no threads.
-    #[error("the cluster's threads can't be started")]
+    #[error("cannot start the cluster's network threads")]
     Runtime(#[source] std::io::Error),
 }
 
-/// What was refused, for metrics.
+/// Counters of rejected requests, for metrics.
 #[derive(Default)]
 pub(crate) struct Refusals {
     joins: AtomicU64,
@@ -77,20 +71,20 @@ impl Refusals {
         self.streams.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Strangers that were not let in, and streams of a kind that is not known.
+    /// Returns the numbers of rejected joins and of rejected streams.
     pub(crate) fn counts(&self) -> (u64, u64) {
         let get = |n: &AtomicU64| n.load(Ordering::Relaxed);
         (get(&self.joins), get(&self.streams))
     }
 }
 
-/// What the parts of it share.
+/// State shared by the cluster's tasks.
 pub(crate) struct Shared {
     pub(crate) key: Keypair,
     pub(crate) host: HostName,
-    /// The cluster's number.
+    /// The cluster ID.
     pub(crate) cluster: u64,
-    /// Where others reach this node.
+    /// The address at which other nodes reach this one.
     pub(crate) advertised: SocketAddr,
     pub(crate) settings: Settings,
     pub(crate) consensus: Arc<Consensus>,
@@ -99,19 +93,18 @@ pub(crate) struct Shared {
     pub(crate) gossip: Gossip,
     pub(crate) counters: Refusals,
     strangers: Semaphore,
-    /// The threads for what others ask of this node's API.
+    /// The runtime that serves API requests from other nodes.
     pub(crate) others: Handle,
-    /// What answers forwarded requests, once there is an API.
+    /// Serves forwarded requests. Set once the API has started.
     pub(crate) internal: OnceLock<Internal>,
-    /// Live questions between nodes, as actors' calls.
+    /// Node-to-node RPCs, carried as actor calls.
     pub(crate) gateway: OnceLock<Gateway>,
-    /// Told once this node has left: it is to stop.
+    /// Set when this node has left the cluster and must stop.
     pub(crate) left: watch::Sender<bool>,
 }
 
-/// Threads for the port, gossip and the ledger's group, which speaks through the port. What computes
-/// for long, or answers people, runs elsewhere. However they are let go of, nobody waits for them: a
-/// runtime must not be dropped where waiting is not allowed.
+/// The runtime for the port, gossip and Raft. Long computations and the API run elsewhere. Dropping
+/// it does not wait for its threads, because a runtime must not block in an async context.
 pub(crate) struct Threads {
     handle: Handle,
     runtime: Option<Runtime>,
@@ -140,7 +133,7 @@ impl Drop for Threads {
     }
 }
 
-/// The port is open, and nothing is answered yet.
+/// A bound cluster port that does not serve requests yet.
 pub(crate) struct Opened {
     threads: Threads,
     endpoint: Endpoint,
@@ -148,11 +141,11 @@ pub(crate) struct Opened {
     wires: Wires,
     advertised: SocketAddr,
     cluster: u64,
-    /// The ledger that says who is trusted, once it runs.
+    /// The ledger, which decides which peers are trusted. Set once it has started.
     consensus: Arc<OnceLock<Weak<Consensus>>>,
 }
 
-/// What a node says of itself to all others.
+/// The static part of the profile that a node gossips.
 pub(crate) struct Telling {
     pub(crate) host: HostName,
     pub(crate) zone: String,
@@ -160,15 +153,15 @@ pub(crate) struct Telling {
     pub(crate) tags: BTreeMap<String, String>,
 }
 
-/// A node that takes part. Dropping it is what a crash is.
+/// A running cluster member. Dropping it is equivalent to a crash.
 pub(crate) struct Cluster {
     pub(crate) shared: Arc<Shared>,
-    /// Held for as long as it takes part.
+    /// Keeps the network threads alive.
     threads: Threads,
 }
 
 impl Opened {
-    /// Opens the port. Nobody is trusted before the ledger runs.
+    /// Binds the port. No peer is trusted until the ledger has started.
     pub(crate) fn open(
         data: &DataDir,
         key: &Keypair,
@@ -186,7 +179,8 @@ impl Opened {
             bind,
             trust: Trust {
                 roster: Arc::new(move |node| is_enrolled(&asked, node)),
-                // Also after the last token ran out, so that who comes with it is told so.
+                // Accept joins even if all tokens have expired, so that the joining node gets a
+                // clear error.
                 joins: Arc::new(move || {
                     let consensus = joins.get().and_then(Weak::upgrade);
                     consensus.is_some_and(|c| c.read_stale(|l| l.tokens().next().is_some()))
@@ -223,22 +217,22 @@ impl Opened {
         })
     }
 
-    /// How the ledger reaches its peers.
+    /// Returns the transport for Raft.
     pub(crate) fn wires(&self) -> Arc<Wires> {
         Arc::new(self.wires.clone())
     }
 
-    /// On which threads the ledger's group is to run.
+    /// Returns the runtime for Raft.
     pub(crate) fn threads(&self) -> Handle {
         self.threads.handle.clone()
     }
 
-    /// Where others reach this node.
+    /// Returns the address at which other nodes reach this one.
     pub(crate) fn advertised(&self) -> SocketAddr {
         self.advertised
     }
 
-    /// Begins to answer and to gossip. What others ask of the API runs on the caller's threads.
+    /// Starts gossip and serves peers. Forwarded API requests run on the caller's runtime.
     pub(crate) fn run(
         self,
         key: &Keypair,
@@ -247,7 +241,7 @@ impl Opened {
         consensus: &Arc<Consensus>,
         life: u64,
     ) -> Result<Cluster, ClusterError> {
-        // It is set once; nobody is trusted before.
+        // Set only here. No peer is trusted before this point.
         let _ = self.consensus.set(Arc::downgrade(consensus));
         let asked = Arc::clone(&self.consensus);
         let membership_settings = hale_membership::Settings {
@@ -287,8 +281,8 @@ impl Opened {
             dials: gossip::dials(),
             forget: Arc::new(move |node| {
                 let (endpoint, down, node) = (endpoint.clone(), down.clone(), *node);
-                // Gossip is a hint: it can be wrong, and a member can lie. What the ledger's group
-                // says must not be cut off by it.
+                // Gossip can be wrong and a member can lie, so it must not cut a working Raft
+                // connection.
                 tokio::spawn(async move {
                     let is_gone = endpoint.forget(&node, SILENT).await;
                     let shared = down.upgrade().filter(|_| is_gone);
@@ -316,7 +310,7 @@ fn is_enrolled(consensus: &OnceLock<Weak<Consensus>>, node: &NodeId) -> bool {
     consensus.is_some_and(|c| c.read_stale(|l| l.is_enrolled(node)))
 }
 
-/// A membership that says of itself what fits a packet: tags are left out rather than the node.
+/// Creates the membership state machine. Omits the tags if the profile does not fit in a packet.
 fn membership(
     settings: hale_membership::Settings,
     telling: &Telling,
@@ -327,7 +321,7 @@ fn membership(
         Err(MembershipError::ProfileTooLarge { bytes }) => {
             tracing::warn!(
                 bytes,
-                "the host's tags are too large for gossip: the others are told none of them"
+                "the host's tags are too large for gossip; advertising none of them"
             );
             profile.tags.clear();
             Membership::new(settings, &profile)
@@ -365,10 +359,9 @@ async fn take_packets(mut datagrams: mpsc::Receiver<hale_transport::Datagram>, g
 }
 
 impl Cluster {
-    /// From now on what others ask of this node's API is answered: whole requests over a stream,
-    /// live questions as actors' calls.
+    /// Starts serving API requests from other nodes, over streams and through the gateway.
     pub(crate) async fn answer_with(&self, internal: Internal) -> Result<(), ClusterError> {
-        // Both are set once, here.
+        // `internal` and `gateway` are set only here.
         let _ = self.shared.internal.set(internal.clone());
         let cookie = Digest::of_parts(&[b"hale-gateway-v1\0", &self.shared.cluster.to_be_bytes()]);
         let answer = port(move |question: Question| {
@@ -381,8 +374,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Ends all connections; what was said last is sent. The threads are to be kept until the ledger
-    /// has stopped, too.
+    /// Flushes and closes all connections. The caller must keep the returned threads until the
+    /// ledger has stopped.
     pub(crate) async fn stop(self) -> Threads {
         if let Some(gateway) = self.shared.gateway.get() {
             gateway.stop().await;

@@ -1,4 +1,4 @@
-//! How the ledger's words travel: over the one QUIC port, to wherever a node is now.
+//! Carries Raft messages over the node's QUIC port to each peer's current address.
 
 use super::address_book::Book;
 use super::members::Members;
@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The way to the other nodes. Cloning shares it.
+/// The QUIC endpoint and the sources of peer addresses. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Wires {
     pub(crate) endpoint: Endpoint,
@@ -19,8 +19,8 @@ pub(crate) struct Wires {
 }
 
 impl Wires {
-    /// Where a node is: as gossip says of one that is alive, from where it has a connection open,
-    /// as it was last seen, or as `hint` says.
+    /// Resolves a node's address. Tries, in order: gossip for a live node, an open connection, the
+    /// last known address, and `hint`.
     pub(crate) fn find(&self, node: NodeId, hint: &str) -> Option<hale_transport::Peer> {
         let addr = self
             .members
@@ -49,7 +49,7 @@ impl PeerTransport for Wires {
             };
             let peer = this
                 .find(to.node, &to.addr)
-                .ok_or_else(|| unreachable("nobody knows where it is".into()))?;
+                .ok_or_else(|| unreachable("its address is unknown".into()))?;
             let lane = match lane {
                 Lane::Urgent => hale_transport::Lane::Main,
                 Lane::Bulk => hale_transport::Lane::Bulk,

@@ -1,5 +1,5 @@
-//! A request that another node answers: the node of the host it is about, or one of the group that
-//! holds the chain. It is forwarded once; whoever gets it answers by itself.
+//! Forwards API requests to the node of the host concerned, or to a Raft member that stores the
+//! audit log. A request is forwarded at most once.
 
 use super::Shared;
 use hale_api::{Code, ErrorBody, ErrorView, Internal, Problem};
@@ -10,28 +10,28 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// A stream that carries a request of the API.
+/// The frame kind of a forwarded API request.
 pub(super) const API: u8 = 0x31;
 const HEAD: u8 = 0x32;
 const PIECE: u8 = 0x33;
 const BROKEN: u8 = 0x34;
-/// How long the other node may take to begin its answer, and between two pieces of it.
+/// Timeout for the start of a response, and between its chunks.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The largest answer that is taken whole.
+/// Maximum size of a buffered response.
 const MAX_ANSWER_BYTES: usize = 8 << 20;
-/// Pieces that wait for a slow client.
+/// Number of chunks buffered for a slow client.
 const PIECES: usize = 16;
 
-/// A request as it is forwarded.
+/// A forwarded request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Request {
     pub(crate) method: String,
-    /// With its query, as it stands in a request's line.
+    /// The path and query string.
     pub(crate) path: String,
     pub(crate) body: Vec<u8>,
 }
 
-/// An answer as it comes back.
+/// The response to a forwarded request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Answered {
     pub(crate) status: u16,
@@ -58,13 +58,13 @@ impl Request {
 }
 
 impl Answered {
-    /// The value in it, or the problem.
+    /// Decodes the body, or returns the error that it describes.
     pub(crate) fn read<T: DeserializeOwned>(&self) -> Result<T, Problem> {
         if (200..300).contains(&self.status) {
             return serde_json::from_slice(&self.body).map_err(|e| {
                 Problem::unavailable(
-                    format!("what the other node answered is not understood: {e}"),
-                    "hale members shows whether it runs another version",
+                    format!("cannot parse the other node's response: {e}"),
+                    "compare the nodes' versions with `hale members`",
                 )
             });
         }
@@ -82,7 +82,10 @@ impl Answered {
                 body.error.next,
             ),
             Err(_) => Problem::unavailable(
-                format!("the other node answered {} without a word", self.status),
+                format!(
+                    "the other node responded with status {} and no details",
+                    self.status
+                ),
                 "hale members",
             ),
         }
@@ -91,8 +94,8 @@ impl Answered {
 
 fn unreachable(node: &NodeId, why: impl std::fmt::Display) -> Problem {
     Problem::unavailable(
-        format!("node {} does not answer: {why}", node.short()),
-        "hale members shows who is alive; ?consistency=stale asks nobody",
+        format!("cannot reach node {}: {why}", node.short()),
+        "check it with `hale members`, or read local state with ?consistency=stale",
     )
 }
 
@@ -101,7 +104,7 @@ impl Shared {
         let peer = self
             .wires
             .find(node, "")
-            .ok_or_else(|| unreachable(&node, "nobody knows where it is"))?;
+            .ok_or_else(|| unreachable(&node, "its address is unknown"))?;
         let opened = async {
             let link = self.wires.endpoint.link(peer, Lane::Bulk).await?;
             let mut stream = link.open().await?;
@@ -111,11 +114,11 @@ impl Shared {
             Ok::<_, hale_transport::TransportError>(stream)
         };
         let opened = tokio::time::timeout(PATIENCE, opened).await;
-        let opened = opened.map_err(|_| unreachable(&node, "no answer in time"))?;
+        let opened = opened.map_err(|_| unreachable(&node, "timed out"))?;
         opened.map_err(|e| unreachable(&node, e))
     }
 
-    /// Has a node answer, and takes the whole answer.
+    /// Forwards a request and buffers the whole response.
     pub(crate) async fn forward(
         &self,
         node: NodeId,
@@ -129,15 +132,15 @@ impl Shared {
             if body.len() > MAX_ANSWER_BYTES {
                 return Err(Problem::new(
                     Code::TooLarge,
-                    format!("the answer is over the limit of {MAX_ANSWER_BYTES} bytes"),
-                    "ask for less with limit=, or ask that node itself",
+                    format!("the response exceeds the limit of {MAX_ANSWER_BYTES} bytes"),
+                    "request fewer items with limit=, or query that node directly",
                 ));
             }
         }
         Ok(Answered { status, body })
     }
 
-    /// Has a node answer, piece by piece.
+    /// Forwards a request and streams the response.
     pub(crate) async fn forward_streaming(
         &self,
         node: NodeId,
@@ -145,12 +148,12 @@ impl Shared {
     ) -> Result<Pieces, Problem> {
         let mut stream = self.open_api(node, request).await?;
         let head = tokio::time::timeout(PATIENCE, stream.recv()).await;
-        let head = head.map_err(|_| unreachable(&node, "no answer in time"))?;
+        let head = head.map_err(|_| unreachable(&node, "timed out"))?;
         let head = head.map_err(|e| unreachable(&node, e))?;
         let status = head
             .filter(|f| f.kind() == HEAD)
             .and_then(|f| wire::decode::<u16>(f.payload()).ok())
-            .ok_or_else(|| unreachable(&node, "it refused the question"))?;
+            .ok_or_else(|| unreachable(&node, "it rejected the request"))?;
         let (send, body) = mpsc::channel(PIECES);
         tokio::spawn(async move {
             loop {
@@ -162,7 +165,7 @@ impl Shared {
                         Err(unreachable(&node, why))
                     }
                     Ok(Err(e)) => Err(unreachable(&node, e)),
-                    Err(_) => Err(unreachable(&node, "its answer broke off")),
+                    Err(_) => Err(unreachable(&node, "timed out reading the response")),
                 };
                 let is_last = piece.is_err();
                 if send.send(piece).await.is_err() || is_last {
@@ -175,7 +178,7 @@ impl Shared {
 }
 
 impl Shared {
-    /// A live question to a host's own node.
+    /// Sends a request to the node of a host.
     pub(crate) async fn live(
         &self,
         node: NodeId,
@@ -186,15 +189,15 @@ impl Shared {
             .gateway
             .get()
             .ok_or_else(|| unreachable(&node, "this node is still starting"))?;
-        // A question may be put twice; what changes something is put once, over a stream.
+        // The gateway may deliver a request twice, so requests with side effects use a stream.
         if request.method != "GET" {
             let asked = tokio::time::timeout(PATIENCE, self.forward(node, request)).await;
-            return asked.unwrap_or_else(|_| Err(unreachable(&node, "no answer in time")));
+            return asked.unwrap_or_else(|_| Err(unreachable(&node, "timed out")));
         }
         let bytes = wire::encode(request).map_err(|e| Problem::internal(e.to_string()))?;
         let open = || async {
             let peer = self.wires.find(node, "").ok_or_else(|| {
-                hale_transport::TransportError::Lost("nobody knows where it is".into())
+                hale_transport::TransportError::Lost("its address is unknown".into())
             })?;
             self.wires
                 .endpoint
@@ -209,22 +212,22 @@ impl Shared {
     }
 }
 
-/// An answer that comes in pieces.
+/// A streamed response.
 pub(crate) struct Pieces {
     pub(crate) status: u16,
     pub(crate) body: mpsc::Receiver<Result<Vec<u8>, Problem>>,
 }
 
-/// What a member may have this node do for a user of another's. All else a user asks of the node
-/// itself, or the ledger decides, which knows who signed it: a member that lies must not have others
-/// sign for it, or leave.
+/// Returns whether a member may forward this request. Everything else must be sent to the node
+/// directly or go through the ledger, which checks the signer. A compromised member must not be
+/// able to make other nodes sign entries or leave.
 fn may_ask(request: &Request) -> bool {
     let path = request.path.split('?').next().unwrap_or_default();
     let is_run = || {
         let name = path.strip_prefix("/v1/playbooks/")?.strip_suffix("/run")?;
         (!name.contains('/')).then_some(())
     };
-    // What is normal on a host: a sister asks, or an operator keeps a bad period out.
+    // A peer requests baselines, or an operator excludes a period from them.
     let is_of_baselines = || {
         let (host, what) = path.strip_prefix("/v1/hosts/")?.split_once("/baselines/")?;
         let is_known = matches!(what, "states" | "exclude");
@@ -241,8 +244,8 @@ fn may_ask(request: &Request) -> bool {
 
 fn not_for_members() -> Answered {
     let problem = Problem::refused(
-        "a node does this for its own users only",
-        "ask the node itself",
+        "this request cannot be forwarded by another node",
+        "send it to that node directly",
     );
     let body = ErrorBody {
         error: ErrorView {
@@ -257,7 +260,7 @@ fn not_for_members() -> Answered {
     }
 }
 
-/// Answers a request that a member forwarded.
+/// Serves a request that a member forwarded over a stream.
 pub(super) async fn serve(shared: &Shared, internal: &Internal, mut stream: Stream, asked: &[u8]) {
     let Ok(request) = wire::decode::<Request>(asked) else {
         return shared.counters.unknown_stream();
@@ -293,7 +296,7 @@ pub(super) async fn serve(shared: &Shared, internal: &Internal, mut stream: Stre
     stream.finish();
 }
 
-/// Answers a live question that came by an actor's call.
+/// Serves a request that arrived through the gateway.
 pub(super) async fn answer(internal: &Internal, asked: &[u8]) -> Vec<u8> {
     let answered = match wire::decode::<Request>(asked) {
         Ok(r) if !may_ask(&r) => not_for_members(),

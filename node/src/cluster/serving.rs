@@ -1,4 +1,4 @@
-//! What peers ask over streams: each begins with a frame that says what it is for.
+//! Dispatches incoming streams from peers by the kind of their first frame.
 
 use super::gossip::EXCHANGE;
 use super::{Shared, join, remote};
@@ -8,11 +8,11 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// How long a peer may take to say what it wants.
+/// How long a peer may take to send the first frame.
 const FIRST_FRAME: Duration = Duration::from_secs(10);
 
-/// Takes streams until the port is closed. How many there are at a time is bounded by the
-/// transport: so many connections, so many streams on each.
+/// Accepts streams until the port closes. The transport bounds concurrency by limiting connections
+/// and streams per connection.
 pub(super) async fn run(mut streams: mpsc::Receiver<Stream>, shared: Weak<Shared>) {
     while let Some(stream) = streams.recv().await {
         let Some(shared) = shared.upgrade() else {
@@ -27,10 +27,10 @@ async fn serve(shared: Arc<Shared>, mut stream: Stream) {
         return join::serve(&shared, stream).await;
     }
     let first = tokio::time::timeout(FIRST_FRAME, stream.recv()).await;
-    // What is no frame was refused and counted by the transport.
+    // The transport has already rejected and counted malformed frames.
     let Ok(Ok(Some(frame))) = first else { return };
     let from = stream.peer();
-    // Its connection may have come about while it was a member.
+    // The peer may have been removed since the connection was opened.
     if !shared.consensus.read_stale(|l| l.is_enrolled(&from)) {
         return;
     }
@@ -65,7 +65,7 @@ async fn serve(shared: Arc<Shared>, mut stream: Stream) {
 }
 
 async fn answer(stream: &mut Stream, frame: &[u8]) {
-    // A peer that has gone needs no answer.
+    // A peer that has disconnected needs no response.
     if stream.send_frame(frame).await.is_ok() {
         stream.finish();
     }

@@ -1,5 +1,5 @@
-//! `hale node`: opens what is on disk, founds the cluster of one where there is none, starts the
-//! actors and the API, and stops them in order.
+//! `hale node` and `hale init`: open the data directory, create or join a cluster, and run the node
+//! until it is stopped.
 
 use crate::cluster::address_book::Settings;
 use crate::cluster::join::{self, JoinError, Joining};
@@ -26,11 +26,10 @@ use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
-/// Why a node is in `auto` mode without being told to.
 pub(crate) const INHERITED_MODE: &str = "the data directory was written by 0.5.0, so the mode stays \
     `auto` until `[decision] mode` or `--mode` sets one";
 
-/// What the command line says beyond the configuration.
+/// Command-line options that override the configuration.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Overrides {
     pub(crate) config: Option<PathBuf>,
@@ -45,65 +44,50 @@ pub(crate) struct Overrides {
     pub(crate) seeds: Vec<String>,
 }
 
-/// Why the node does not start.
+/// An error in starting the node.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NodeError {
-    /// The configuration.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The data directory.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The host's own state.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The chain.
-    #[error("the audit chain can't be used")]
+    #[error("cannot open the audit log")]
     Chain(#[source] std::io::Error),
-    /// The ledger.
-    #[error("the ledger does not start")]
+    #[error("cannot start the ledger")]
     Consensus(#[from] ConsensusError),
-    /// An actor.
     #[error(transparent)]
     Pipeline(#[from] PipelineError),
-    /// The API.
     #[error(transparent)]
     Api(#[from] ServerError),
-    /// The cluster.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    /// Joining it.
     #[error(transparent)]
     Join(#[from] JoinError),
-    /// The token.
-    #[error("the join token in {path} can't be used")]
+    #[error("cannot read the join token in {path}")]
     Token {
-        /// The file.
         path: PathBuf,
-        /// Why.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    /// It belongs to one already.
     #[error(
-        "{0} belongs to a cluster already: `hale node` runs it, `hale join` on another host joins \
-         it; a new cluster needs another --data-dir"
+        "{0} already belongs to a cluster; start it with `hale node` and add hosts with `hale \
+         join`, or choose another --data-dir for a new cluster"
     )]
     Founded(PathBuf),
-    /// It joined, and what it was given is not there any more.
+    /// The node joined a cluster, but its copy of the ledger is missing.
     #[error(
-        "{0} belongs to a cluster that this node joined, but holds no ledger of it: put the \
-         directory back as it was, or move it away and join as a new node with `hale join`"
+        "{0} belongs to a cluster that this node joined, but holds no ledger; restore the \
+         directory, or move it away and join as a new node with `hale join`"
     )]
     Lost(PathBuf),
-    /// It was removed.
     #[error(
-        "this node left its cluster or was removed from it, and can't come back with the same key: \
-         move {0} away and join as a new node with `hale join`; keep it for `hale audit verify`"
+        "this node left its cluster or was removed, and cannot rejoin with the same key; move \
+         {0} away (keep it for `hale audit verify`) and join as a new node with `hale join`"
     )]
     Removed(PathBuf),
-    /// The signal handlers.
-    #[error("signals can't be handled")]
+    #[error("cannot install signal handlers")]
     Signals(#[source] std::io::Error),
 }
 
@@ -114,7 +98,7 @@ pub(crate) fn machine_name() -> String {
         .into_owned()
 }
 
-/// The configuration with what the command line says, settled.
+/// Reads the configuration, applies the overrides and fills in what is discovered on the host.
 pub(crate) fn configured(overrides: Overrides) -> Result<Config, NodeError> {
     let mut config = match &overrides.config {
         Some(path) => Config::read(path)?,
@@ -153,11 +137,11 @@ pub(crate) fn configured(overrides: Overrides) -> Result<Config, NodeError> {
     Ok(config)
 }
 
-/// Runs the node until it is told to stop, or has left its cluster. A node that is of no cluster
-/// joins one where it has seeds, and else founds one of its own.
+/// Runs the node until it receives a signal or leaves its cluster. A node without a cluster joins
+/// one if it has seeds, and otherwise creates its own.
 ///
 /// # Errors
-/// If anything it needs can't be had; nothing is left running.
+/// Fails if any component cannot start. Nothing is left running.
 pub(crate) async fn run(config: Config, token: Option<JoinToken>) -> Result<(), NodeError> {
     let mut terminate = signal(SignalKind::terminate()).map_err(NodeError::Signals)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(NodeError::Signals)?;
@@ -173,7 +157,7 @@ pub(crate) async fn run(config: Config, token: Option<JoinToken>) -> Result<(), 
         () = node.left() => {
             tracing::info!("this node has left its cluster; stopping");
             if let Err(error) = node.data.note_that_it_left() {
-                tracing::warn!(%error, "that it left could not be written down");
+                tracing::warn!(%error, "failed to record that this node left its cluster");
             }
         }
     }
@@ -182,7 +166,7 @@ pub(crate) async fn run(config: Config, token: Option<JoinToken>) -> Result<(), 
     Ok(())
 }
 
-/// What founding a cluster made.
+/// The result of `hale init`.
 #[derive(Debug, Clone, serde::Serialize)]
 pub(crate) struct Founding {
     pub(crate) cluster: String,
@@ -193,10 +177,10 @@ pub(crate) struct Founding {
     pub(crate) advertise: SocketAddr,
 }
 
-/// Founds a cluster of this one node, which is then run with `hale node`.
+/// Creates a single-node cluster, which `hale node` then runs.
 ///
 /// # Errors
-/// If the data directory belongs to a cluster already, or can't be used.
+/// Fails if the data directory already belongs to a cluster or cannot be used.
 pub(crate) async fn init(config: Config) -> Result<Founding, NodeError> {
     let (data, dir, key, host) = prepared(&config)?;
     let mut settings = settings(&config, &data)?;
@@ -226,7 +210,7 @@ pub(crate) async fn init(config: Config) -> Result<Founding, NodeError> {
     })
 }
 
-/// The address that is told to others; the port must be free.
+/// Returns the address to advertise to other nodes. Fails if the port is in use.
 pub(crate) fn advertised(settings: &Settings, bind: SocketAddr) -> Result<SocketAddr, NodeError> {
     let taken = |source| {
         let source = hale_transport::TransportError::Bind { addr: bind, source };
@@ -243,7 +227,7 @@ pub(crate) fn advertised(settings: &Settings, bind: SocketAddr) -> Result<Socket
     })
 }
 
-/// The data directory, locked, with who runs in it.
+/// Locks the data directory and returns it with its path, the node's key and the host name.
 fn prepared(
     config: &Config,
 ) -> Result<(DataDir, PathBuf, hale_model::Keypair, hale_model::HostName), NodeError> {
@@ -265,7 +249,7 @@ fn prepared(
     Ok((data, dir, key, host))
 }
 
-/// How the node takes part: as the configuration says, else as was settled when it joined.
+/// Returns the cluster settings. The configuration overrides those stored in the data directory.
 fn settings(config: &Config, data: &DataDir) -> Result<Settings, NodeError> {
     let settled = Settings::read(data.path())?;
     let wanted = &config.cluster;
@@ -331,7 +315,7 @@ impl Node {
         if config.decision.predates_modes {
             tracing::warn!("{INHERITED_MODE}");
         } else if let Err(error) = data.adopt_modes() {
-            tracing::warn!(%error, "the mode will be `auto` again if its setting is removed");
+            tracing::warn!(%error, "failed to store the default mode; removing the mode setting will revert to `auto`");
         }
         let ballast = Ballast::keep(&data_dir);
         let api_token = data.token()?;
@@ -347,7 +331,7 @@ impl Node {
         for finding in &loading.findings {
             tracing::error!("playbook: {finding}");
         }
-        // Before anything is opened that another address would not need.
+        // Bind first, so that an address conflict fails before anything else is opened.
         let found_in = data.join("api.token").to_string_lossy().into_owned();
         let api = ApiConfig {
             listen: config.node.listen,
@@ -385,8 +369,8 @@ impl Node {
         if let Some(torn) = torn {
             tracing::warn!(
                 bytes = torn.bytes,
-                "the end of {} was no whole entry, as a crash leaves it, and was cut off; a copy is \
-                 kept in {}: if there was no crash, somebody changed the file",
+                "truncated an incomplete entry at the end of {} and saved a copy in {}; this \
+                 is expected after a crash, otherwise the file was modified",
                 torn.path.display(),
                 torn.kept.display()
             );
@@ -403,12 +387,12 @@ impl Node {
         };
         let consensus = Arc::new(Consensus::start(ledger, chain.clone(), wires).await?);
         if !consensus.is_founded() {
-            // Of one that joined no second cluster of the same number is founded.
+            // A node that joined must not create a second cluster with the same ID.
             if !settings.seeds.is_empty() {
                 return Err(NodeError::Lost(data_dir));
             }
             consensus.found().await?;
-            tracing::info!(node = %key.node_id().short(), "founded a cluster of one node");
+            tracing::info!(node = %key.node_id().short(), "created a single-node cluster");
         } else if consensus.read_stale(|l| !l.is_enrolled(&key.node_id())) {
             return Err(NodeError::Removed(data_dir));
         }
@@ -475,7 +459,7 @@ impl Node {
         data.announce(addr, &api_token)?;
         let backend = Arc::new(NodeBackend::forwarding(&inner));
         let api = tokio::spawn(server.serve(backend, stopping));
-        tracing::info!(%host, %addr, data = %data_dir.display(), "the node runs; `hale status` asks it");
+        tracing::info!(%host, %addr, data = %data_dir.display(), "node started; check it with `hale status`");
         Ok(Self {
             pipeline,
             consensus,
@@ -498,7 +482,8 @@ impl Node {
         }
     }
 
-    /// The API last takes no more, the actors end in the order data flows, the ledger last.
+    /// Stops accepting API requests, then stops the actors, the cluster port and finally the
+    /// ledger.
     async fn stop(self) {
         self.stop_api.send_replace(true);
         self.pipeline.stop().await;
@@ -506,7 +491,7 @@ impl Node {
             .await
             .is_err()
         {
-            tracing::warn!("the API did not end in time");
+            tracing::warn!("timed out stopping the API");
         }
         let _threads = match self.cluster {
             Some(cluster) => Some(cluster.stop().await),
@@ -514,7 +499,7 @@ impl Node {
         };
         match Arc::try_unwrap(self.consensus) {
             Ok(consensus) => consensus.stop().await,
-            // Somebody still holds it: what is acknowledged is on disk already.
+            // Another task still holds the ledger. Acknowledged writes are already on disk.
             Err(shared) => drop(shared),
         }
     }

@@ -1,22 +1,23 @@
-//! The operator's directory of playbooks: what is in it, and whether that has changed.
+//! Lists the directory of custom playbooks and detects changes to it.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// The largest file that is read as a playbook, in bytes.
+/// Maximum size of a playbook file.
 const MAX_FILE_BYTES: u64 = 256 << 10;
-/// The most files that are looked at.
+/// Maximum number of files that are listed.
 const MAX_FILES: usize = 2000;
-/// How deep it is looked into.
+/// Maximum depth of subdirectories.
 const MAX_DEPTH: usize = 6;
 
-/// Its YAML files, and what could not be looked at with the reason. Equal as long as nothing changes.
+/// The directory's YAML files, and an error for each unreadable path. Two listings are equal if
+/// nothing changed between them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Listing(BTreeMap<PathBuf, Result<Stamp, String>>);
 
-/// What changes with a file. Its modification time would not do: `cp -p` and rsync set it back.
+/// Metadata that changes with a file. Uses ctime because `cp -p` and rsync reset mtime.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Stamp {
     inode: u64,
@@ -25,7 +26,8 @@ struct Stamp {
 }
 
 impl Listing {
-    /// Hidden names are passed over: editors' locks, `.git`, the copies within a Kubernetes ConfigMap.
+    /// Lists a directory. Skips hidden names, such as editor locks, `.git` and the internal copies
+    /// of a Kubernetes ConfigMap.
     pub(crate) fn of(directory: &Path) -> Self {
         let mut found = BTreeMap::new();
         let mut left = vec![(directory.to_owned(), 0)];
@@ -51,7 +53,7 @@ impl Listing {
         Self(found)
     }
 
-    /// Reads each, in the order of their paths.
+    /// Reads each file, in path order.
     pub(super) fn texts(&self) -> impl Iterator<Item = (&Path, Result<String, String>)> {
         self.0.iter().map(|(path, stamp)| {
             let read = |_| fs::read_to_string(path).map_err(|e| e.to_string());
@@ -62,12 +64,12 @@ impl Listing {
 
 fn stamp(path: &Path) -> Result<Stamp, String> {
     let about = fs::metadata(path).map_err(|e| e.to_string())?;
-    // A pipe would be waited for without end.
+    // Reading a FIFO would block forever.
     if !about.is_file() {
-        return Err("it is no regular file".into());
+        return Err("not a regular file".into());
     }
     if about.len() > MAX_FILE_BYTES {
-        return Err("it is larger than 256 KiB, which no playbook is".into());
+        return Err("larger than the limit of 256 KiB".into());
     }
     Ok(Stamp {
         inode: about.ino(),

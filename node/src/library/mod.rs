@@ -1,4 +1,4 @@
-//! The playbooks of this node: those in the binary, and the operator's own from a directory.
+//! The node's playbooks: the built-in ones, and custom ones from a directory.
 
 mod directory;
 #[cfg(test)]
@@ -17,21 +17,21 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 
-/// Where those in the binary come from.
+/// The `source` of built-in playbooks.
 const LIBRARY: &str = "library";
 
-/// A playbook with where it came from.
+/// A playbook with its source.
 #[derive(Debug, Clone)]
 pub(crate) struct Known {
     pub(crate) playbook: Arc<Playbook>,
-    /// `library` or a file's path.
+    /// `library` or a file path.
     pub(crate) source: String,
     pub(crate) text: Arc<str>,
 }
 
 impl Known {
-    /// How far it is proven. What an operator wrote has not been proven by our tests, whatever it
-    /// says of itself.
+    /// Returns the proof level. Hale's tests do not cover custom playbooks, so those are only
+    /// linted, whatever they declare.
     pub(crate) fn proof(&self) -> Proof {
         if self.source == LIBRARY {
             self.playbook.proof
@@ -40,7 +40,7 @@ impl Known {
         }
     }
 
-    /// What its level begins from.
+    /// Returns the origin, which determines the initial autonomy level.
     pub(crate) fn origin(&self) -> Origin {
         match self.proof() {
             Proof::Proven => Origin::Proven,
@@ -57,12 +57,12 @@ impl Known {
         }
     }
 
-    /// With the operator's values in place of the playbook's defaults, checked as they are.
+    /// Validates the configured parameter values and makes them the playbook's defaults.
     fn settled(mut self, config: &PlaybooksConfig) -> Result<Self, Finding> {
         let name = self.playbook.name.clone();
         for (param, value) in config.params.get(name.as_str()).into_iter().flatten() {
             settle(Arc::make_mut(&mut self.playbook), param, value).map_err(|why| {
-                let instead = format!("`hale playbook show {name}` tells its parameters");
+                let instead = format!("`hale playbook show {name}` lists its parameters");
                 mistake(&format!("[playbooks.params.{name}]"), why, instead)
             })?;
         }
@@ -72,18 +72,18 @@ impl Known {
 
 fn settle(playbook: &mut Playbook, param: &str, value: &Value) -> Result<(), String> {
     let given = BTreeMap::from([(param.to_owned(), value.clone())]);
-    // Only this one: the others' values are settled when the playbook is planned.
+    // Check only this parameter; the others are resolved when the playbook is planned.
     let mut alone = playbook.clone();
     alone.parameters.retain(|p| p.name == param);
     let settled = hale_playbooks::settle(&alone, &hale_playbooks::Env::new(), &given);
     let mut values = settled.map_err(|e| e.to_string())?;
     let slot = playbook.parameters.iter_mut().find(|p| p.name == param);
-    let slot = slot.ok_or_else(|| format!("it has no parameter `{param}`"))?;
+    let slot = slot.ok_or_else(|| format!("unknown parameter `{param}`"))?;
     (slot.default, slot.from) = (values.remove(param), None);
     Ok(())
 }
 
-/// The library in use. Cloning shares it; whoever has taken one keeps it as it was.
+/// The library in use, shared between clones. A reload does not change snapshots already taken.
 #[derive(Debug, Clone)]
 pub(crate) struct Current(Arc<RwLock<Arc<Library>>>);
 
@@ -101,21 +101,21 @@ impl Current {
     }
 }
 
-/// The playbooks of this node.
+/// A snapshot of the node's playbooks.
 #[derive(Debug, Default)]
 pub(crate) struct Library {
     in_use: BTreeMap<PlaybookName, Known>,
-    /// Those in the binary as they came, also where one of the operator's has taken their place.
+    /// The unmodified built-in playbooks, including those that a custom one overrides.
     built_in: Vec<Known>,
-    /// The operator's directory as it was when it was read.
+    /// The listing of the custom directory when it was read.
     listing: Listing,
 }
 
 impl Library {
-    /// Loads all. A file of the operator's that is not valid is left out and told: one bad
-    /// playbook must not keep the node from healing with the others.
+    /// Loads all playbooks. An invalid custom file is skipped and reported, so that it does not
+    /// prevent remediation with the others.
     pub(crate) fn load(config: &PlaybooksConfig) -> (Self, Loading) {
-        // A test lints each of them.
+        // A test lints every built-in playbook.
         let read = |(_, text): (String, String)| {
             hale_playbooks::parse_linted(&text).map(|p| Known::new(p, &text, LIBRARY))
         };
@@ -130,9 +130,9 @@ impl Library {
         .reload(config)
     }
 
-    /// Reads the operator's directory again. What can't be read now, is not valid, or does not take the
-    /// parameters of the configuration stays as it was: a slip in an editor takes no playbook away, and
-    /// does not bring back the built-in one that it had replaced.
+    /// Rereads the custom directory. A playbook keeps its previous version if its file is
+    /// unreadable, is invalid or rejects the configured parameters. An editing mistake therefore
+    /// neither removes a playbook nor restores the built-in one that it overrides.
     pub(crate) fn reload(&self, config: &PlaybooksConfig) -> (Self, Loading) {
         let mut loading = Loading::default();
         let listing = config
@@ -143,7 +143,7 @@ impl Library {
         let own = self.own(&listing, &mut loading.findings);
         let all = self.built_in.iter().cloned().chain(own);
         let mut all: BTreeMap<_, _> = all.map(|k| (k.playbook.name.clone(), k)).collect();
-        // What the operator wrote to keep a playbook in bounds must not be lost to a typing error.
+        // A misspelled name must not silently drop a limit that the operator configured.
         let with_params = config
             .params
             .keys()
@@ -154,13 +154,14 @@ impl Library {
             .map(|n| ("[playbooks] disabled".to_owned(), n));
         for (section, name) in with_params.chain(disabled) {
             if !all.keys().any(|known| known.as_str() == name) {
-                let instead = "`hale playbook ls` lists those there are".into();
-                let why = format!("there is no playbook `{name}`");
+                let instead = "`hale playbook ls` lists the playbooks".into();
+                let why = format!("unknown playbook `{name}`");
                 loading.mistakes.push(mistake(&section, why, instead));
             }
         }
         if !loading.mistakes.is_empty() {
-            // One that is new may be the missing one under another name, and without its bounds.
+            // A new playbook may be the missing one under another name, without its configured
+            // limits.
             all.retain(|name, _| self.in_use.contains_key(name));
         }
         let mut in_use = BTreeMap::new();
@@ -182,14 +183,18 @@ impl Library {
         )
     }
 
-    /// The operator's playbooks; of two with one name the later counts.
+    /// Parses the custom playbooks. If two have the same name, the later one wins.
     fn own(&self, listing: &Listing, findings: &mut Vec<Finding>) -> Vec<Known> {
         let mut own = vec![];
         for (path, text) in listing.texts() {
             let file = path.to_string_lossy();
             let unreadable = |why| {
-                let instead = "make it readable; a playbook is a UTF-8 file below 256 KiB".into();
-                vec![mistake(&file, format!("it can't be read: {why}"), instead)]
+                let instead = "make it a readable UTF-8 file of at most 256 KiB".into();
+                vec![mistake(
+                    &file,
+                    format!("cannot read the file: {why}"),
+                    instead,
+                )]
             };
             let read = text.map_err(unreadable).and_then(|text| {
                 hale_playbooks::parse(&file, &text).map(|p| Known::new(p, &text, &file))
@@ -218,7 +223,7 @@ impl Library {
         self.in_use.values()
     }
 
-    /// The digest of each text, by name.
+    /// Returns the digest of each playbook by name.
     pub(crate) fn editions(&self) -> BTreeMap<PlaybookName, Digest> {
         self.all()
             .map(|k| (k.playbook.name.clone(), k.playbook.digest))
@@ -229,18 +234,18 @@ impl Library {
         self.all().map(|k| Arc::clone(&k.playbook)).collect()
     }
 
-    /// As the search sees them.
+    /// Returns the playbooks as catalogue entries for ranking.
     pub(crate) fn entries(&self) -> Vec<Entry> {
         self.all().map(|k| Entry::from(&*k.playbook)).collect()
     }
 }
 
-/// What was found wrong while loading.
+/// The problems found while loading.
 #[derive(Debug, Default)]
 pub(crate) struct Loading {
-    /// In playbooks; those with errors are left out.
+    /// Problems in playbooks. Files with errors are skipped.
     pub(crate) findings: Vec<Finding>,
-    /// In the configuration; the node does not start with them.
+    /// Errors in the configuration. They prevent the node from starting.
     pub(crate) mistakes: Vec<Finding>,
 }
 
@@ -255,7 +260,7 @@ fn mistake(section: &str, message: String, instead: String) -> Finding {
     }
 }
 
-/// What is wrong with a playbook's text, as it is shown.
+/// Lints a playbook and returns the findings in API form.
 pub(crate) fn lint(file: &str, text: &str) -> Vec<FindingView> {
     hale_playbooks::lint(file, text)
         .into_iter()

@@ -1,9 +1,9 @@
-//! The operator's directory as it changes under a running node.
+//! Tests of changes to the playbook directory while the node runs.
 
 use super::*;
 use std::fs;
 
-/// A library with the built-in `mend` 1.0.0, in whose place the operator has put 2.0.0.
+/// A library in which a custom playbook, version 2.0.0, overrides the built-in 1.0.0.
 struct Shelf {
     dir: tempfile::TempDir,
     config: PlaybooksConfig,

@@ -1,5 +1,5 @@
-//! Recorded series: folders of `timestamp,value` files, with a `series.json` that may say of each file
-//! what a sensor would know.
+//! Reads recorded series: directories of `timestamp,value` files, with an optional `series.json`
+//! that holds the metadata a sensor would provide.
 
 use hale_model::{Bounds, Harm, Sample, SeriesKey, SeriesKind, ServiceName, Timestamp};
 use serde::Deserialize;
@@ -7,38 +7,30 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Why recorded series can't be read.
+/// An error in reading recorded series.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RecordedError {
-    /// A file.
-    #[error("{path} can't be used")]
+    #[error("cannot access {path}")]
     Io {
-        /// Which.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
-    /// A row that is no row.
     #[error(
         "{path}, line {line}: expected `timestamp,value` with a time in UTC or seconds since the epoch, found `{text}`"
     )]
     Row {
-        /// In which file.
         path: PathBuf,
-        /// Its number, from 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// What is there.
         text: String,
     },
-    /// `series.json` is not what it should be.
     #[error(
-        "{path} is not a map of file names to {{series, host, service, kind, min, max, harm, tz}}, all optional"
+        "cannot parse {path}: expected a map of file names to {{series, host, service, kind, \
+         min, max, harm, tz}}, all optional"
     )]
     Series {
-        /// Which.
         path: PathBuf,
-        /// Why.
         #[source]
         source: serde_json::Error,
     },
@@ -51,11 +43,11 @@ pub(crate) fn at(path: &Path) -> impl Fn(std::io::Error) -> RecordedError + '_ {
     }
 }
 
-/// What `series.json` may say of a file.
+/// The metadata of one file in `series.json`.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Described {
-    /// As Hale writes it: `system.disk_usage_percent{mount="/var"}`.
+    /// The series key, such as `system.disk_usage_percent{mount="/var"}`.
     pub(crate) series: Option<String>,
     pub(crate) host: Option<String>,
     pub(crate) service: Option<ServiceName>,
@@ -67,7 +59,7 @@ pub(crate) struct Described {
 }
 
 impl Described {
-    /// The nature of the file's series, which its name tells where nothing else does.
+    /// Returns a sample with the series' metadata. The key defaults to the file name.
     pub(crate) fn sample(&self, name: &Path) -> Sample {
         let stem = name.file_stem().unwrap_or_default().to_string_lossy();
         let written = self.series.as_deref().unwrap_or(&stem);
@@ -86,12 +78,12 @@ impl Described {
     }
 }
 
-/// All that `series.json` says.
+/// The contents of `series.json`.
 #[derive(Debug, Default)]
 pub(crate) struct Descriptions(BTreeMap<String, Described>);
 
 impl Descriptions {
-    /// Of a folder; nothing if it has none.
+    /// Reads a directory's `series.json`. A missing file is treated as empty.
     pub(crate) fn read(dir: &Path) -> Result<Self, RecordedError> {
         let path = dir.join("series.json");
         match fs::read_to_string(&path) {
@@ -103,7 +95,7 @@ impl Descriptions {
         }
     }
 
-    /// Of a file, by its path in the folder.
+    /// Returns the metadata of a file by its relative path.
     pub(crate) fn of(&self, name: &Path) -> Described {
         let name = name.to_string_lossy();
         let known = self.0.get(&*name);
@@ -112,7 +104,7 @@ impl Descriptions {
     }
 }
 
-/// Every CSV below a folder, as its path in it, in the order of their names.
+/// Returns the sorted relative paths of all CSV files under `root`.
 pub(crate) fn files(root: &Path) -> Result<Vec<PathBuf>, RecordedError> {
     let mut found = Vec::new();
     search(root, Path::new(""), &mut found)?;
@@ -134,17 +126,17 @@ fn search(root: &Path, below: &Path, found: &mut Vec<PathBuf>) -> Result<(), Rec
     Ok(())
 }
 
-/// A row, as it is written and as it is meant.
+/// A CSV row, as text and parsed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Row<'a> {
     pub(crate) when: &'a str,
     pub(crate) value: &'a str,
     pub(crate) at: Timestamp,
-    /// What is no number is what a sensor gives that could not read.
+    /// NaN if the value is not a number, as for a failed sensor reading.
     pub(crate) number: f64,
 }
 
-/// The rows of a file, after its head.
+/// Parses the rows after the header line.
 pub(crate) fn rows<'a>(
     path: &Path,
     text: &'a str,
@@ -172,13 +164,14 @@ fn row(line: &str) -> Option<Row<'_>> {
     })
 }
 
-/// Seconds since the epoch, of the years 1 to 9999: what lies beyond are milliseconds, or no time.
+/// Converts seconds since the epoch. Rejects values outside the years 1 to 9999, which are
+/// milliseconds or invalid.
 pub(crate) fn of_seconds(seconds: f64) -> Option<Timestamp> {
     let is_time = (-62_135_596_800.0..253_402_300_800.0).contains(&seconds);
     is_time.then(|| Timestamp::from_millis((seconds * 1000.0) as i64))
 }
 
-/// `2014-02-14 14:30:00`, RFC 3339, or seconds since the epoch; UTC where nothing else is said.
+/// Parses `2014-02-14 14:30:00`, RFC 3339 or seconds since the epoch. The default zone is UTC.
 fn timestamp(text: &str) -> Option<Timestamp> {
     if let Ok(seconds) = text.parse::<f64>() {
         return of_seconds(seconds);

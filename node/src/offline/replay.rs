@@ -1,5 +1,5 @@
-//! `hale baseline replay` and `hale decision replay`: what the engines say of recorded data, with
-//! no host and no cluster.
+//! `hale baseline replay`, `hale baseline plot` and `hale decision replay`: run the engines on
+//! recorded data.
 
 pub(crate) mod decisions;
 mod plot;
@@ -17,31 +17,28 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// Why recorded data can't be replayed.
+/// An error in replaying recorded series.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReplayError {
-    /// The recorded series.
     #[error(transparent)]
     Recorded(#[from] RecordedError),
-    /// An unknown time zone.
-    #[error("the time zone of {file} is not known here")]
+    #[error("unknown time zone for {file}")]
     Zone {
-        /// Of which file.
         file: String,
-        /// Why.
         #[source]
         source: hale_baseline::BaselineError,
     },
 }
 
-/// How recorded series are judged.
+/// The baseline settings for a replay.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Options {
     pub(crate) sensitivity: Sensitivity,
     pub(crate) profile: Profile,
 }
 
-/// Replays every CSV below `input` into one of the same name below `output`. Returns how many.
+/// Replays every CSV file under `input` into a file of the same name under `output`. Returns the
+/// number of files.
 pub(crate) fn baseline(
     input: &Path,
     output: &Path,
@@ -69,14 +66,14 @@ pub(crate) fn baseline(
     Ok(files.len())
 }
 
-/// A file of rows.
+/// A CSV file and its contents.
 struct File<'a> {
     path: &'a Path,
     name: &'a Path,
     text: &'a str,
 }
 
-/// What a file's rows came to: each with its time and value as they were written.
+/// Calls `take` with each input row and its score.
 fn each_row(
     file: &File<'_>,
     described: &Described,
@@ -106,7 +103,7 @@ fn scored(file: &File<'_>, described: &Described, options: Options) -> Result<St
         let Row { when, value, .. } = written;
         let severity = row.severity.map_or("", |s| s.as_str());
         let alert = u8::from(row.alert);
-        // Writing to a String can't fail.
+        // Writing to a String cannot fail.
         let _ = write!(out, "{when},{value},{:.6},{alert},{severity},", row.score);
         let _ = match row.normal {
             Some(n) => writeln!(out, "{:.3},{},{},{}", row.sigma, n.expected, n.low, n.high),
@@ -116,7 +113,7 @@ fn scored(file: &File<'_>, described: &Described, options: Options) -> Result<St
     Ok(out)
 }
 
-/// `hale baseline plot FILE SVG`.
+/// Runs `hale baseline plot FILE SVG`.
 pub(crate) fn plot_command(
     file: &Path,
     output: &Path,
@@ -152,14 +149,14 @@ pub(crate) fn plot_command(
             let rows = drawn.len();
             serde_json::json!({"rows": rows, "alerts": alerts, "output": output}).to_string()
         }
-        false => format!("{alerts} alerts drawn into {}", output.display()),
+        false => format!("plotted {alerts} alerts in {}", output.display()),
     };
-    // A closed pipe is no failure: the file is written.
+    // Ignore a closed pipe: the file is already written.
     writeln!(std::io::stdout(), "{line}").ok();
     Ok(ExitCode::SUCCESS)
 }
 
-/// Replays a series of any text.
+/// Replays arbitrary text as a series.
 #[cfg(any(test, fuzzing))]
 pub(crate) fn fuzzed(text: &str) {
     let name = Path::new("a.csv");
@@ -180,7 +177,7 @@ pub(crate) fn fuzzed(text: &str) {
     }
 }
 
-/// `hale baseline replay IN OUT`.
+/// Runs `hale baseline replay IN OUT`.
 pub(crate) fn baseline_command(
     input: &Path,
     output: &Path,
@@ -201,7 +198,7 @@ fn bar(json: bool) -> ProgressBar {
     }
 }
 
-/// A closed pipe is no failure: the files are written.
+/// Prints the summary. Ignores a closed pipe, since the files are already written.
 fn told(json: bool, count: usize, what: &str, output: &Path) {
     let line = if json {
         serde_json::json!({what: count, "output": output}).to_string()

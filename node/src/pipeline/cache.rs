@@ -1,5 +1,5 @@
-//! What the node remembers between its actors: the last round of the sensors, and how incidents
-//! ended. Bounded; the truth is on the chain, from which it is read again at a start.
+//! A bounded cache of the latest samples and of incident outcomes. The audit log is the source of
+//! truth for outcomes, which are reloaded from it at start-up.
 
 use hale_audit::archive::Segments;
 use hale_baseline::SeriesView;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// A series' latest reading, as operators ask for it.
+/// Returns the latest reading of a series.
 pub(crate) fn reading_of(view: &SeriesView) -> Option<Reading> {
     let m = view.latest?;
     Some(Reading {
@@ -28,21 +28,21 @@ pub(crate) fn reading_of(view: &SeriesView) -> Option<Reading> {
     })
 }
 
-/// How many ends of incidents are remembered.
+/// Maximum number of cached outcomes.
 const ENDS: usize = 1024;
-/// A series that was not read for so long is not shown any more.
+/// A series without a sample for this long is dropped.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(2 * 3600);
-/// How many entries of the chain are read again at a start.
+/// Number of audit entries scanned for outcomes at start-up.
 const READ_AGAIN: u64 = 4096;
 
-/// How an incident ended, and where that is written.
+/// An incident's outcome and its audit entry.
 #[derive(Debug, Clone)]
 pub(crate) struct End {
     pub(crate) outcome: Outcome,
     pub(crate) entry: EntryRef,
 }
 
-/// The last round of the sensors.
+/// The latest sample of each series, and collection counters.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Round {
     pub(crate) at: Option<Timestamp>,
@@ -51,7 +51,7 @@ pub(crate) struct Round {
     pub(crate) dropped: u64,
 }
 
-/// What the node remembers.
+/// The latest samples and recent outcomes.
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
     ends: Mutex<BTreeMap<IncidentId, End>>,
@@ -59,12 +59,12 @@ pub(crate) struct Memory {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Each change is one call on a map: what a panicking thread left is whole.
+    // Each update is a single map operation, so the data is valid even after a panic.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Memory {
-    /// Reads the ends of the latest incidents from the chain.
+    /// Loads the most recent outcomes from the audit log.
     pub(crate) fn of_chain(chain: &Segments) -> Self {
         let memory = Self::default();
         let len = chain.len();
@@ -77,14 +77,14 @@ impl Memory {
                 }
                 Ok(_) => {}
                 Err(e) => {
-                    tracing::warn!("the chain could not be read for the latest outcomes: {e}")
+                    tracing::warn!("failed to read recent outcomes from the audit log: {e}")
                 }
             }
         }
         memory
     }
 
-    /// Takes in how an incident ended.
+    /// Stores an incident's outcome.
     pub(crate) fn ended(&self, record: &Record, entry: EntryRef) {
         let mut ends = lock(&self.ends);
         ends.insert(
@@ -103,7 +103,7 @@ impl Memory {
         lock(&self.ends).get(incident).cloned()
     }
 
-    /// Takes in a round of the sensors. Partial rounds add to what is known.
+    /// Merges the samples of a collection cycle, which may cover only some series.
     pub(crate) fn round(&self, batch: &Batch, series_at_most: usize) {
         let mut round = lock(&self.round);
         round.at = Some(batch.at);
@@ -116,7 +116,7 @@ impl Memory {
                     .insert(sample.series.clone(), (batch.at, sample.clone()));
             }
         }
-        // What is not read any more, as a disk that was unmounted, is not shown for ever.
+        // Drop series that are no longer collected, such as those of an unmounted disk.
         let oldest = batch.at.minus(FORGOTTEN_AFTER);
         round.samples.retain(|_, (at, _)| *at >= oldest);
     }

@@ -1,4 +1,4 @@
-//! What the ledger tells by itself, and what this node tells it unasked.
+//! Handles events from the ledger, and registers this host's services with it.
 
 use super::{ASK_LATER, Line, OWN_ACTION};
 use crate::pipeline::timeline::Subject;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::broadcast::error::RecvError;
 
-/// Between two attempts to tell the ledger what runs here.
+/// Delay before a failed report to the ledger is retried.
 pub(super) const TELL_AGAIN: Duration = Duration::from_secs(5);
 
 impl Line {
@@ -20,7 +20,7 @@ impl Line {
             match news.recv().await {
                 Ok(news) => self.hear(news),
                 Err(RecvError::Lagged(missed)) => {
-                    tracing::warn!(missed, "the ledger's news came faster than they were heard");
+                    tracing::warn!(missed, "missed ledger events; resynchronizing");
                     self.catch_up();
                 }
                 Err(RecvError::Closed) => return,
@@ -28,7 +28,7 @@ impl Line {
         }
     }
 
-    /// Tells the ledger what this host runs, until it knows: budgets count it.
+    /// Registers this host's services, which budgets count. Retries until the ledger has them.
     pub(super) async fn tell_services(self: Arc<Self>) {
         let services = self.parts.config.services_here();
         let node = self.parts.key.node_id();
@@ -39,15 +39,15 @@ impl Line {
                 services: services.clone(),
             };
             if let Ok(Answer::Refused(refusal)) = self.parts.consensus.propose(command).await {
-                tracing::warn!(%refusal, "the ledger does not take what runs here");
+                tracing::warn!(%refusal, "the ledger rejected this host's service list");
                 return;
             }
             tokio::time::sleep(TELL_AGAIN).await;
         }
     }
 
-    /// What was missed of the ledger's news and matters to a run: how approvals stand, and whether
-    /// the cluster is frozen; and what this node holds.
+    /// Resends the ledger state that runs depend on after missed events: this node's leases and
+    /// approvals, and the freeze.
     pub(super) fn catch_up(&self) {
         let me = self.parts.key.node_id();
         let (approvals, leases, frozen) = self.parts.consensus.read_stale(|l| {
@@ -72,7 +72,7 @@ impl Line {
 
     fn hear(&self, news: News) {
         match news {
-            // What changed in between is not told: as after news that were missed.
+            // A snapshot replaces the state without individual events.
             News::Replaced => self.catch_up(),
             News::Granted(lease) if lease.holder == self.parts.key.node_id() => {
                 let granted = executor::Message::Granted(Box::new(lease.clone()));
@@ -155,7 +155,8 @@ impl Line {
             service,
         };
         let text = match approval.state {
-            // The executor tells that it asks; here only those who are not looking are told.
+            // The executor emits the timeline event for a request; only the notification is sent
+            // here.
             S::Waiting => return self.ask_by_webhook(approval),
             S::Used => return,
             state => {
@@ -169,7 +170,8 @@ impl Line {
             .tell(subject.says(crate::support::now(), Stage::Answered, text, detail));
     }
 
-    /// A question that the next rounds answer by themselves disturbs nobody.
+    /// Notifies of an approval request after a short delay, unless the incident has resolved by
+    /// then.
     fn ask_by_webhook(&self, approval: &hale_model::ledger::Approval) {
         let (notifier, consensus, approval) = (
             self.notifier.clone(),

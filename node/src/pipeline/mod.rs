@@ -1,5 +1,6 @@
-//! The straight line: the one file that knows in which order the actors stand, and gives each the
-//! ports it asks through.
+//! The pipeline: telemetry → baseline → decision → executor → audit. Only this module knows the
+//! order of the actors. `wiring` gives each actor its ports, and `routing` passes each actor's
+//! output to the next.
 
 pub(crate) mod autonomy;
 pub(crate) mod cache;
@@ -51,22 +52,22 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// How long one actor waits for the next to take a round.
+/// How long an actor waits for the next one to accept its output.
 const HAND_ON: Duration = Duration::from_secs(30);
-/// How long a question beside the line may take.
+/// Timeout for a query to an actor.
 pub(crate) const ASK: Duration = Duration::from_secs(5);
-/// How long the probes of a decision may take; each has an end of its own.
+/// Timeout for all diagnostic probes of a decision. Each probe also has its own timeout.
 const PROBES: Duration = Duration::from_secs(17);
-/// How long an actor may take to end.
+/// Timeout for stopping an actor.
 const STOP: Duration = Duration::from_secs(20);
-/// How long after a lease was granted the service's series are not learned from.
+/// How long a service's series are excluded from learning after a lease is granted.
 const OWN_ACTION: Duration = Duration::from_secs(120);
-/// How long a question waits at most before a human is told of it.
+/// Maximum delay before the notification of an approval request.
 const ASK_LATER: Duration = Duration::from_secs(5);
-/// Series kept for `/metrics`.
+/// Maximum number of series cached for `/metrics`.
 const METRICS_SERIES: usize = 10_000;
 
-/// What the line is made of.
+/// The pipeline's dependencies.
 #[derive(Clone)]
 pub(crate) struct Parts {
     pub(crate) config: Config,
@@ -81,10 +82,10 @@ pub(crate) struct Parts {
     pub(crate) data_dir: PathBuf,
 }
 
-/// Whose verified outcomes are asked for.
+/// The playbook and service whose history is requested.
 type HistoryAsked = (PlaybookName, Option<ServiceName>);
 
-/// Where each actor is found.
+/// The slot of each actor.
 #[derive(Clone)]
 pub(crate) struct Slots {
     pub(crate) telemetry: Slot<hale_telemetry::Message>,
@@ -94,21 +95,21 @@ pub(crate) struct Slots {
     pub(crate) audit: Slot<hale_audit::actor::Message>,
 }
 
-/// Why the line does not start.
+/// An error in starting the pipeline.
 #[derive(Debug, thiserror::Error)]
-#[error("an actor does not start: {0}")]
+#[error("cannot start an actor: {0}")]
 pub(crate) struct PipelineError(String);
 
-/// The running line.
+/// The running pipeline.
 pub(crate) struct Pipeline {
     slots: Slots,
     supervisor: ActorRef<crate::pipeline::supervisor::Due>,
-    /// What goes on beside the actors.
+    /// Background tasks that run alongside the actors.
     beside: JoinSet<()>,
     notifier: Notifier,
 }
 
-/// What every port of the line may use.
+/// The state shared by all ports.
 struct Line {
     parts: Parts,
     slots: Slots,
@@ -118,13 +119,13 @@ struct Line {
     resolving: resolving::Resolving,
     safety: safety::Safety,
     untold: promotion::Untold,
-    /// When playbooks got the text that they have, if since the start. Held to replace the library and to
-    /// hand on a decision, so that none runs another text than was decided on.
+    /// When each playbook last changed since start-up. Locked while the library is replaced and
+    /// while a decision is dispatched, so that a run uses the revision that was decided on.
     replaced: tokio::sync::Mutex<reload::Replaced>,
 }
 
 impl Pipeline {
-    /// Starts the actors, the last in the line first, so that each finds the next.
+    /// Starts the actors in reverse order, so that each finds its successor.
     pub(crate) async fn start(parts: Parts) -> Result<Self, PipelineError> {
         let slots = Slots {
             telemetry: Slot::empty(),
@@ -165,7 +166,7 @@ impl Pipeline {
         let (supervisor, _) = Supervisor::spawn(None, Supervisor, children)
             .await
             .map_err(|e| PipelineError(e.to_string()))?;
-        // What was frozen before the node started is frozen still.
+        // A freeze from before the start still applies.
         line.catch_up();
         beside.spawn(line.follow_playbooks());
         Ok(Self {
@@ -176,12 +177,13 @@ impl Pipeline {
         })
     }
 
-    /// Where each actor is found.
+    /// Returns the slot of each actor.
     pub(crate) fn slots(&self) -> Slots {
         self.slots.clone()
     }
 
-    /// Ends the actors in the order data flows; what was done is recorded before the last ends.
+    /// Stops the actors in data flow order, so that finished work is recorded before the audit
+    /// actor stops.
     pub(crate) async fn stop(self) {
         self.slots.telemetry.stop(STOP).await;
         self.slots.baseline.stop(STOP).await;
@@ -196,12 +198,12 @@ impl Pipeline {
             .await
             .is_err()
         {
-            tracing::warn!("the supervisor did not end in time");
+            tracing::warn!("timed out stopping the supervisor");
         }
     }
 }
 
-/// A port of the line: `f` gets the line and the question.
+/// Returns a port that calls `f` with the context and the request.
 fn through<Q, R, F, Fut>(line: &Arc<Line>, f: F) -> Port<Q, R>
 where
     Q: Send + 'static,
@@ -214,8 +216,6 @@ where
 }
 
 impl Line {
-    // telemetry → baseline
-
     fn telemetry(self: &Arc<Self>) -> Child {
         let line = Arc::clone(self);
         Child::new(
@@ -235,11 +235,9 @@ impl Line {
         self.safety.observe(&batch);
         let observe = |reply| hale_baseline::actor::Message::Observe(Box::new(batch), reply);
         if self.slots.baseline.ask(HAND_ON, observe).await.is_none() {
-            tracing::warn!("a round was not taken by the baselines");
+            tracing::warn!("the baseline actor did not accept a collection cycle");
         }
     }
-
-    // baseline → decision
 
     fn baseline(self: &Arc<Self>) -> Child {
         let line = Arc::clone(self);
@@ -264,11 +262,9 @@ impl Line {
     async fn take_observed(self: Arc<Self>, observed: Observed) {
         let observe = |reply| hale_decision::actor::Message::Observe(Box::new(observed), reply);
         if self.slots.decision.ask(HAND_ON, observe).await.is_none() {
-            tracing::warn!("a round was not taken by the decision");
+            tracing::warn!("the decision actor did not accept a collection cycle");
         }
     }
-
-    // decision → executor
 
     fn decision(self: &Arc<Self>, endpoint: Option<Endpoint>) -> Child {
         let line = Arc::clone(self);
@@ -305,7 +301,7 @@ impl Line {
                         |line, kept: Vec<hale_decision::actor::Kept>| async move {
                             let rows = kept.into_iter().map(|(k, v)| (k.into_bytes(), v)).collect();
                             if let Err(e) = line.save(Part::Incidents, rows).await {
-                                tracing::error!("incidents are not kept: {e}");
+                                tracing::error!("failed to save incidents: {e}");
                             }
                         },
                     ),
@@ -329,7 +325,7 @@ impl Line {
             }
             Change::Updated(_) => {}
             Change::Resolved(incident) => {
-                tracing::info!(incident = %incident.id, "its signals are normal again");
+                tracing::info!(incident = %incident.id, "incident resolved");
                 self.parts.feed.tell(timeline::resolved(&incident));
                 self.not_normal(&incident, incident.opened_at, incident.updated_at);
                 let mut seen = self.unrun.resolved(&incident.id);
@@ -342,7 +338,7 @@ impl Line {
         }
     }
 
-    /// What happened while something was wrong is not learned as normal.
+    /// Excludes the period of an incident from the baselines of its anomalous series.
     fn not_normal(&self, incident: &Incident, from: Timestamp, until: Timestamp) {
         let filters: Vec<hale_baseline::SeriesFilter> = incident
             .anomalies
@@ -395,7 +391,7 @@ impl Line {
         let decided =
             |reply| executor::Message::Decided(Box::new(incident), Box::new(decision), reply);
         if self.slots.executor.ask(HAND_ON, decided).await.is_none() {
-            tracing::error!("a decision was not taken by the executor");
+            tracing::error!("the executor did not accept a decision");
         }
     }
 
@@ -422,8 +418,6 @@ impl Line {
         }
         consumers
     }
-
-    // executor → audit
 
     fn executor(self: &Arc<Self>) -> Child {
         let line = Arc::clone(self);
@@ -561,7 +555,7 @@ impl Line {
                 let in_vain = hale_decision::actor::Message::RanInVain(id);
                 self.slots.decision.tell(in_vain);
             }
-            // Its steps were all done, and it has nothing to take back.
+            // All steps ran, verification failed, and there was nothing to roll back.
             OutcomeStatus::Escalated
                 if !finished.report.verification_log.is_empty()
                     && finished.report.rollback_log.is_empty() =>
@@ -583,15 +577,13 @@ impl Line {
                 Ok(())
             }
             Some(Err(e)) => Err(e.to_string()),
-            None => Err("the audit actor did not answer".into()),
+            None => Err("the audit actor did not respond".into()),
         }
     }
 
     async fn propose(self: Arc<Self>, command: Command) -> Result<Answer, LedgerError> {
         self.parts.consensus.propose(command).await
     }
-
-    // audit → chain → whoever is told
 
     fn audit(self: &Arc<Self>) -> Child {
         let line = Arc::clone(self);
@@ -634,8 +626,6 @@ impl Line {
         self.notifier.recorded(&record, entry.as_ref());
     }
 
-    // the host's own store, off the async threads
-
     async fn load(&self, part: Part) -> Result<Vec<(Vec<u8>, Vec<u8>)>, String> {
         let store = self.parts.store.clone();
         blocking(move || store.scan(part)).await
@@ -658,6 +648,6 @@ async fn blocking<T: Send + 'static>(
                 .unwrap_or_default();
             Err(format!("{e}{cause}"))
         }
-        Err(_) => Err("the store's task broke off".into()),
+        Err(_) => Err("the local store's task was aborted".into()),
     }
 }

@@ -1,5 +1,5 @@
-//! Root-cause notes of this host: opened where the same would be mended once too often, heeded when a
-//! person has closed them.
+//! This host's root-cause notes. A note opens when the same incident recurs too often, and closing
+//! it resets the count.
 
 use super::Line;
 use crate::support::now;
@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl Line {
-    /// Opens a note if the decision calls for one. The ledger keeps one for each kind of trouble; where
-    /// it can't be reached, the next incident of the kind opens it.
+    /// Opens a note if the decision calls for one. The ledger keeps one note per incident
+    /// signature. If the ledger is unreachable, the next such incident opens the note.
     pub(super) fn open_note(self: &Arc<Self>, incident: &Incident, decision: &Decision) {
         let Some(chosen) = decision
             .chosen()
@@ -20,7 +20,7 @@ impl Line {
         else {
             return;
         };
-        // One that was counted before the last note was closed opens no other.
+        // An incident that opened before the last note was closed does not open another.
         let is_settled = |n: &Note| {
             n.signature == incident.signature
                 && n.closed.as_ref().is_none_or(|c| incident.opened_at <= c.at)
@@ -54,18 +54,18 @@ impl Line {
                 .await
             {
                 Ok(true) => {
-                    tracing::warn!(incident = %note.incident, note.times, "it keeps coming back; `hale note ls`");
+                    tracing::warn!(incident = %note.incident, note.times, "opened a root-cause note for a recurring incident; see `hale note ls`");
                     line.notifier.noted(&note);
                 }
                 Ok(false) => {}
                 Err(e) => {
-                    tracing::warn!(incident = %note.incident, "no root-cause note is opened: {e}")
+                    tracing::warn!(incident = %note.incident, "failed to open a root-cause note: {e}")
                 }
             }
         });
     }
 
-    /// What came before a cause was seen to counts no more.
+    /// Resets the recurrence count of incidents whose note was closed.
     pub(super) fn heed_closed_notes(&self) {
         let closed: BTreeMap<_, _> = self.parts.consensus.read_stale(|l| {
             let own = l.notes().filter(|n| n.host == self.parts.host);

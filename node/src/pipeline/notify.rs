@@ -1,8 +1,7 @@
-//! Who is told when nobody watches: a Slack-compatible webhook hears what was resolved, what waits
-//! for approval and what needs a human, each with the command to type next.
+//! Notifies a Slack-compatible webhook of outcomes, approval requests and escalations.
 //!
-//! Messages wait in a bounded queue and are sent one after the other; a webhook that is slow or
-//! down never holds up the line. The URL is a secret: it is in no log and in no error.
+//! Messages are sent in order from a bounded queue, so a slow or unavailable webhook never blocks
+//! the pipeline. The URL is a secret and appears in no log or error.
 
 use crate::config::NotifyConfig;
 use hale_model::execution::OutcomeStatus;
@@ -17,41 +16,36 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-/// Messages that wait; the next is dropped and counted.
+/// Capacity of the queue. Further messages are dropped and counted.
 const QUEUE: usize = 256;
-/// How long one attempt may take.
+/// Timeout for one attempt.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Attempts for one message: with the waits between them some two minutes.
+/// Maximum attempts per message; about 2 minutes including the delays.
 const ATTEMPTS: u32 = 7;
-/// The first wait between attempts; each further one is twice as long.
+/// Delay before the first retry. It doubles with each attempt.
 const FIRST_WAIT: Duration = Duration::from_secs(1);
-/// The longest wait, also if the webhook asks for more.
+/// Maximum delay between attempts, even if `Retry-After` is longer.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
-/// Slack cuts at 40,000 characters; nobody reads that many.
+/// Maximum length of a message, well below Slack's limit of 40,000 characters.
 const MAX_TEXT_CHARS: usize = 3000;
 
-/// Why nobody can be told.
+/// An error in setting up notifications.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotifyError {
-    /// The variable is not there.
-    #[error(
-        "notify.webhook_url_env names {0}, which is not set for the node; set it in its environment"
-    )]
+    #[error("notify.webhook_url_env names {0}, which is not set; set it in the node's environment")]
     NoVariable(String),
-    /// It is no URL.
-    #[error("notify.webhook_url is not an http or https URL; copy it from the webhook's page")]
+    #[error("notify.webhook_url is not an http or https URL; copy it from the webhook's settings")]
     NotAUrl,
-    /// Both are given.
     #[error(
-        "notify.webhook_url and notify.webhook_url_env are both set; keep the second, the URL is a secret"
+        "notify.webhook_url and notify.webhook_url_env are both set; keep only \
+         webhook_url_env, since the URL is a secret"
     )]
     Both,
-    /// The client can't be made.
-    #[error("notifications can't be sent from this host")]
+    #[error("cannot create the HTTP client for notifications")]
     Client(#[source] reqwest::Error),
 }
 
-/// Tells what matters. Cloning shares it; without a webhook it tells nobody.
+/// A handle for sending notifications. Does nothing if no webhook is configured.
 #[derive(Clone)]
 pub(crate) struct Notifier(Option<Arc<NodeState>>);
 
@@ -63,17 +57,17 @@ struct NodeState {
 }
 
 impl Notifier {
-    /// Starts telling, if the configuration names a webhook.
+    /// Starts the sender if a webhook is configured.
     ///
     /// # Errors
-    /// If it names one that can't be used.
+    /// Fails if the webhook's configuration is invalid.
     pub(crate) fn start(config: &NotifyConfig) -> Result<Self, NotifyError> {
         let Some(url) = webhook(config)? else {
             return Ok(Self(None));
         };
         let http = reqwest::Client::builder()
             .timeout(TIMEOUT)
-            // A webhook that moved is a new secret: it belongs in the configuration.
+            // A redirect target is a new secret URL, which belongs in the configuration.
             .redirect(reqwest::redirect::Policy::none())
             .build();
         let http = http.map_err(|e| NotifyError::Client(e.without_url()))?;
@@ -89,28 +83,30 @@ impl Notifier {
         Ok(Self(Some(Arc::new(inner))))
     }
 
-    /// A plan waits for a human.
+    /// Notifies that a plan needs approval.
     pub(crate) fn asked(&self, approval: &Approval) {
         self.tell(|| text_of_approval(approval));
     }
 
-    /// The circuit breaker on the share of a service's hosts delays a run.
+    /// Notifies that the host share circuit breaker delays a run.
     pub(crate) fn tripped(&self, host: &HostName, playbook: &PlaybookName, limit: &str) {
         self.tell(|| {
             let (host, playbook) = (escaped(host.as_str()), escaped(playbook.as_str()));
             cut(format!(
-                "⏸ *Circuit breaker tripped*: {playbook} on {host} waits for other hosts\nThe limit is {}. Next: `hale leases`",
+                "⏸ *Circuit breaker tripped* on {host}: {playbook} is waiting for runs on \
+                 other hosts\nThe limit is {}. Next: `hale leases`",
                 escaped(limit)
             ))
         });
     }
 
-    /// A root-cause note was opened.
+    /// Notifies that a root-cause note was opened.
     pub(crate) fn noted(&self, note: &Note) {
         self.tell(|| text_of_note(note));
     }
 
-    /// A record is on the chain, or (without an entry) waits for the ledger.
+    /// Notifies of an outcome. `entry` is `None` while the record waits for the ledger. Below
+    /// `ask_at`, the confidence needed to request approval, no playbook counts as a match.
     pub(crate) fn recorded(&self, record: &Record, entry: Option<&EntryRef>) {
         // A run that a guard stopped for approval is followed by the request, which notifies.
         let is_followed = record.outcome.status == OutcomeStatus::Escalated
@@ -125,14 +121,11 @@ impl Notifier {
         let Some(inner) = &self.0 else { return };
         if inner.queue.try_send(text()).is_err() {
             let dropped = inner.dropped.fetch_add(1, Ordering::Relaxed) + 1;
-            tracing::warn!(
-                dropped,
-                "the webhook is too slow: a notification was dropped"
-            );
+            tracing::warn!(dropped, "dropped a notification: the webhook queue is full");
         }
     }
 
-    /// Gives what waits one last try each, for at most `limit`.
+    /// Makes one last attempt for each queued message, for at most `limit` in total.
     pub(crate) async fn stop(&self, limit: Duration) {
         let Some(inner) = &self.0 else { return };
         inner.stopping.send_replace(true);
@@ -144,12 +137,12 @@ impl Notifier {
         let Some(mut task) = task else { return };
         if tokio::time::timeout(limit, &mut task).await.is_err() {
             task.abort();
-            tracing::warn!("some notifications could not be sent before the node stopped");
+            tracing::warn!("timed out sending queued notifications at shutdown");
         }
     }
 }
 
-/// A URL that nothing prints.
+/// A URL without `Debug` or `Display`, so that it cannot be logged.
 struct Secret(reqwest::Url);
 
 fn webhook(config: &NotifyConfig) -> Result<Option<Secret>, NotifyError> {
@@ -168,16 +161,16 @@ fn webhook(config: &NotifyConfig) -> Result<Option<Secret>, NotifyError> {
     Ok(Some(Secret(url)))
 }
 
-/// What became of an attempt.
+/// The result of a delivery attempt.
 #[derive(Debug, PartialEq, Eq)]
 enum Sent {
     Done,
-    /// It may work later; the webhook may say when.
+    /// A temporary failure, with the delay from `Retry-After` if there is one.
     Later {
         why: String,
         after: Option<Duration>,
     },
-    /// It never will.
+    /// A permanent failure.
     Never(String),
 }
 
@@ -206,15 +199,20 @@ impl Sender {
             let (why, after) = match self.attempt(text).await {
                 Sent::Done => return,
                 Sent::Never(why) => {
-                    return tracing::warn!(why, "the webhook refuses notifications");
+                    return tracing::warn!(why, "the webhook rejected a notification");
                 }
                 Sent::Later { why, after } => (why, after),
             };
             if attempt == ATTEMPTS || *self.stop.borrow() {
-                return tracing::warn!(why, attempt, "a notification could not be sent");
+                return tracing::warn!(why, attempt, "failed to send a notification");
             }
             let wait = after.unwrap_or_else(|| backoff(attempt, getrandom::u32().unwrap_or(0)));
-            tracing::debug!(why, attempt, ?wait, "a notification is sent again later");
+            tracing::debug!(
+                why,
+                attempt,
+                ?wait,
+                "failed to send a notification; retrying"
+            );
             tokio::select! {
                 () = tokio::time::sleep(wait.min(LONGEST_WAIT)) => {}
                 () = stopped(&mut self.stop) => {}
@@ -235,7 +233,7 @@ impl Sender {
                     .map(Duration::from_secs);
                 verdict(response.status(), after)
             }
-            // The error carries the URL: it is taken out before anybody reads it.
+            // The error contains the secret URL.
             Err(e) => Sent::Later {
                 why: e.without_url().to_string(),
                 after: None,
@@ -248,9 +246,10 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
     stop.wait_for(|stop| *stop).await.ok();
 }
 
-/// 408, 429 and 5xx may work later (RFC 9110 section 15, RFC 6585 section 4); other refusals won't.
+/// Classifies a response. Only 408, 429 and 5xx are retried (RFC 9110 section 15, RFC 6585 section
+/// 4).
 fn verdict(status: StatusCode, after: Option<Duration>) -> Sent {
-    let why = format!("it answered {status}");
+    let why = format!("HTTP status {status}");
     match status.as_u16() {
         200..=299 => Sent::Done,
         408 | 429 | 500..=599 => Sent::Later { why, after },
@@ -258,8 +257,8 @@ fn verdict(status: StatusCode, after: Option<Duration>) -> Sent {
     }
 }
 
-/// Twice as long after each attempt, and a random part of up to a half shorter, so that a fleet
-/// does not come back all at once.
+/// Returns an exponential delay, shortened by up to half at random so that nodes do not retry in
+/// step.
 fn backoff(attempt: u32, random: u32) -> Duration {
     let full = FIRST_WAIT
         .saturating_mul(1 << (attempt.clamp(1, 16) - 1))
@@ -267,14 +266,15 @@ fn backoff(attempt: u32, random: u32) -> Duration {
     full.mul_f64(1.0 - 0.5 * f64::from(random) / f64::from(u32::MAX))
 }
 
-/// What healed by itself or was refused by a human needs no message.
+/// Returns false for incidents that resolved without intervention and for denied requests.
 fn is_worth_telling(status: OutcomeStatus) -> bool {
     !matches!(status, OutcomeStatus::SelfResolved | OutcomeStatus::Denied)
 }
 
 fn text_of_approval(a: &Approval) -> String {
     cut(format!(
-        "✋ *Waits for you*: {} {} on {}\n{}\nConfidence {:.2}, for incident {}. Next: `hale approve {}` or `hale deny {}`",
+        "✋ *Approval required* on {}: {} {}\n{}\nConfidence {:.2}, incident {}. Next: `hale \
+         approve {}` or `hale deny {}`",
         escaped(a.playbook.as_str()),
         escaped(&a.version),
         escaped(a.host.as_str()),
@@ -288,7 +288,8 @@ fn text_of_approval(a: &Approval) -> String {
 
 fn text_of_note(note: &Note) -> String {
     cut(format!(
-        "🔁 *Keeps coming back*: {} on {}\n{} times in thirty days; {} does not reach the cause, and asks from now on. Next: `hale why {id}`, then `hale note close {id} --cause …`",
+        "🔁 *Recurring incident* on {}: {}\n{} times in 30 days. {} does not fix the cause and \
+         now requires approval. Next: `hale why {id}`, then `hale note close {id} --cause …`",
         escaped(&note.title),
         escaped(note.host.as_str()),
         note.times,
@@ -301,19 +302,19 @@ fn text_of_record(record: &Record, entry: Option<&EntryRef>) -> String {
     let o = &record.outcome;
     let head = match o.status {
         OutcomeStatus::Success => "✅ *Resolved*",
-        OutcomeStatus::RolledBack => "↩️ *Undone, needs you*",
-        OutcomeStatus::Aborted => "⚠️ *Not touched, needs you*",
-        OutcomeStatus::Expired => "⌛ *Nobody answered, needs you*",
-        OutcomeStatus::Abandoned => "⚠️ *Broken off, needs you*",
+        OutcomeStatus::RolledBack => "↩️ *Rolled back, action required*",
+        OutcomeStatus::Aborted => "⚠️ *Aborted without changes, action required*",
+        OutcomeStatus::Expired => "⌛ *Approval expired, action required*",
+        OutcomeStatus::Abandoned => "⚠️ *Interrupted, action required*",
         OutcomeStatus::WouldHaveRun => "👁 *Would have run*",
-        OutcomeStatus::Failed => "❌ *Failed, needs you*",
+        OutcomeStatus::Failed => "❌ *Failed, action required*",
         OutcomeStatus::Escalated | OutcomeStatus::Denied | OutcomeStatus::SelfResolved => {
-            "⚠️ *Needs you*"
+            "⚠️ *Action required*"
         }
     };
     let context = &record.incident_context;
     let mut text = format!(
-        "{head}: {} on {}\n",
+        "{head} on {}: {}\n",
         escaped(&context.title),
         escaped(&context.host)
     );
@@ -329,7 +330,7 @@ fn text_of_record(record: &Record, entry: Option<&EntryRef>) -> String {
             .as_deref()
             .map(|by| format!(", approved by {}", escaped(by)));
         text += &format!(
-            "{} {} after {:.0} s at confidence {:.2}{}: ",
+            "{} {} ({}, confidence {:.2}{}): ",
             escaped(playbook),
             escaped(version),
             o.resolution_time_seconds,
@@ -339,15 +340,14 @@ fn text_of_record(record: &Record, entry: Option<&EntryRef>) -> String {
     }
     text += &escaped(&o.reason);
     text += &match entry {
-        Some(e) => format!("\nEntry {} {} in the chain. ", e.index, e.hash.short()),
-        None => "\nThe record waits for the ledger. ".to_owned(),
+        Some(e) => format!("\nAudit entry {} ({}). ", e.index, e.hash.short()),
+        None => "\nThe audit record is not committed yet. ".to_owned(),
     };
     text += &format!("Next: `hale why {}`", record.incident_id);
     cut(text)
 }
 
-/// The three signs that mean something to Slack; what a log line smuggled in is shown, not
-/// followed.
+/// Escapes Slack's 3 control characters, so that text from a log cannot inject mentions or links.
 fn escaped(text: &str) -> String {
     text.replace('&', "&amp;")
         .replace('<', "&lt;")

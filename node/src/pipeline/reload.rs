@@ -1,5 +1,5 @@
-//! Playbooks that change while the node runs. The decision goes on with its index until the next is
-//! built, and a run that has begun ends by the text that it began with.
+//! Reloads playbooks while the node runs. The decision actor keeps its old index until the new one
+//! is built, and a run in progress keeps the revision that it started with.
 
 use super::Line;
 use crate::library::{Library, Listing};
@@ -9,14 +9,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
 
-/// Between two looks at the directory. It is read once two agree, so that no file is read half written.
+/// Interval between listings of the directory. It is reloaded once 2 listings agree, so that no
+/// partly written file is read.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// When playbooks got another text.
+/// When each playbook last changed.
 pub(super) type Replaced = BTreeMap<PlaybookName, Timestamp>;
 
 impl Line {
-    /// Follows the operator's directory, for as long as the node runs.
+    /// Watches the directory of custom playbooks for as long as the node runs.
     pub(super) async fn follow_playbooks(self: Arc<Self>) {
         let Some(directory) = &self.parts.config.playbooks.directory else {
             return;
@@ -39,14 +40,14 @@ impl Line {
             self.parts.config.playbooks.clone(),
         );
         let Ok((library, loading)) = spawn_blocking(move || former.reload(&config)).await else {
-            return tracing::error!("reading the playbooks broke off; they stay as they were");
+            return tracing::error!("failed to reload playbooks; keeping the current ones");
         };
         for finding in &loading.findings {
             tracing::error!("playbook: {finding}");
         }
         for mistake in &loading.mistakes {
             tracing::error!(
-                "the configuration does not fit the playbooks any more, and the node would not start with it: {mistake}"
+                "the configuration no longer matches the playbooks and would prevent a restart: {mistake}"
             );
         }
         self.put_in_use(Arc::new(library)).await;
@@ -69,12 +70,12 @@ impl Line {
             .tell(hale_decision::actor::Message::Reload(library.playbooks()));
         replaced.retain(|name, _| texts.contains_key(name));
         for playbook in former.keys().filter(|name| !texts.contains_key(*name)) {
-            tracing::info!(%playbook, "it was removed");
+            tracing::info!(%playbook, "playbook removed");
         }
         texts.retain(|name, digest| former.get(name) != Some(digest));
         for (playbook, digest) in &texts {
             replaced.insert(playbook.clone(), crate::support::now());
-            tracing::info!(%playbook, digest = digest.short(), "a new text is in use");
+            tracing::info!(%playbook, digest = digest.short(), "playbook loaded");
         }
         self.untold.texts(texts);
     }

@@ -19,7 +19,7 @@ impl Resolving {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes in a run's report. Returns whether the run counts if its incident resolves.
+    /// Records a run's report. Returns whether the run counts if its incident resolves.
     pub(super) fn finished(&self, report: &ExecutionReport) -> bool {
         let (incident, mut all) = (&report.incident, self.all());
         all.retain(|_, (_, ended)| report.ended_at.since(*ended) < WITHIN);
@@ -41,7 +41,7 @@ impl Resolving {
         true
     }
 
-    /// A check still fails at the next decision, so the run did not resolve it.
+    /// Discards the run of an incident whose check still fails at the next decision.
     pub(super) fn forget(&self, incident: &IncidentId) {
         self.all().remove(incident);
     }

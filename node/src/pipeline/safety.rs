@@ -1,4 +1,4 @@
-//! The node's answers to the executor's guards, and the circuit breakers' notifications.
+//! The ports of the executor's guards, and the circuit breakers.
 
 use super::{Line, through};
 use crate::support::now;
@@ -18,7 +18,7 @@ const HOUR: Duration = Duration::from_secs(3600);
 /// The file that keeps the hourly count across restarts.
 const RECENT_RUNS: &str = "unattended-runs.json";
 
-/// What the guards and breakers remember.
+/// The state of the guards and circuit breakers.
 #[derive(Debug, Default)]
 pub(super) struct Safety {
     checks: Mutex<BTreeMap<ServiceName, ServiceChecks>>,
@@ -40,7 +40,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Safety {
-    /// Records the results of the health checks in a round.
+    /// Records the health check results of a collection cycle.
     pub(super) fn observe(&self, batch: &Batch) {
         let mut all = lock(&self.checks);
         let mut seen = vec![];
@@ -109,7 +109,7 @@ impl Safety {
             crate::storage::data_dir::write_private(&path, &bytes)
         });
         if let Ok(Err(error)) = written.await {
-            tracing::warn!(%error, "the count of unattended runs will not survive a restart");
+            tracing::warn!(%error, "failed to save the count of unattended runs; a restart will reset it");
         }
         Ok(())
     }
@@ -144,7 +144,8 @@ impl Line {
         }
     }
 
-    /// During a rolling upgrade, replaces the outcome that 0.5.0 cannot read. The reason still says it.
+    /// During a rolling upgrade, replaces the status that 0.5.0 cannot read. The reason keeps the
+    /// detail.
     pub(super) fn as_the_cluster_reads_it(&self, mut report: ExecutionReport) -> ExecutionReport {
         let rules = self
             .parts

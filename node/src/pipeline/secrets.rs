@@ -1,13 +1,13 @@
-//! Secrets that playbooks name, found on this host when they are needed and kept nowhere.
+//! Resolves the secrets that playbooks reference. They are read on demand and never stored.
 
 use crate::config::{Config, SecretSource};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The largest secret that is read from a file, in bytes.
+/// Maximum size of a secret file.
 const MAX_BYTES: u64 = 64 << 10;
 
-/// Where each secret is found.
+/// The configured source of each secret.
 #[derive(Debug, Clone)]
 pub(crate) struct Secrets(Arc<BTreeMap<String, SecretSource>>);
 
@@ -16,14 +16,16 @@ impl Secrets {
         Self(Arc::new(config.secrets.clone()))
     }
 
-    /// The secret of this name. The error never holds any of it.
+    /// Returns a secret's value. Errors never contain any part of it.
     pub(crate) fn resolve(&self, name: &str) -> Result<String, String> {
         let source = self.0.get(name).ok_or_else(|| {
-            format!("there is no secret `{name}`; add [secrets.{name}] with env or file to the configuration")
+            format!("unknown secret `{name}`; add [secrets.{name}] with env or file to the configuration")
         })?;
         if let Some(variable) = &source.env {
             return std::env::var(variable).map_err(|_| {
-                format!("secret `{name}`: the variable {variable} is not set for the node")
+                format!(
+                    "cannot read secret `{name}`: {variable} is not set in the node's environment"
+                )
             });
         }
         let path = source
@@ -31,10 +33,10 @@ impl Secrets {
             .as_ref()
             .ok_or_else(|| format!("secret `{name}` has no source"))?;
         let told =
-            |e: std::io::Error| format!("secret `{name}`: {} can't be read: {e}", path.display());
+            |e: std::io::Error| format!("cannot read secret `{name}` from {}: {e}", path.display());
         if std::fs::metadata(path).map_err(told)?.len() > MAX_BYTES {
             return Err(format!(
-                "secret `{name}`: {} is larger than 64 KiB",
+                "cannot read secret `{name}`: {} is larger than 64 KiB",
                 path.display()
             ));
         }

@@ -1,5 +1,5 @@
-//! Every actor of the node has one supervisor: an actor that fails is started anew, slower each
-//! time it fails again, and everybody who asks it finds the new one in its slot.
+//! Supervises the node's actors. A failed actor restarts with exponential backoff, and callers find
+//! the new instance through its [`Slot`].
 
 use hale_model::port::Later;
 use ractor::{
@@ -12,10 +12,10 @@ use tokio::sync::watch;
 
 const FIRST_DELAY: Duration = Duration::from_millis(200);
 const LONGEST_DELAY: Duration = Duration::from_secs(30);
-/// An actor that ran this long is trusted again.
+/// The backoff resets after an actor has run for this long.
 const TRUSTED_AFTER: Duration = Duration::from_secs(60);
 
-/// Where the actor that takes `M` is found, whichever run of it is alive.
+/// A reference to the current instance of the actor that handles `M`.
 pub(crate) struct Slot<M>(Arc<watch::Sender<Option<ActorRef<M>>>>);
 
 impl<M> Clone for Slot<M> {
@@ -37,9 +37,8 @@ impl<M: ractor::Message> Slot<M> {
         self.0.borrow().clone()
     }
 
-    /// Asks and waits; nothing if the actor fails, or if it takes longer. While the node starts,
-    /// the actor may be the next that is started: it is waited for, since "nobody there yet" must
-    /// not be taken for an answer.
+    /// Calls the actor. Returns `None` if it fails or times out. During start-up this waits for the
+    /// actor, so that a missing actor is not mistaken for an empty response.
     pub(crate) async fn ask<T: Send + 'static>(
         &self,
         within: Duration,
@@ -56,39 +55,40 @@ impl<M: ractor::Message> Slot<M> {
         }
     }
 
-    /// Tells, without waiting. Only for what is rare: mailboxes are not to be flooded.
+    /// Sends a message without waiting. Use only for rare messages: there is no backpressure.
     pub(crate) fn tell(&self, message: M) {
         if let Some(actor) = self.actor()
             && actor.cast(message).is_err()
         {
-            tracing::debug!("an actor was told something while it was down");
+            tracing::debug!("dropped a message to a stopped actor");
         }
     }
 
-    /// Ends it, and waits until it has.
+    /// Stops the actor and waits for it.
     pub(crate) async fn stop(&self, within: Duration) {
         if let Some(actor) = self.actor()
             && actor
-                .stop_and_wait(Some("the node stops".into()), Some(within))
+                .stop_and_wait(Some("the node is stopping".into()), Some(within))
                 .await
                 .is_err()
         {
-            tracing::warn!("an actor did not stop in time");
+            tracing::warn!("timed out stopping an actor");
         }
     }
 }
 
-/// Starts one run of an actor under a supervisor.
+/// Starts one instance of an actor under a supervisor.
 type Start = Box<dyn Fn(ActorCell) -> Later<Result<ActorCell, SpawnErr>> + Send + Sync>;
 
-/// An actor to be kept running.
+/// A supervised actor.
 pub(crate) struct Child {
     name: &'static str,
     start: Start,
 }
 
 impl Child {
-    /// `arguments` are made anew for each run; its ref goes into `slot`.
+    /// Describes an actor. Each start calls `arguments` again and stores the new instance in
+    /// `slot`.
     pub(crate) fn new<A, F>(
         name: &'static str,
         slot: &Slot<A::Msg>,
@@ -117,10 +117,10 @@ impl Child {
     }
 }
 
-/// Keeps its children running.
+/// Restarts its children when they fail.
 pub(crate) struct Supervisor;
 
-/// From the supervisor to itself: a child's next run is due.
+/// The supervisor's timer message: restart the child with this index.
 pub(crate) struct Due(usize);
 
 impl ractor::Message for Due {}
@@ -147,7 +147,7 @@ impl Actor for Supervisor {
             running: HashMap::new(),
             failures,
         };
-        // The first start of each must succeed: what fails here is a mistake of the operator's.
+        // The first start must succeed, because a failure here is a configuration error.
         for n in 0..state.children.len() {
             let child = &state.children[n];
             let cell = (child.start)(myself.get_cell())
@@ -170,12 +170,12 @@ impl Actor for Supervisor {
         let child = &state.children[n];
         match (child.start)(myself.get_cell()).await {
             Ok(cell) => {
-                tracing::info!(actor = child.name, "started again");
+                tracing::info!(actor = child.name, "restarted actor");
                 state.running.insert(cell.get_id(), n);
                 state.failures[n].1 = Instant::now();
             }
             Err(e) => {
-                tracing::error!(actor = child.name, "does not start: {e}");
+                tracing::error!(actor = child.name, "failed to restart actor: {e}");
                 state.again(&myself, n);
             }
         }
@@ -191,7 +191,7 @@ impl Actor for Supervisor {
         if let SupervisionEvent::ActorFailed(cell, error) = event
             && let Some(n) = state.running.remove(&cell.get_id())
         {
-            tracing::error!(actor = state.children[n].name, "failed: {error}");
+            tracing::error!(actor = state.children[n].name, "actor failed: {error}");
             state.again(&myself, n);
         }
         Ok(())
@@ -286,6 +286,6 @@ mod tests {
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        panic!("it was not started again");
+        panic!("the actor was not restarted");
     }
 }

@@ -1,4 +1,4 @@
-//! What an auditor asks of this node's chain.
+//! Reads, verifies and exports the audit log.
 
 use hale_api::{ChainProblem, Verification};
 use hale_audit::archive::Segments;
@@ -7,10 +7,10 @@ use hale_audit::verify::{Trust, Verifier};
 use hale_audit::{AuditError, export};
 use hale_model::Keypair;
 
-/// Verifies every link, signature and grant of the chain as it is now.
+/// Verifies every hash link, signature and grant in the audit log.
 ///
 /// # Errors
-/// If it can't be read.
+/// Fails if the log cannot be read.
 pub(crate) fn verify(chain: &Segments) -> Result<Verification, AuditError> {
     let (frontier, tip) = chain.state();
     let mut verifier = Verifier::new(Trust::FirstEnrolment);
@@ -39,7 +39,7 @@ pub(crate) fn verify(chain: &Segments) -> Result<Verification, AuditError> {
             what: e.to_string(),
         });
     } else if report.root != frontier.root() || report.tip != tip {
-        let what = "the entries do not give the root that was kept beside them".into();
+        let what = "the entries do not match the stored Merkle root".into();
         problems.push(ChainProblem { index: None, what });
     }
     let broken = report
@@ -58,7 +58,7 @@ pub(crate) fn verify(chain: &Segments) -> Result<Verification, AuditError> {
     })
 }
 
-/// The chain as export lines, up to the checkpoint taken now.
+/// Returns the audit log as export lines, up to a checkpoint signed now.
 pub(crate) fn export_lines(
     chain: &Segments,
     key: &Keypair,

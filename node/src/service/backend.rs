@@ -1,4 +1,4 @@
-//! What the API asks of this node: each call hands over to [`crate::service`].
+//! Implements the API's [`Backend`] by delegating to [`NodeState`].
 
 use crate::cluster::backup;
 use crate::cluster::remote::Request;
@@ -24,20 +24,19 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Lines of an export that wait for a slow client.
+/// Number of export lines buffered for a slow client.
 const EXPORT_QUEUE: usize = 64;
-/// Pieces of a backup that wait for a slow client.
+/// Number of backup chunks buffered for a slow client.
 const BACKUP_QUEUE: usize = 4;
 
-/// The node behind its API: for operators one that asks other nodes too, for other nodes one that
-/// answers by itself.
+/// The API backend of this node.
 pub(crate) struct NodeBackend {
     node: Arc<NodeState>,
     may_ask_others: bool,
 }
 
 impl NodeBackend {
-    /// What operators talk to.
+    /// Returns the backend for operators, which may forward requests to other nodes.
     pub(crate) fn forwarding(node: &Arc<NodeState>) -> Self {
         Self {
             node: Arc::clone(node),
@@ -45,7 +44,7 @@ impl NodeBackend {
         }
     }
 
-    /// What other nodes talk to: a question is forwarded once.
+    /// Returns the backend for other nodes, which never forwards.
     pub(crate) fn local(node: &Arc<NodeState>) -> Self {
         Self {
             node: Arc::clone(node),
@@ -54,7 +53,7 @@ impl NodeBackend {
     }
 }
 
-/// Each call takes its own share of the node and runs by itself.
+/// Boxes a handler's future, giving it its own reference to the node.
 fn later<T: Send + 'static, F>(
     inner: &Arc<NodeState>,
     f: impl FnOnce(Arc<NodeState>) -> F,
@@ -274,7 +273,7 @@ impl Backend for NodeBackend {
             let range = index..index.saturating_add(1);
             let found = n.chain_entries(range).await?.into_iter().next();
             found.ok_or_else(|| {
-                Problem::not_found("entry", index, "hale audit tail shows the latest")
+                Problem::not_found("entry", index, "`hale audit tail` shows the latest entries")
             })
         })
     }
@@ -293,7 +292,7 @@ impl Backend for NodeBackend {
                     let line = line.map(String::into_bytes).map_err(|e| {
                         Problem::new(hale_api::Code::Internal, e.to_string(), "hale audit verify")
                     });
-                    // A client that has gone ends the export.
+                    // Stop if the client has disconnected.
                     if send.blocking_send(line).is_err() || broken {
                         return;
                     }
@@ -317,7 +316,7 @@ impl Backend for NodeBackend {
                 Ok(Err(e)) => Err(Problem::new(
                     hale_api::Code::Internal,
                     e.to_string(),
-                    "restore the chain from a backup",
+                    "restore the audit log from a backup",
                 )),
                 Err(_) => Err(silent("verifier")),
             }
@@ -372,7 +371,7 @@ impl Backend for NodeBackend {
         let may_ask = self.may_ask_others;
         later(&self.node, move |n| async move {
             let own = n.voters();
-            // How far each voter is only the leader knows.
+            // Only the leader knows each voter's replication progress.
             let leader = own.leader.filter(|l| *l != n.key.node_id() && may_ask);
             if let (Some(leader), Some(cluster)) = (leader, &n.cluster) {
                 let request = Request::get("/v1/voters");
@@ -451,10 +450,10 @@ impl Backend for NodeBackend {
                 let told = |e: backup::WriteError| {
                     Problem::unavailable(
                         e.to_string(),
-                        "try again; hale audit verify checks the chain",
+                        "retry, or check the audit log with `hale audit verify`",
                     )
                 };
-                // A client that has gone ends the backup.
+                // Stop if the client has disconnected.
                 let take = |piece| send.blocking_send(Ok(piece)).is_ok();
                 let maker = (&n.key, &n.host);
                 let written = backup::write(&copy, &segments, n.number, maker, now(), take);

@@ -1,5 +1,4 @@
-//! The answers to what operators ask of the cluster: who is in it, who votes, who may join, and
-//! what is changed of it.
+//! Cluster operations: members, voters, leadership, join tokens and budgets.
 
 use super::NodeState;
 use crate::cluster::remote::Request;
@@ -18,19 +17,19 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The tag that says where a host stands, on a node that runs alone.
+/// The tag that gives the zone of a node without a cluster setting for it.
 const ZONE: &str = "zone";
 
-/// What only a node with a cluster's port can do.
+/// Returns the error for an operation that needs a cluster port.
 pub(crate) fn alone() -> Problem {
     Problem::unavailable(
-        "this node runs alone: it has no port for others",
-        "start it with --bind 0.0.0.0:7118, or set [cluster] bind; `hale init` does so from the start",
+        "this node is standalone: it has no cluster port",
+        "restart it with --bind 0.0.0.0:7118 or set [cluster] bind; `hale init` sets this for a new node",
     )
 }
 
 impl NodeState {
-    /// Who is on the roster as the ledger says, and how each is as gossip says.
+    /// Returns the ledger's members with their gossip state.
     pub(crate) async fn members(&self, fresh: Consistency) -> Result<Vec<MemberView>, Problem> {
         let roster: Vec<(NodeId, HostName)> = self
             .ledger(fresh, |l| {
@@ -116,7 +115,7 @@ impl NodeState {
         settled.or_else(|| self.config.telemetry.tags.get(ZONE).cloned())
     }
 
-    /// The member that was meant.
+    /// Resolves a member by name or ID.
     async fn meant(&self, name: &MemberName) -> Result<MemberView, Problem> {
         let members = self.members(Consistency::Linearizable).await?;
         name.among(&members).cloned()
@@ -131,8 +130,8 @@ impl NodeState {
         let mut member = self.meant(&name).await?;
         if member.is_self {
             return Err(Problem::refused(
-                "this is the node that is asked",
-                "hale leave takes it out of the cluster",
+                "a node cannot remove itself",
+                "hale leave",
             ));
         }
         cluster
@@ -234,7 +233,7 @@ impl NodeState {
         }
     }
 
-    /// Hands the lead over, or has the leader do so.
+    /// Transfers leadership, forwarding the request to the leader if needed.
     pub(crate) async fn transfer(
         &self,
         request: TransferRequest,
@@ -262,7 +261,7 @@ impl NodeState {
         }
         let next = self.consensus.transfer_leadership(to).await;
         next.map_err(|e| Problem::refused(e.to_string(), "hale voters"))?;
-        // It is told as soon as the one who leads now is known.
+        // Respond as soon as the new leader is known.
         let began = std::time::Instant::now();
         while self.leader().leader.is_none_or(|l| l == me) && began.elapsed() < super::ASK {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -418,7 +417,7 @@ impl NodeState {
         .await
     }
 
-    /// The ledger as this node sees it.
+    /// Returns this node's view of the ledger.
     pub(super) async fn ledger_status(&self) -> LedgerStatus {
         let metrics = self.consensus.metrics();
         let (tip, known) = self
@@ -440,7 +439,7 @@ impl NodeState {
         }
     }
 
-    /// The host's tags: those of the configuration and those that the sensors found.
+    /// Returns the host's configured and discovered tags.
     pub(super) async fn tags(&self) -> BTreeMap<String, String> {
         let tags = self
             .slots

@@ -1,11 +1,11 @@
-//! Metrics of this node among others: gossip, transport, live questions, the group's seats, leases.
+//! Cluster metrics: the Raft group, leases, gossip, the transport and node-to-node RPCs.
 
 use crate::cluster::Shared;
 use crate::service::NodeState;
 use hale_api::metrics::{Family, Kind};
 use hale_membership::State;
 
-/// All of them; only the ledger's where the node runs alone.
+/// Adds the cluster metrics. A standalone node has only those of the ledger.
 pub(crate) fn families(n: &NodeState, out: &mut Vec<Family>) {
     group(n, out);
     let Some(cluster) = &n.cluster else { return };
@@ -14,7 +14,7 @@ pub(crate) fn families(n: &NodeState, out: &mut Vec<Family>) {
     questions(cluster, out);
 }
 
-/// One family of a number for each value of one label.
+/// Returns a family with one point for each value of `label`.
 fn by(kind: Kind, name: &str, help: &str, label: &str, points: &[(&str, u64)]) -> Family {
     let family = Family::new(kind, name, help);
     points.iter().fold(family, |f, (value, n)| {
@@ -32,43 +32,39 @@ fn group(n: &NodeState, out: &mut Vec<Family>) {
         )
     });
     let g = Family::gauge;
-    out.push(g("hale_roster", "Nodes on the roster.", roster as f64));
+    out.push(g("hale_roster", "Registered members.", roster as f64));
     out.push(g(
         "hale_raft_seated",
-        "1 if this node is of the group that holds the ledger.",
+        "1 if this node is a Raft voter or learner.",
         f64::from(u8::from(m.is_seated)),
     ));
-    out.push(g(
-        "hale_raft_voters",
-        "Nodes that vote.",
-        m.voters.len() as f64,
-    ));
+    out.push(g("hale_raft_voters", "Raft voters.", m.voters.len() as f64));
     out.push(g(
         "hale_raft_learners",
-        "Nodes that stand by.",
+        "Raft learners.",
         m.learners.len() as f64,
     ));
     out.push(g(
         "hale_raft_snapshot_index",
-        "The last log entry in the newest snapshot.",
+        "Index of the last Raft log entry in the newest snapshot.",
         m.snapshot as f64,
     ));
     let age = n.consensus.age().map_or(f64::INFINITY, |a| a.as_secs_f64());
     out.push(g(
         "hale_ledger_age_seconds",
-        "How old what this node knows of the ledger may be.",
+        "Maximum staleness of this node's copy of the ledger, in seconds.",
         age,
     ));
     if m.leads {
         let mut lag = Family::new(
             Kind::Gauge,
             "hale_raft_lag_entries",
-            "Log entries that a node of the group lacks, as the leader knows.",
+            "Raft log entries that a voter or learner lags behind the leader.",
         );
         let mut silent = Family::new(
             Kind::Gauge,
             "hale_raft_silent_seconds",
-            "Seconds since a node of the group last acknowledged anything.",
+            "Seconds since the leader's last contact with a voter or learner.",
         );
         for (node, matched) in &m.matched {
             let lacks = m.last_log.saturating_sub(*matched);
@@ -81,17 +77,17 @@ fn group(n: &NodeState, out: &mut Vec<Family>) {
     }
     out.push(Family::counter(
         "hale_ledger_refused_total",
-        "What peers said to the ledger and may not.",
+        "Ledger requests from peers that were rejected.",
         m.refused as f64,
     ));
     out.push(g(
         "hale_leases_waiting",
-        "Runs that wait for a lease.",
+        "Runs waiting for a lease.",
         waiting as f64,
     ));
     out.push(g(
         "hale_join_tokens",
-        "Join tokens that still let somebody in.",
+        "Join tokens that can still be used.",
         tokens as f64,
     ));
 }
@@ -102,7 +98,7 @@ fn gossip(cluster: &Shared, out: &mut Vec<Family>) {
     out.push(by(
         Kind::Gauge,
         "hale_members",
-        "Members by how gossip sees them, this node too.",
+        "Members by gossip state, including this node.",
         "state",
         &[
             ("alive", count(State::Alive)),
@@ -126,7 +122,7 @@ fn gossip(cluster: &Shared, out: &mut Vec<Family>) {
     out.push(by(
         Kind::Counter,
         "hale_gossip_refused_total",
-        "What gossip refused: not from whom it says, off the roster, not signed by whom it is of.",
+        "Gossip data rejected for a wrong sender, an unknown member or a bad signature, by kind.",
         "what",
         &[
             ("packet", c.refused_packets),
@@ -148,7 +144,7 @@ fn transport(cluster: &Shared, out: &mut Vec<Family>) {
     out.push(by(
         Kind::Counter,
         "hale_connections_total",
-        "QUIC connections, by what became of them.",
+        "QUIC connections, by outcome.",
         "what",
         &[
             ("accepted", c.accepted),
@@ -161,7 +157,7 @@ fn transport(cluster: &Shared, out: &mut Vec<Family>) {
     out.push(by(
         Kind::Counter,
         "hale_transport_refused_total",
-        "What was refused at the port, by reason.",
+        "Connections and frames rejected on the cluster port, by reason.",
         "reason",
         &[
             ("key", c.refused_keys),
@@ -186,7 +182,7 @@ fn transport(cluster: &Shared, out: &mut Vec<Family>) {
     out.push(by(
         Kind::Counter,
         "hale_datagrams_total",
-        "Datagrams, by what became of them.",
+        "Datagrams received, sent and dropped.",
         "what",
         &[
             ("in", c.datagrams_in),
@@ -203,13 +199,13 @@ fn questions(cluster: &Shared, out: &mut Vec<Family>) {
     let c = gateway.counts();
     out.push(Family::gauge(
         "hale_actor_sessions",
-        "Open sessions for live questions.",
+        "Open sessions for node-to-node RPCs.",
         gateway.sessions() as f64,
     ));
     out.push(by(
         Kind::Counter,
         "hale_questions_total",
-        "Live questions between nodes, by what became of them.",
+        "Node-to-node RPCs, by outcome.",
         "what",
         &[
             ("answered_by_others", c.answers_got),
@@ -222,7 +218,7 @@ fn questions(cluster: &Shared, out: &mut Vec<Family>) {
     out.push(by(
         Kind::Counter,
         "hale_actor_sessions_refused_total",
-        "What was refused of sessions for live questions.",
+        "RPC sessions and frames rejected, by reason.",
         "reason",
         &[
             ("full", c.refused_full),

@@ -1,5 +1,5 @@
-//! Answers that another node gives: that of the host they are about, or one of the group where this
-//! node holds no chain. A question is forwarded once.
+//! Forwards requests to the node of the host concerned, to all nodes, or to the Raft group if this
+//! node does not store the audit log. A request is forwarded at most once.
 
 use crate::cluster::remote::{Answered, Request};
 use crate::service::{NodeState, alone, silent};
@@ -16,15 +16,15 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-/// How long one host may take for a live question.
+/// Timeout for a request to one host.
 const ONE_HOST: Duration = Duration::from_secs(5);
-/// How long each may take where all are asked.
+/// Timeout per host for a request to all hosts.
 const EACH: Duration = Duration::from_secs(3);
-/// How many are asked at a time.
+/// Maximum number of hosts queried concurrently.
 const AT_A_TIME: usize = 32;
 
 impl NodeState {
-    /// The node of another host; none if the host is this one.
+    /// Returns the node of another host, or `None` for this host.
     pub(crate) fn node_of(&self, host: &HostName) -> Result<Option<NodeId>, Problem> {
         if *host == self.host {
             return Ok(None);
@@ -32,10 +32,10 @@ impl NodeState {
         let of_host = |l: &Ledger| l.roster().find(|(_, h)| *h == host).map(|(n, _)| *n);
         let node = self.consensus.read_stale(of_host);
         node.map(Some)
-            .ok_or_else(|| Problem::not_found("host", host, "hale members lists them"))
+            .ok_or_else(|| Problem::not_found("host", host, "hale members"))
     }
 
-    /// A live question to a host's own node.
+    /// Sends a request to another node and decodes the response.
     pub(crate) async fn live<T: DeserializeOwned>(
         &self,
         node: NodeId,
@@ -45,19 +45,16 @@ impl NodeState {
         cluster.live(node, &request, ONE_HOST).await?.read()
     }
 
-    /// Asks one of the group, for what only they hold.
+    /// Tries each other member of the Raft group until one responds.
     pub(crate) async fn of_group<T, F>(&self, ask: impl Fn(NodeId) -> F) -> Result<T, Problem>
     where
         F: Future<Output = Result<T, Problem>>,
     {
         let group = self.consensus.group();
-        let mut last = Problem::unavailable(
-            "no node that holds the chain is known",
-            "hale voters shows the group",
-        );
+        let mut last = Problem::unavailable("no known node stores the audit log", "hale voters");
         let leader = group.leader;
         let mut members: Vec<NodeId> = group.members().map(|p| p.node).collect();
-        // The leader has the most to do already.
+        // Try the leader last, since it is the busiest.
         members.sort_by_key(|n| Some(*n) == leader);
         for node in members.into_iter().filter(|n| *n != self.key.node_id()) {
             match ask(node).await {
@@ -68,7 +65,7 @@ impl NodeState {
         Err(last)
     }
 
-    /// The answer of one of the group, whole.
+    /// Forwards a request to the Raft group and decodes the response.
     pub(crate) async fn group_answers<T: DeserializeOwned>(
         &self,
         request: Request,
@@ -80,7 +77,7 @@ impl NodeState {
         answered.read()
     }
 
-    /// The answer of one of the group, in pieces.
+    /// Forwards a request to the Raft group and streams the response.
     pub(crate) async fn group_streams(
         &self,
         request: Request,
@@ -103,7 +100,7 @@ impl NodeState {
         Err(refused.err().unwrap_or_else(|| silent("group")))
     }
 
-    /// Asks every other host that is alive; who gives no answer is named.
+    /// Queries every other live host. Returns the responses and the hosts that did not respond.
     async fn everyone<T: DeserializeOwned + Send + 'static>(
         &self,
         request: Request,
@@ -136,10 +133,10 @@ impl NodeState {
             match asked.join_next().await {
                 None => break,
                 Some(Ok((host, Ok(value)))) => told.push((host, value)),
-                // There is no such thing on that host: an answer too.
+                // "Not found" is a valid response.
                 Some(Ok((_, Err(error)))) if error.code == Code::NotFound => {}
                 Some(Ok((host, Err(error)))) => {
-                    tracing::debug!(%host, %error, "a host gave no answer");
+                    tracing::debug!(%host, %error, "host did not respond");
                     silent.push(host);
                 }
                 Some(Err(_)) => {}
@@ -149,7 +146,7 @@ impl NodeState {
         (told, silent)
     }
 
-    /// The first answer of any other host, for what only one of them knows.
+    /// Queries all other hosts for an object that only one of them has.
     pub(crate) async fn whoever_knows<T: DeserializeOwned + Send + 'static>(
         &self,
         request: Request,
@@ -163,7 +160,7 @@ impl NodeState {
                 let names: Vec<&str> = silent.iter().map(HostName::as_str).take(5).collect();
                 let (n, names) = (silent.len(), names.join(", "));
                 Err(Problem::unavailable(
-                    format!("{}, and {n} hosts did not answer: {names}", unknown.message),
+                    format!("{}; {n} hosts did not respond: {names}", unknown.message),
                     unknown.next,
                 ))
             }
@@ -232,7 +229,7 @@ impl NodeState {
         Ok(told.baselines)
     }
 
-    /// Every host on the roster; of the others, what gossip knows.
+    /// Returns all member hosts. Data about other hosts comes from gossip.
     pub(crate) async fn hosts_of_all(&self, own: HostView) -> Result<Vec<HostView>, Problem> {
         let members = self.members(hale_api::Consistency::Stale).await?;
         let mut hosts: Vec<HostView> = members
@@ -254,7 +251,7 @@ impl NodeState {
     }
 }
 
-/// Percent-encoded (RFC 3986 section 2.1): what is not unreserved.
+/// Percent-encodes all but the unreserved characters (RFC 3986 section 2.1).
 pub(crate) fn quoted(text: &str) -> String {
     let mut out = String::new();
     for b in text.bytes() {

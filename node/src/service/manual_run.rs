@@ -1,4 +1,4 @@
-//! A playbook started by hand, or only shown.
+//! Manual runs and dry runs of a playbook.
 
 use crate::service::NodeState;
 use hale_api::{PlannedStep, Problem, RunRequest, RunView};
@@ -7,10 +7,10 @@ use hale_executor::journal::Phase;
 use hale_model::{PlaybookName, StepStatus};
 use std::time::Duration;
 
-/// A dry run does the checks that only look.
+/// Timeout for the executor's response. A dry run performs the read-only checks.
 const DRY_RUN: Duration = Duration::from_secs(25);
 
-/// Plans the playbook and shows the plan; begins it unless only the plan was asked for.
+/// Plans a playbook and returns the plan. Starts the run unless it is a dry run.
 pub(crate) async fn run(
     n: &NodeState,
     name: PlaybookName,
@@ -41,7 +41,10 @@ pub(crate) async fn run(
         .await
         .map_err(Problem::from)?;
     if let Some(freeze) = frozen {
-        let why = format!("execution is frozen by {}: {}", freeze.by, freeze.reason);
+        let why = format!(
+            "cannot run the playbook: remediation was frozen by {}: {}",
+            freeze.by, freeze.reason
+        );
         return Err(Problem::refused(why, "hale thaw"));
     }
     match ask(n, manual(false)).await? {
@@ -54,7 +57,7 @@ pub(crate) async fn run(
             view.execution = Some(execution);
             view.dry_run = false;
             view.next = format!(
-                "hale leases shows it while it runs, hale audit tail its record ({incident})"
+                "`hale leases` shows the run, and `hale audit tail` its record ({incident})"
             );
             Ok(view)
         }
@@ -68,11 +71,11 @@ async fn ask(n: &NodeState, manual: Manual) -> Result<ManualAnswer, Problem> {
         Some(Ok(answer)) => Ok(answer),
         Some(Err(why)) => Err(Problem::refused(
             why,
-            "hale playbook show NAME tells its parameters",
+            "`hale playbook show NAME` lists its parameters",
         )),
         None => Err(Problem::unavailable(
-            "the executor did not answer in time",
-            "try again; hale status",
+            "the executor did not respond in time",
+            "retry, or check `hale status`",
         )),
     }
 }
@@ -80,7 +83,7 @@ async fn ask(n: &NodeState, manual: Manual) -> Result<ManualAnswer, Problem> {
 fn unexpected() -> Problem {
     Problem::new(
         hale_api::Code::Internal,
-        "the executor answered another question",
+        "unexpected response from the executor",
         "hale status",
     )
 }
@@ -100,8 +103,8 @@ fn view(shown: DryRun, name: &PlaybookName) -> RunView {
         name: line.step.clone(),
         kind: line.kind.clone(),
         does: match line.status {
-            StepStatus::Success => format!("checked now: holds. {}", line.message),
-            _ => format!("checked now: DOES NOT HOLD. {}", line.message),
+            StepStatus::Success => format!("passes now: {}", line.message),
+            _ => format!("FAILS now: {}", line.message),
         },
     });
     let planned = shown.steps.iter().map(|step| {
@@ -129,6 +132,6 @@ fn view(shown: DryRun, name: &PlaybookName) -> RunView {
         dry_run: true,
         execution: None,
         approval: None,
-        next: format!("hale playbook run {name} starts it"),
+        next: format!("hale playbook run {name}"),
     }
 }

@@ -1,4 +1,4 @@
-//! The answers to what operators ask of this node, made of its actors and its ledger.
+//! The API's backend: serves requests from the node's actors and its ledger.
 
 mod audit;
 pub(crate) mod backend;
@@ -40,28 +40,27 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long an actor may take to answer an operator.
 pub(crate) const ASK: Duration = Duration::from_secs(5);
-/// How long after its last round a node counts as not doing its work, in intervals.
+/// A node is not ready after this many collection intervals without a collection cycle.
 const LATE_ROUNDS: u32 = 5;
-/// For how long a node may not have heard of the ledger and still be well.
+/// A node is not ready after this long without contact with the Raft leader.
 const SILENT_LEDGER: Duration = Duration::from_secs(10);
-/// How many entries are looked at for a page that is filtered.
+/// Number of audit entries scanned for one filtered page.
 const PAGE_SCAN: u64 = 2048;
-/// How many such pages are looked through for the entry of a freeze.
+/// Number of pages searched for the audit entry of a freeze.
 const FREEZE_PAGES: u32 = 16;
 
-/// All that answers are made of.
+/// The state from which requests are served.
 pub(crate) struct NodeState {
     pub(crate) config: Config,
     pub(crate) host: HostName,
     pub(crate) key: Keypair,
     pub(crate) consensus: Arc<Consensus>,
-    /// The cluster's number.
+    /// The cluster ID.
     pub(crate) number: u64,
-    /// None if this node runs alone.
+    /// `None` on a standalone node.
     pub(crate) cluster: Option<Arc<Shared>>,
-    /// Where it answers HTTP.
+    /// The address of the HTTP API.
     pub(crate) http: Option<SocketAddr>,
     pub(crate) chain: Arc<SegmentChain>,
     pub(crate) slots: Slots,
@@ -75,13 +74,13 @@ pub(crate) struct NodeState {
 
 pub(crate) fn silent(who: &str) -> Problem {
     Problem::unavailable(
-        format!("the {who} did not answer in time"),
-        "try again; `hale status` tells what is wrong",
+        format!("the {who} did not respond in time"),
+        "retry, or check `hale status`",
     )
 }
 
 impl NodeState {
-    /// A view of the ledger, as fresh as asked for.
+    /// Reads the ledger with the requested consistency.
     pub(crate) async fn ledger<T>(
         &self,
         fresh: Consistency,
@@ -93,26 +92,25 @@ impl NodeState {
         }
     }
 
-    /// The chain's files, for as long as one answer takes.
+    /// Returns the audit log's segments. Hold them for one request only.
     pub(crate) fn segments(&self) -> Result<Arc<Segments>, Problem> {
         self.chain.segments().map_err(|e| {
             Problem::unavailable(
-                format!("the chain can't be read: {e}"),
-                "try again; hale status",
+                format!("cannot read the audit log: {e}"),
+                "retry, or check `hale status`",
             )
         })
     }
 
-    /// Whether another node may be asked: a question that came from one is answered here.
+    /// Fails unless forwarding is allowed. A request from another node is never forwarded again.
     pub(crate) fn may_ask(&self, may: bool, host: &HostName) -> Result<(), Problem> {
         if may {
             return Ok(());
         }
-        Err(Problem::not_found("host", host, "hale members lists them"))
+        Err(Problem::not_found("host", host, "hale members"))
     }
 
-    /// Entries of the chain by number, as many of the range as there are: this node's own, or those
-    /// of one that holds the chain.
+    /// Returns the audit entries that exist in `range`, from the local log or from the Raft group.
     pub(crate) async fn chain_entries(&self, range: Range<u64>) -> Result<Vec<Entry>, Problem> {
         let damaged = |e: String| Problem::new(hale_api::Code::Internal, e, "hale audit verify");
         if self.consensus.is_seated() || self.cluster.is_none() {
@@ -120,12 +118,16 @@ impl NodeState {
             return read.map_err(|e| damaged(e.to_string()));
         }
         let told = self.consensus.fetch_entries(range).await;
-        told.map_err(|e| Problem::unavailable(e.to_string(), "hale voters shows the group"))
+        told.map_err(|e| Problem::unavailable(e.to_string(), "hale voters"))
     }
 
     pub(crate) fn signed(&self, kind: EntryKind, body: &Value) -> Result<Signed, Problem> {
-        let bytes = canonical::to_bytes(body)
-            .map_err(|e| Problem::invalid(e.to_string(), "leave out what is no JSON"))?;
+        let bytes = canonical::to_bytes(body).map_err(|e| {
+            Problem::invalid(
+                e.to_string(),
+                "remove the values that JSON cannot represent",
+            )
+        })?;
         Ok(Signed::new(kind, bytes, &self.key))
     }
 
@@ -184,13 +186,15 @@ impl NodeState {
         let me = self.key.node_id();
         if self.consensus.read_stale(|l| !l.is_enrolled(&me)) {
             reasons.push(
-                "this node is not on its cluster's roster any more: it may do nothing; move its \
-                 data directory away and join as a new node with `hale join`"
+                "this node is no longer a cluster member and cannot act; move its data \
+                 directory away and join as a new node with `hale join`"
                     .to_owned(),
             );
         }
         if metrics.leader.is_none() {
-            reasons.push("the ledger has no leader: nothing can be leased or recorded".to_owned());
+            reasons.push(
+                "there is no Raft leader, so leases and audit records cannot be written".to_owned(),
+            );
         }
         let age = self
             .consensus
@@ -199,23 +203,25 @@ impl NodeState {
         if metrics.leader.is_some() && age > SILENT_LEDGER {
             let seconds = age.as_secs();
             reasons.push(format!(
-                "nothing was heard of the ledger for {seconds} s: nothing can be leased or \
-                 recorded; hale voters shows the group, hale members who is reached"
+                "no contact with the Raft leader for {seconds} s, so leases and audit records \
+                 cannot be written; check `hale voters` and `hale members`"
             ));
         }
         if let Some(trouble) = metrics.trouble {
-            reasons.push(format!("the ledger does not run: {trouble}"));
+            reasons.push(format!("the ledger has stopped: {trouble}"));
         }
         let interval = self.config.telemetry.interval.0;
-        // With long intervals events still come every five seconds.
+        // Events arrive every 5 s even when the collection interval is longer.
         let late = (interval * LATE_ROUNDS).max(Duration::from_secs(10));
         match self.memory.last_round_at() {
             None if self.started.elapsed() > late => {
-                reasons.push("the sensors have not been read yet".into())
+                reasons.push("the first collection cycle is overdue".into())
             }
-            None => reasons.push("the sensors are being read for the first time".into()),
+            None => reasons.push("the first collection cycle is in progress".into()),
             Some(at) if now().since(at) > late => {
-                reasons.push(format!("the sensors were last read at {at}"));
+                reasons.push(format!(
+                    "collection has stalled: the last cycle was at {at}"
+                ));
             }
             Some(_) => {}
         }
@@ -237,8 +243,8 @@ impl NodeState {
         }
     }
 
-    /// The state with the time that the freeze's own entry on the chain tells; without it where the
-    /// entry is older than what is looked at.
+    /// Adds the start time of a freeze from its audit entry, unless that entry is too old to be
+    /// found.
     pub(crate) async fn dated(&self, state: FreezeState) -> FreezeState {
         let Ok(segments) = self.segments() else {
             return state;
@@ -345,15 +351,15 @@ impl NodeState {
             .ok_or_else(|| silent("baseline actor"))?;
         detail
             .and_then(|d| crate::service::views::series_of(self.host.clone(), &d))
-            .ok_or_else(|| Problem::not_found("series", series, "hale metrics lists them"))
+            .ok_or_else(|| Problem::not_found("series", series, "hale metrics"))
     }
 
     pub(crate) async fn exclude(&self, request: ExcludeRequest) -> Result<Excluded, Problem> {
         let (from, until) = (request.from, request.until);
         if from > now() || until > now().plus(Duration::from_secs(86_400)) {
             return Err(Problem::invalid(
-                "a period begins now at the latest, and ends within a day",
-                "exclude it when it begins; a longer one again each day",
+                "cannot exclude the period: it must have started and must end within a day",
+                "exclude it once it starts, and extend a longer period each day",
             ));
         }
         let filter = hale_baseline::SeriesFilter {
@@ -365,12 +371,7 @@ impl NodeState {
             let forget = |reply| hale_baseline::actor::Message::Forget(filter.clone(), reply);
             let forgotten = self.slots.baseline.ask(ASK, forget).await;
             let series = forgotten.ok_or_else(|| silent("baseline actor"))?;
-            tracing::info!(
-                by = request.by,
-                what,
-                series,
-                "what was learned is forgotten"
-            );
+            tracing::info!(by = request.by, what, series, "reset baselines");
         }
         let count = self
             .slots
@@ -385,7 +386,7 @@ impl NodeState {
             .ok_or_else(|| silent("baseline actor"))?;
         tracing::info!(
             by = request.by, reason = request.reason, %from, %until, what, series = count,
-            "a period is excluded from what is normal"
+            "excluded a period from baselines"
         );
         Ok(Excluded {
             series: count as u64,
@@ -471,7 +472,8 @@ impl NodeState {
         approve: bool,
         request: AnswerRequest,
     ) -> Result<Approval, Problem> {
-        let unknown = || Problem::not_found("approval", &id, "hale approve lists those that wait");
+        let unknown =
+            || Problem::not_found("approval", &id, "`hale approve` lists the pending requests");
         let found = self
             .ledger(Consistency::Linearizable, |l| l.approval(&id).cloned())
             .await?;
@@ -535,7 +537,7 @@ impl NodeState {
                 break;
             }
         }
-        // Without a start the newest are wanted.
+        // Without `from`, keep the newest entries.
         let surplus = page.entries.len().saturating_sub(query.limit);
         page.entries.drain(..surplus);
         page.next = (at < total).then_some(at);
@@ -571,7 +573,7 @@ impl NodeState {
     }
 }
 
-/// When the latest freeze was written, looked for from the chain's end.
+/// Returns the time of the latest freeze, searching backwards from the end of the audit log.
 fn frozen_since(chain: &Segments) -> Option<Timestamp> {
     let mut end = chain.len();
     for _ in 0..FREEZE_PAGES {

@@ -1,4 +1,4 @@
-//! The node's own metrics: what it costs, what it decided, how its ledger does.
+//! The node's own metrics: resource usage, collection, decisions and the ledger.
 
 use crate::service::NodeState;
 use hale_api::metrics::{Family, Kind, of_samples};
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 const ASK: Duration = Duration::from_secs(2);
 
-/// All families but those of the API itself.
+/// Returns all metric families except those of the API server.
 pub(crate) async fn families(n: &NodeState) -> Vec<Family> {
     let round = n.memory.last_round();
     let samples: Vec<_> = round
@@ -21,7 +21,7 @@ pub(crate) async fn families(n: &NodeState) -> Vec<Family> {
         Family::new(
             Kind::Gauge,
             "hale_build_info",
-            "The binary's version; always 1.",
+            "The Hale version, as a label. Always 1.",
         )
         .point([("version", env!("CARGO_PKG_VERSION"))], 1.0),
     );
@@ -32,13 +32,13 @@ pub(crate) async fn families(n: &NodeState) -> Vec<Family> {
     ));
     out.push(c(
         "hale_samples_total",
-        "Samples taken since the node started.",
+        "Samples collected since the node started.",
         round.taken as f64,
     ));
     own_cost(&mut out);
     out.push(g(
         "hale_state_bytes",
-        "Bytes of the host's own state on disk.",
+        "Size of the local store on disk, in bytes.",
         (n.store_bytes)() as f64,
     ));
     telemetry(n, &mut out).await;
@@ -48,10 +48,10 @@ pub(crate) async fn families(n: &NodeState) -> Vec<Family> {
     out
 }
 
-/// From /proc/self: the same numbers that `top` shows.
+/// Adds the process's CPU time and resident memory, as `top` shows them.
 fn own_cost(out: &mut Vec<Family>) {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // The fields after the command, which may hold spaces: proc_pid_stat(5).
+    // Skip past the command name, which may contain spaces. See proc_pid_stat(5).
     let fields: Vec<&str> = stat
         .rsplit(')')
         .next()
@@ -68,12 +68,12 @@ fn own_cost(out: &mut Vec<Family>) {
     let page = rustix::param::page_size() as f64;
     out.push(Family::counter(
         "process_cpu_seconds_total",
-        "CPU time the node has used.",
+        "Total user and system CPU time, in seconds.",
         (number(11) + number(12)) / ticks,
     ));
     out.push(Family::gauge(
         "process_resident_memory_bytes",
-        "Memory the node holds.",
+        "Resident memory size, in bytes.",
         number(21) * page,
     ));
 }
@@ -90,18 +90,18 @@ async fn telemetry(n: &NodeState, out: &mut Vec<Family>) {
     let c = Family::counter;
     out.push(c(
         "hale_rounds_total",
-        "Rounds of the sensors that were begun.",
+        "Collection cycles started.",
         stats.rounds as f64,
     ));
     out.push(c(
         "hale_rounds_skipped_total",
-        "Rounds left out because the one before was still going.",
+        "Collection cycles skipped because the previous one was still running.",
         stats.skipped_rounds as f64,
     ));
     let mut dropped = Family::new(
         Kind::Counter,
         "hale_dropped_total",
-        "What limits dropped, by reason.",
+        "Items dropped because of a limit, by reason.",
     );
     for (reason, count) in stats.drops.by_reason() {
         dropped = dropped.point([("reason", reason)], *count as f64);
@@ -123,7 +123,7 @@ async fn judgement(n: &NodeState, out: &mut Vec<Family>) {
         ));
         out.push(Family::counter(
             "hale_series_evicted_total",
-            "Series that gave way to others.",
+            "Series evicted to stay within the limit.",
             counts.evicted as f64,
         ));
     }
@@ -138,7 +138,7 @@ async fn judgement(n: &NodeState, out: &mut Vec<Family>) {
             .filter(|i| i.state == hale_model::IncidentState::Open);
         out.push(Family::gauge(
             "hale_incidents_open",
-            "Incidents whose signals are not normal.",
+            "Open incidents.",
             open.count() as f64,
         ));
     }
@@ -150,14 +150,14 @@ async fn judgement(n: &NodeState, out: &mut Vec<Family>) {
     {
         out.push(Family::gauge(
             "hale_playbooks_indexed",
-            "Playbooks that incidents are matched with; 0 while they are read after a start.",
+            "Playbooks indexed for matching; 0 while the index is built at start-up.",
             indexed.unwrap_or_default() as f64,
         ));
     }
     let mut runs = Family::new(
         Kind::Counter,
         "hale_executions_total",
-        "Closed runs by playbook and outcome, and incidents that ended without the one chosen.",
+        "Finished runs, and incidents that ended without the chosen playbook, by outcome.",
     );
     n.consensus.read_stale(|l| {
         for (playbook, service, h) in l.histories() {
@@ -193,63 +193,63 @@ fn ledger(n: &NodeState, out: &mut Vec<Family>) {
     let frozen = n.consensus.read_stale(|l| l.frozen().is_some());
     out.push(g(
         "hale_frozen",
-        "1 if execution is frozen.",
+        "1 if remediation is frozen.",
         f64::from(u8::from(frozen)),
     ));
-    out.push(g("hale_raft_term", "Raft's term.", m.term as f64));
+    out.push(g("hale_raft_term", "The current Raft term.", m.term as f64));
     out.push(g(
         "hale_raft_leader",
-        "1 if this node leads.",
+        "1 if this node is the Raft leader.",
         f64::from(u8::from(m.leads)),
     ));
     out.push(g(
         "hale_raft_applied_index",
-        "The last log entry applied.",
+        "Index of the last applied Raft log entry.",
         m.applied as f64,
     ));
     out.push(g(
         "hale_raft_last_log_index",
-        "The last log entry written.",
+        "Index of the last written Raft log entry.",
         m.last_log as f64,
     ));
     out.push(g(
         "hale_ledger_waiting",
-        "Commands that wait to be written.",
+        "Commands waiting to be written to the Raft log.",
         m.waiting as f64,
     ));
     out.push(c(
         "hale_ledger_commands_total",
-        "Commands written since the start.",
+        "Commands written to the Raft log since the node started.",
         m.commands as f64,
     ));
     out.push(c(
         "hale_ledger_packs_total",
-        "Log entries they were packed into.",
+        "Raft proposal batches written since the node started.",
         m.packs as f64,
     ));
     out.push(c(
         "hale_ledger_syncs_total",
-        "Waits for the log's disk.",
+        "Disk syncs of the Raft log.",
         m.log_syncs.count as f64,
     ));
     out.push(c(
         "hale_ledger_sync_seconds_total",
-        "Time spent waiting for the log's disk.",
+        "Time spent syncing the Raft log, in seconds.",
         m.log_syncs.total_us as f64 / 1e6,
     ));
     out.push(g(
         "hale_ledger_sync_p99_seconds",
-        "The 99th percentile of waits for the log's disk.",
+        "99th percentile of the Raft log's sync duration, in seconds.",
         m.log_syncs.p99_us as f64 / 1e6,
     ));
     out.push(g(
         "hale_leases_open",
-        "Grants that are not closed.",
+        "Leases granted and not yet closed.",
         m.open_grants as f64,
     ));
     out.push(g(
         "hale_chain_entries",
-        "Entries of the audit chain, as far as this node knows.",
+        "Entries in the audit log, as known to this node.",
         m.entries as f64,
     ));
 }

@@ -1,4 +1,4 @@
-//! Root-cause notes: which there are, and closing one.
+//! Lists and closes root-cause notes.
 
 use super::{NodeState, now};
 use hale_api::{CloseNoteRequest, Consistency, Problem};
@@ -14,7 +14,8 @@ impl NodeState {
         Ok(notes)
     }
 
-    /// Of two who close one note the first is on the chain; both are answered with what he said.
+    /// Closes a note. If two operators close it concurrently, the first is recorded and both
+    /// receive that result.
     pub(crate) async fn close_note(
         &self,
         id: IncidentId,

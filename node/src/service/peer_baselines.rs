@@ -1,5 +1,5 @@
-//! Hosts of one role know what is normal for each other: a new one asks some of them for what they
-//! know of the series that are new here, and holds it against its own samples before it trusts it.
+//! Seeds the baselines of new series from peers with the same role. The baseline actor checks them
+//! against this host's own samples before it uses them.
 
 use crate::cluster::remote::Request;
 use crate::pipeline::ASK;
@@ -14,18 +14,18 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// The tag by which hosts are sisters.
+/// The tag that identifies peers with the same role.
 const ROLE: &str = "role";
-/// How often new series are looked for.
+/// Interval between checks for new series.
 const LOOK: Duration = Duration::from_secs(30);
 
-/// Asks as long as the node runs.
+/// Fetches baselines for new series for as long as the node runs.
 pub(crate) async fn learn(node: Weak<NodeState>) {
     loop {
         tokio::time::sleep(LOOK).await;
         let Some(node) = node.upgrade() else { return };
         if let Err(problem) = ask(&node).await {
-            tracing::debug!(%problem, "sisters could not be asked for what they know");
+            tracing::debug!(%problem, "failed to request baselines from peers");
         }
     }
 }
@@ -48,7 +48,7 @@ async fn ask(node: &Arc<NodeState>) -> Result<(), Problem> {
             let told: States = match node.live(*sister, Request::post(path, &request)?).await {
                 Ok(told) => told,
                 Err(problem) => {
-                    tracing::debug!(%host, %problem, "a sister does not tell what it knows");
+                    tracing::debug!(%host, %problem, "failed to fetch baselines from a peer");
                     break;
                 }
             };
@@ -74,13 +74,13 @@ async fn ask(node: &Arc<NodeState>) -> Result<(), Problem> {
     tracing::info!(
         series = tried,
         sisters = names.join(", "),
-        "what hosts of the same role know is tried on this host's own samples"
+        "validating baselines from peers with the same role against this host's samples"
     );
     Ok(())
 }
 
-/// Others of this host's role that are alive: those that come after it by name, and then the first
-/// again, so that not all hosts ask the same few.
+/// Returns live peers with this host's role. Starts after this host in name order and wraps around,
+/// to spread the load.
 async fn sisters(node: &NodeState) -> Result<Vec<(HostName, NodeId)>, Problem> {
     if node.cluster.is_none() {
         return Ok(vec![]);
@@ -100,7 +100,7 @@ async fn sisters(node: &NodeState) -> Result<Vec<(HostName, NodeId)>, Problem> {
     Ok(found.map(|m| (m.host.clone(), m.node)).collect())
 }
 
-/// What this host knows, for a sister that asks.
+/// Returns this host's baselines for a peer.
 pub(crate) async fn states(node: &NodeState, request: StatesRequest) -> Result<States, Problem> {
     let of = request.series.iter().filter_map(|s| SeriesKey::parse(s));
     let of: Vec<SeriesKey> = of.take(MAX_STATES).collect();
@@ -116,7 +116,7 @@ pub(crate) async fn states(node: &NodeState, request: StatesRequest) -> Result<S
     })
 }
 
-/// Hexadecimal, two digits a byte.
+/// Encodes bytes as hexadecimal.
 fn text_of(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect()
 }

@@ -1,4 +1,4 @@
-//! The playbooks as operators see them: with their proof, their levels and their history.
+//! The API's view of playbooks, with their proof, autonomy levels and history.
 
 use super::NodeState;
 use crate::library::Known;

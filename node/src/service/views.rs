@@ -1,4 +1,4 @@
-//! The actors' nouns in the shape in which operators see them.
+//! Converts the actors' types to API responses.
 
 use crate::pipeline::ASK;
 use crate::pipeline::cache::reading_of;
@@ -9,7 +9,7 @@ use hale_executor::journal::Phase;
 use hale_model::HostName;
 use hale_model::ledger::Scope;
 
-/// One series with its last readings; none before its first reading.
+/// Returns a series with its recent readings, or `None` before its first reading.
 pub(crate) fn series_of(host: HostName, detail: &SeriesDetail) -> Option<hale_api::SeriesView> {
     let explanation = detail.explanation.as_ref()?;
     let point = |p: &hale_baseline::Point| PointView {
@@ -44,7 +44,7 @@ pub(crate) fn series_of(host: HostName, detail: &SeriesDetail) -> Option<hale_ap
     })
 }
 
-/// What runs now, as operators see it.
+/// Returns the running executions.
 pub(crate) async fn executions(n: &NodeState) -> Option<Vec<ExecutionView>> {
     let running = n
         .slots

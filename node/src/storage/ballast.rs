@@ -1,5 +1,5 @@
-//! Room that the node gives up when its disk is full. Whoever mends a full disk has to take a lease and
-//! write down what he does first, on the disk that is full.
+//! Reserved disk space that the node releases when its disk is full. A run that frees space must
+//! first take a lease and write its journal, and both need space on that same disk.
 
 use rustix::fs::{FallocateFlags, StatVfs, fallocate, statvfs};
 use std::fs::File;
@@ -8,26 +8,28 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
-/// Two, since whoever fills the disk may still be at work when the first is given up, and takes that too.
+/// There are 2 files because the process that fills the disk may still be writing when the first is
+/// released, and use up that space too.
 const NAMES: [&str; 2] = ["ballast", "ballast.last"];
-/// Of each: half more than what the ledger keeps free.
+/// Size of each file: 1.5 times the space that the ledger keeps free.
 const BYTES: u64 = 48 << 20;
-/// With less than this the ledger soon takes no writes.
+/// With less free space than this, the ledger soon rejects writes.
 const LOW: u64 = 40 << 20;
-/// A disk with less to spare has none: it would be taken from those whom it serves.
+/// Ballast is created only above this much free space, so that it does not starve the host's
+/// services.
 const PLENTY: u64 = 256 << 20;
-/// Between two looks.
+/// Interval between checks of the free space.
 const LOOK: Duration = Duration::from_millis(250);
-/// The same, where none can be made.
+/// Delay before the next check when the ballast cannot be created.
 const REST: Duration = Duration::from_secs(60);
-/// So long after the first was given up the second is.
+/// Minimum delay between releasing the first file and the second.
 const APART: Duration = Duration::from_secs(2);
 
-/// Keeps the ballast of a data directory, until it is dropped.
+/// Maintains the ballast of a data directory until it is dropped.
 pub(crate) struct Ballast(JoinHandle<()>);
 
 impl Ballast {
-    /// Makes it, where there is room.
+    /// Creates the ballast if there is enough space, and starts monitoring the disk.
     pub(crate) fn keep(dir: &Path) -> Self {
         let dir = dir.to_owned();
         let mut last = look(&dir, Seen::default());
@@ -46,16 +48,16 @@ impl Drop for Ballast {
     }
 }
 
-/// What the last look found.
+/// The result of the last check.
 #[derive(Debug, Clone, Copy, Default)]
 struct Seen {
-    /// What was free, in MiB; none if no ballast can be had.
+    /// Free space in MiB; `None` if the ballast is unavailable.
     free: Option<u64>,
-    /// When some was given up.
+    /// When a file was last released.
     gave_up: Option<Instant>,
 }
 
-/// Gives some up or makes it anew, as the disk stands.
+/// Releases or creates one ballast file, depending on the free space.
 fn look(dir: &Path, before: Seen) -> Seen {
     let nothing = Seen::default();
     let Ok(disk) = statvfs(dir) else {
@@ -70,8 +72,8 @@ fn look(dir: &Path, before: Seen) -> Seen {
     if is_needed(free, before) {
         if let Some(path) = kept.find(|path| path.exists()) {
             match std::fs::remove_file(&path) {
-                Ok(()) => tracing::warn!("the disk is full; gave up room that was kept for that"),
-                Err(error) => tracing::error!(%error, "the room kept for a full disk can't be had"),
+                Ok(()) => tracing::warn!("the disk is full; released reserved space"),
+                Err(error) => tracing::error!(%error, "failed to release reserved disk space"),
             }
             seen.gave_up = Some(Instant::now());
         }
@@ -79,14 +81,15 @@ fn look(dir: &Path, before: Seen) -> Seen {
         && let Some(path) = kept.find(|path| !path.exists())
         && let Err(error) = make(&path)
     {
-        tracing::debug!(%error, "no room can be kept for when the disk is full");
+        tracing::debug!(%error, "failed to reserve disk space");
         std::fs::remove_file(&path).ok();
         return nothing;
     }
     seen
 }
 
-/// Whoever fills the disk would take this too: it is given up once he has come to the end.
+/// Returns whether to release a file. Waits until the free space has stopped changing, because an
+/// active writer would use up the released space too.
 fn is_needed(free: u64, before: Seen) -> bool {
     let is_apart = before.gave_up.is_none_or(|at| at.elapsed() >= APART);
     free < LOW && is_apart && before.free.is_none_or(|b| b == free >> 20)
@@ -128,12 +131,12 @@ mod tests {
             is_needed(0, Seen::default()),
             "the node starts on a full disk"
         );
-        assert!(!is_needed(0, after(7)), "somebody is filling it");
+        assert!(!is_needed(0, after(7)), "the disk is still filling");
         assert!(!is_needed(LOW, after(LOW >> 20)));
         let just_now = Seen {
             gave_up: Some(Instant::now()),
             ..after(0)
         };
-        assert!(!is_needed(0, just_now), "he may still be at work");
+        assert!(!is_needed(0, just_now), "the writer may still be active");
     }
 }

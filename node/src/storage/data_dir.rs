@@ -1,5 +1,5 @@
-//! Who this node is, kept in its data directory: the Ed25519 key, the API's token, and the lock
-//! that keeps a second node out. Wipe the directory and it is a new node.
+//! The data directory and the node's identity in it: the Ed25519 key, the API token and the lock
+//! that excludes a second node. Deleting the directory creates a new node.
 
 use hale_model::Keypair;
 use hale_model::crypto::CryptoError;
@@ -10,37 +10,31 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// A node that was killed while it was starting a command leaves the lock to that process for the
-/// moment between its fork and its exec; on a busy host that is no short one.
+/// How long to wait for the lock. If a node is killed while spawning a command, the child holds the
+/// lock between fork and exec, which can take a while on a busy host.
 const LOCK_PATIENCE: Duration = Duration::from_secs(1);
 
 /// An empty file that every data directory has, except one that 0.5.0 wrote.
 const SAFE_BY_DEFAULT: &str = "safe-by-default";
 
-/// Why the data directory can't be used.
+/// An error in using the data directory.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum IdentityError {
-    /// A file or the directory itself.
-    #[error("{path} can't be used; give a directory of your own with --data-dir")]
+    #[error("cannot access {path}; choose a directory that you own with --data-dir")]
     Io {
-        /// Which.
         path: PathBuf,
-        /// Why.
         #[source]
         source: io::Error,
     },
-    /// Another node runs in it.
     #[error(
-        "another node runs in {0}; `hale status` asks it, a second one needs its own --data-dir"
+        "another node is running in {0}; check it with `hale status`, or choose another --data-dir"
     )]
     InUse(PathBuf),
-    /// The key file is no key.
     #[error(
-        "{0} is not a node's key; restore it from a backup, or move it away to become a new node"
+        "{0} is not a valid node key; restore it from a backup, or move it away to create a new node"
     )]
     BadKey(PathBuf),
-    /// No randomness.
-    #[error("no key could be made")]
+    #[error("cannot generate a key")]
     Key(#[source] CryptoError),
 }
 
@@ -51,7 +45,7 @@ pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> IdentityError + '_ {
     }
 }
 
-/// A node's data directory, locked.
+/// A data directory that this process has locked.
 pub(crate) struct DataDir {
     path: PathBuf,
     /// Held while the node runs.
@@ -59,14 +53,14 @@ pub(crate) struct DataDir {
 }
 
 impl DataDir {
-    /// Opens it for this process alone, or makes it.
+    /// Opens and locks the directory, creating it if needed.
     pub(crate) fn open(path: &Path) -> Result<Self, IdentityError> {
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(path)
             .map_err(at(path))?;
-        // Incidents and log lines are nobody else's business, also in a directory that was there.
+        // Incidents and log lines are private, so an existing directory is restricted too.
         fs::set_permissions(path, fs::Permissions::from_mode(0o700)).map_err(at(path))?;
         let lock_path = path.join("lock");
         let lock = OpenOptions::new()
@@ -111,12 +105,12 @@ impl DataDir {
         }
     }
 
-    /// A path in it.
+    /// Returns the path of a file in the directory.
     pub(crate) fn join(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
-    /// The node's key; made at the first start.
+    /// Returns the node's key, generating it on the first start.
     pub(crate) fn key(&self) -> Result<Keypair, IdentityError> {
         let path = self.join("node.key");
         match fs::read(&path) {
@@ -132,7 +126,7 @@ impl DataDir {
         }
     }
 
-    /// The API's bearer token; made at the first start.
+    /// Returns the API's bearer token, generating it on the first start.
     pub(crate) fn token(&self) -> Result<String, IdentityError> {
         let path = self.join("api.token");
         match fs::read_to_string(&path) {
@@ -140,7 +134,7 @@ impl DataDir {
             Ok(_) => Err(IdentityError::Io {
                 path,
                 source: io::Error::other(
-                    "the token is shorter than 32 characters; delete the file for a new one",
+                    "the token is shorter than 32 characters; delete the file to generate a new one",
                 ),
             }),
             Err(e) if e.kind() == io::ErrorKind::NotFound => {
@@ -154,35 +148,34 @@ impl DataDir {
         }
     }
 
-    /// Tells the CLI where the node answers.
+    /// Writes the API's address and token for the CLI.
     pub(crate) fn announce(&self, addr: SocketAddr, token: &str) -> Result<(), IdentityError> {
         let known = serde_json::json!({"addr": addr, "token": token});
         write_private(&self.join("api.json"), known.to_string().as_bytes())
     }
 
-    /// The directory itself.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The cluster's number, the same in all its frames; none if the node belongs to no cluster.
+    /// Returns the cluster ID, which every frame carries, or `None` if the node has no cluster.
     pub(crate) fn cluster(&self) -> Result<Option<u64>, IdentityError> {
         let path = self.join("cluster.id");
         match fs::read_to_string(&path) {
             Ok(text) => u64::from_str_radix(text.trim(), 16)
                 .map(Some)
-                .map_err(|e| at(&path)(io::Error::other(format!("it is no cluster id: {e}")))),
+                .map_err(|e| at(&path)(io::Error::other(format!("invalid cluster ID: {e}")))),
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(e) => Err(at(&path)(e)),
         }
     }
 
-    /// Settles which cluster the node belongs to.
+    /// Stores the ID of the node's cluster.
     pub(crate) fn set_cluster(&self, id: u64) -> Result<(), IdentityError> {
         write_private(&self.join("cluster.id"), format!("{id:016x}\n").as_bytes())
     }
 
-    /// The number of the cluster that this node founds; made if there is none yet.
+    /// Returns the cluster ID, generating one if there is none.
     pub(crate) fn found_cluster(&self) -> Result<u64, IdentityError> {
         if let Some(id) = self.cluster()? {
             return Ok(id);
@@ -194,19 +187,20 @@ impl DataDir {
         Ok(id)
     }
 
-    /// Notes that the node has left its cluster. Its own ledger may not say so: the others shut it out
-    /// as soon as they know.
+    /// Records that the node has left its cluster. Its copy of the ledger may not show that,
+    /// because the other nodes disconnect it as soon as they apply the removal.
     pub(crate) fn note_that_it_left(&self) -> Result<(), IdentityError> {
         write_private(&self.join("left"), b"")
     }
 
-    /// Whether the node has left its cluster.
+    /// Returns whether the node has left its cluster.
     pub(crate) fn has_left(&self) -> bool {
         self.join("left").exists()
     }
 
-    /// The number of this life of the node: later than all before, whatever the clock says. Only one
-    /// that nobody believed is not gone on from, since nobody would believe the next.
+    /// Returns the gossip generation for this start, which exceeds all earlier ones even if the
+    /// clock was set back. A stored value so far in the future that peers reject it is ignored,
+    /// since they would reject its successor too.
     pub(crate) fn next_life(&self, now_ms: u64) -> Result<u64, IdentityError> {
         let path = self.join("life");
         let last = fs::read_to_string(&path).ok();
@@ -219,12 +213,12 @@ impl DataDir {
     }
 }
 
-/// Randomness of the system's.
+/// Fills `bytes` from the system's random number generator.
 pub(crate) fn fill_random(bytes: &mut [u8]) -> Result<(), IdentityError> {
     getrandom::fill(bytes).map_err(|e| IdentityError::Key(CryptoError::NoEntropy(e.to_string())))
 }
 
-/// Writes a file that only its owner reads, whole or not at all.
+/// Atomically writes a file that only its owner can read.
 pub(crate) fn write_private(path: &Path, bytes: &[u8]) -> Result<(), IdentityError> {
     let new = path.with_extension("new");
     let mut file = OpenOptions::new()
@@ -244,8 +238,8 @@ pub(crate) fn write_private(path: &Path, bytes: &[u8]) -> Result<(), IdentityErr
         .map_err(at(parent))
 }
 
-/// Where a node keeps its state unless told otherwise: `/var/lib/hale` for root, a directory of
-/// the user's own else.
+/// Returns the default data directory: `/var/lib/hale` for root, otherwise one under the user's
+/// data directory.
 pub(crate) fn default_data_dir() -> PathBuf {
     if rustix::process::geteuid().is_root() {
         return PathBuf::from("/var/lib/hale");
@@ -283,7 +277,11 @@ mod tests {
         assert!(data.has_left());
         assert!(data.next_life(3).unwrap() > life);
         fs::write(path.join("life"), format!("{}\n", u64::MAX)).unwrap();
-        assert_eq!(data.next_life(9).unwrap(), 9, "nobody believed it");
+        assert_eq!(
+            data.next_life(9).unwrap(),
+            9,
+            "peers would reject the stored value"
+        );
         let mode =
             std::os::unix::fs::MetadataExt::mode(&fs::metadata(path.join("node.key")).unwrap());
         assert_eq!(mode & 0o777, 0o600);

@@ -1,13 +1,9 @@
-//! The host's own state on disk, and the one home of sled for it: baselines, incidents, the
-//! execution journal, the outbox of records. Each value carries a checksum; what is
-//! written durably is on the platter before the call returns.
+//! The local store: baselines, incidents, the execution journal and the outbox of audit records.
+//! Every value has a checksum, and every write is on disk before the call returns.
 //!
-//! sled takes damage for what a crash left, and goes on with less or nothing. So each part counts
-//! its writes and rows, and a file beside sled witnesses the count: what is gone is noticed.
-//!
-//! After an error of the disk sled takes nothing more, and what the kernel shows of a sync that
-//! failed may not be on the platter. So the store is closed then, its files are written anew, and it
-//! is opened again by the next write.
+//! After an I/O error sled rejects all writes, and after a failed sync the page cache may hold data
+//! that is not on disk. The store is then closed, and the next write rewrites its files and reopens
+//! it.
 
 use hale_model::Digest;
 use std::collections::BTreeMap;
@@ -17,19 +13,19 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-/// How long another may take to let go of the files.
+/// How long to wait for the previous owner to release the file lock.
 const LET_GO: Duration = Duration::from_secs(3);
 
-/// A part of the host's state.
+/// A partition of the local store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// Baselines, one value for some series each.
+    /// Baselines; each value holds several series.
     Baselines,
-    /// Open and remembered incidents.
+    /// Open and past incidents.
     Incidents,
-    /// What an execution is about to do.
+    /// The write-ahead journal of executions.
     Journal,
-    /// Records that the ledger has not acknowledged yet.
+    /// Audit records that the ledger has not acknowledged yet.
     Outbox,
 }
 
@@ -51,47 +47,30 @@ impl Part {
     }
 }
 
-/// Why the host's state can't be read or written.
+/// An error in reading or writing the local store.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StoreError {
-    /// The directory can't be used.
     #[error(
-        "the state in {path} can't be opened; check the directory's owner and the disk's free space"
+        "cannot open the local store in {path}; check the directory's owner and the free disk space"
     )]
     Open {
-        /// Where.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
-    /// What is there is damaged.
     #[error(
-        "the state in {path} is damaged ({what}); move it away with `mv {path} {path}.damaged` and \
-         start again: the node learns its baselines anew, the ledger is not touched"
+        "the local store in {path} is damaged ({what}); run `mv {path} {path}.damaged` and \
+         restart the node: it relearns its baselines, and the ledger is not affected"
     )]
-    Damaged {
-        /// Where.
-        path: PathBuf,
-        /// What was found.
-        what: String,
-    },
-    /// A newer binary wrote it.
+    Damaged { path: PathBuf, what: String },
     #[error(
-        "the state in {path} has format {found}, this binary knows {FORMAT}; use the newer binary"
+        "cannot open the local store in {path}: its format is `{found}`, but this binary \
+         supports `{FORMAT}`; use a newer binary"
     )]
-    Newer {
-        /// Where.
-        path: PathBuf,
-        /// The format found.
-        found: String,
-    },
-    /// A write failed.
-    #[error("the state in {path} can't be written; is the disk full?")]
+    Newer { path: PathBuf, found: String },
+    #[error("cannot write to the local store in {path}; check the free disk space")]
     Write {
-        /// Where.
         path: PathBuf,
-        /// Why.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
@@ -102,12 +81,12 @@ pub(crate) type Row = (Vec<u8>, Vec<u8>);
 
 const FORMAT: &str = "hale host state 1";
 const CHECKSUM_BYTES: usize = 8;
-/// The row that holds a part's count. Other keys are texts.
+/// The key of a partition's counters. It cannot collide with other keys, which are text.
 const COUNT_KEY: &[u8] = b"\0count";
-/// A part's place in the witness: the number of its last write, and a checksum.
+/// Size of a partition's slot in the witness file: its write count and a checksum.
 const WITNESS_BYTES: usize = 16;
 
-/// How often a part was written, and how many rows it has.
+/// The number of writes to a partition and its number of rows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Count {
     writes: u64,
@@ -129,19 +108,19 @@ impl Count {
     }
 }
 
-/// The host's state. Cloning shares it.
+/// A handle to the local store. Clones share the store.
 #[derive(Clone)]
 pub(crate) struct HostStore {
     path: Arc<Path>,
-    /// Nothing after an error of the disk, until it can be opened again.
+    /// `None` after an I/O error, until the store is reopened.
     opened: Arc<RwLock<Option<Opened>>>,
 }
 
-/// With less room than this, in bytes, a store that could not be written is not opened again.
+/// After a failed write, the store is reopened only if this many bytes are free.
 const ROOM: u64 = 4 << 20;
 
 impl HostStore {
-    /// Opens the state in `path`, or founds it.
+    /// Opens the store in `path`, creating it if needed.
     pub(crate) fn open(path: &Path) -> Result<Self, StoreError> {
         let opened = Opened::open(path)?;
         Ok(Self {
@@ -150,7 +129,7 @@ impl HostStore {
         })
     }
 
-    /// Puts and removes (`None`) in one step; on the platter when it returns.
+    /// Atomically inserts and removes (`None`) rows. They are on disk when this returns.
     pub(crate) fn write(
         &self,
         part: Part,
@@ -161,24 +140,24 @@ impl HostStore {
         match tried {
             Some(Err(StoreError::Write { source, .. })) if self.has_room() => {
                 tracing::error!(path = %self.path.display(), why = %source,
-                    "the host's state could not be written: it is closed and opened again");
+                    "failed to write to the local store; reopening it");
             }
             Some(tried) => return tried,
             None => {}
         }
         self.open_again()?;
         let again = self.with(|opened| opened.write(part, &changes));
-        // Somebody else closed it again meanwhile.
+        // `None` means that another thread has closed the store again.
         again.unwrap_or_else(|| Err(self.closed()))
     }
 
-    /// All of a part, by key.
+    /// Returns all rows of a partition in key order.
     pub(crate) fn scan(&self, part: Part) -> Result<Vec<Row>, StoreError> {
         self.with(|opened| opened.scan(part))
             .unwrap_or_else(|| Err(self.closed()))
     }
 
-    /// Bytes on disk.
+    /// Returns the size on disk in bytes.
     pub(crate) fn size(&self) -> u64 {
         self.with(|opened| opened.db.size_on_disk().unwrap_or(0))
             .unwrap_or(0)
@@ -189,10 +168,10 @@ impl HostStore {
         opened.as_ref().map(f)
     }
 
-    /// Closes it if it is open, and opens what the disk has.
+    /// Closes the store if it is open, then reopens it from disk.
     fn open_again(&self) -> Result<(), StoreError> {
         let mut opened = self.opened.write().unwrap_or_else(PoisonError::into_inner);
-        // sled may assert that what it can't write any more was written.
+        // On drop, sled may assert that its pending writes succeeded.
         let old = std::panic::AssertUnwindSafe(opened.take());
         let _ = std::panic::catch_unwind(|| drop(old));
         write_again(&self.path).map_err(|source| StoreError::Open {
@@ -200,14 +179,14 @@ impl HostStore {
             source,
         })?;
         *opened = Some(Opened::open(&self.path)?);
-        tracing::info!(path = %self.path.display(), "the host's state is open again");
+        tracing::info!(path = %self.path.display(), "reopened the local store");
         Ok(())
     }
 
     fn closed(&self) -> StoreError {
         StoreError::Write {
             path: self.path.to_path_buf(),
-            source: "it is closed after an error of the disk, until a write opens it again".into(),
+            source: "the store is closed after an I/O error; the next write reopens it".into(),
         }
     }
 
@@ -217,7 +196,7 @@ impl HostStore {
     }
 }
 
-/// Puts the format's name into a new store, in one step and on the platter.
+/// Writes the format marker of a new store, atomically and durably.
 fn mark(dir: &Path, marker: &Path) -> std::io::Result<()> {
     let new = dir.with_extension("new");
     fs::write(&new, FORMAT)?;
@@ -226,8 +205,8 @@ fn mark(dir: &Path, marker: &Path) -> std::io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// Writes every file of a directory to a new one and syncs it. After a sync that failed, the kernel
-/// may show bytes that are not on the disk and never write them: their pages are marked clean.
+/// Replaces every file of a directory with a synced copy. After a failed sync the kernel marks the
+/// pages clean, so it may return bytes that it will never write to disk.
 fn write_again(dir: &Path) -> std::io::Result<()> {
     let new = dir.with_extension("new");
     for file in fs::read_dir(dir)? {
@@ -241,8 +220,7 @@ fn write_again(dir: &Path) -> std::io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// Opens sled's files. Whoever had them open may take a moment to let go of the lock: a process that
-/// is ending, or sled's own threads.
+/// Opens sled, waiting for an exiting process or for sled's own threads to release the lock.
 fn open_sled(path: &Path) -> Result<sled::Db, sled::Error> {
     let begun = Instant::now();
     loop {
@@ -263,7 +241,7 @@ fn open_sled(path: &Path) -> Result<sled::Db, sled::Error> {
     }
 }
 
-/// What is put under each key, or that it is removed.
+/// The new value of each key; `None` removes the key.
 type Changes = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 struct Opened {
@@ -288,7 +266,7 @@ impl Opened {
         let marker = path.join("FORMAT");
         match fs::read_to_string(&marker) {
             Ok(text) if text.trim() == FORMAT => {}
-            // The power failed while it was founded.
+            // An empty marker is left by a power loss during creation.
             Ok(text) if text.is_empty() => mark(path, &marker).map_err(io)?,
             Ok(text) => {
                 let found = text.trim().chars().take(40).collect();
@@ -302,7 +280,7 @@ impl Opened {
             }
             Err(e) => return Err(io(e)),
         }
-        // sled asserts on some kinds of damage; an assertion is an answer too, not a crash.
+        // sled panics on some kinds of corruption. Report that as damage instead of crashing.
         let opened = std::panic::catch_unwind(|| {
             let db = open_sled(path)?;
             let trees = Part::ALL
@@ -315,7 +293,7 @@ impl Opened {
             Ok(Ok(parts)) => parts,
             Ok(Err(sled::Error::Io(e))) => return Err(io(e)),
             Ok(Err(e)) => return Err(damaged(e.to_string())),
-            Err(_) => return Err(damaged("its pages do not fit together".into())),
+            Err(_) => return Err(damaged("its pages are inconsistent".into())),
         };
         let witness = File::options()
             .create(true)
@@ -338,13 +316,13 @@ impl Opened {
     }
 
     fn count(&self, part: Part) -> MutexGuard<'_, Count> {
-        // Set in one step: what a panicking thread left is whole.
+        // The value is replaced in one assignment, so it is valid even after a panic.
         self.counts[part as usize]
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads a part whole, and holds it against its count and the count against its witness.
+    /// Checks a partition's rows against its counters, and the counters against the witness file.
     fn checked(&self, part: Part) -> Result<Count, StoreError> {
         let name = part.name();
         let damaged = |what: String| StoreError::Damaged {
@@ -355,26 +333,26 @@ impl Opened {
         let count = match self.tree(part).get(COUNT_KEY) {
             Ok(None) => Count::default(),
             Ok(Some(bytes)) => Count::read(&self.unsealed(part, &bytes)?)
-                .ok_or_else(|| damaged(format!("the count of `{name}` is none")))?,
+                .ok_or_else(|| damaged(format!("the counters of `{name}` are malformed")))?,
             Err(e) => return Err(damaged(e.to_string())),
         };
         if rows != count.rows {
             let counted = count.rows;
             return Err(damaged(format!(
-                "`{name}` has {rows} rows where {counted} were counted"
+                "`{name}` has {rows} rows, expected {counted}"
             )));
         }
         let witnessed = self.witnessed(part)?;
         if count.writes < witnessed {
             let writes = count.writes;
             return Err(damaged(format!(
-                "`{name}` knows of {writes} writes, {witnessed} were done"
+                "`{name}` records {writes} writes, expected {witnessed}"
             )));
         }
         Ok(count)
     }
 
-    /// How many writes of a part the witness saw on the platter.
+    /// Returns the number of durable writes to a partition that the witness file records.
     fn witnessed(&self, part: Part) -> Result<u64, StoreError> {
         let mut seen = [0; WITNESS_BYTES];
         let at = (part as usize * WITNESS_BYTES) as u64;
@@ -392,7 +370,7 @@ impl Opened {
             }
             Ok(()) => Err(StoreError::Damaged {
                 path: self.path.clone(),
-                what: "the file `written` does not match its checksums".into(),
+                what: "checksum mismatch in the file `written`".into(),
             }),
         }
     }
@@ -426,11 +404,11 @@ impl Opened {
         tree.apply_batch(batch).map_err(|e| self.write_error(e))?;
         *held = count;
         tree.flush().map_err(|e| self.write_error(e))?;
-        // sled's flush only asks for write-back (sync_file_range); this waits for the platter.
+        // sled's flush only starts write-back (sync_file_range); this waits for the disk.
         File::open(self.path.join("db"))
             .and_then(|f| f.sync_data())
             .map_err(|e| self.write_error(e))?;
-        // Never before what it witnesses; that it may reach the platter later only makes it blind.
+        // The witness must never be ahead of the data. If it lags, it can only miss a loss.
         let seen = count.writes.to_be_bytes();
         let mut witness = seen.to_vec();
         witness.extend_from_slice(&Digest::of(&seen).as_bytes()[..CHECKSUM_BYTES]);
@@ -459,7 +437,7 @@ impl Opened {
     fn unsealed(&self, part: Part, bytes: &[u8]) -> Result<Vec<u8>, StoreError> {
         let damaged = || StoreError::Damaged {
             path: self.path.clone(),
-            what: format!("a value in `{}` does not match its checksum", part.name()),
+            what: format!("checksum mismatch in a value of `{}`", part.name()),
         };
         let (sum, value) = bytes.split_at_checked(CHECKSUM_BYTES).ok_or_else(damaged)?;
         let right = Digest::of(value).as_bytes()[..CHECKSUM_BYTES] == *sum;
@@ -525,7 +503,7 @@ mod tests {
             wrong[used[used.len() * part / 20]] ^= 0x5a;
             fs::write(path.join("db"), &wrong).unwrap();
             match HostStore::open(&path) {
-                // What was flipped belonged to a row that was written over.
+                // The flipped byte belonged to an overwritten row.
                 Ok(store) => assert_eq!(store.scan(Part::Journal).unwrap(), rows, "part {part}"),
                 Err(e) => {
                     assert!(e.to_string().contains("damaged"), "{e}");

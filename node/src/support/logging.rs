@@ -1,25 +1,24 @@
-//! Where log lines go: standard error, as text on a terminal and as JSON where that is asked for.
+//! Logging to standard error, as text or JSON.
 
 use std::io::IsTerminal;
 use tracing_subscriber::EnvFilter;
 
-/// How log lines look.
+/// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum LogFormat {
-    /// One readable line each.
+    /// One human-readable line per event.
     #[default]
     Text,
-    /// One JSON object each.
+    /// One JSON object per event.
     Json,
 }
 
-/// Starts logging at `level` (`HALE_LOG` overrides it, in `tracing`'s filter syntax). A second
-/// call changes nothing.
+/// Starts logging at `level`. `HALE_LOG` overrides it, in `tracing`'s filter syntax. Later calls
+/// have no effect.
 pub(crate) fn start(level: &str, format: LogFormat) {
-    // openraft tells of every vote and lost message, which are normal, and its failures are told
-    // by the ledger; ractor_cluster warns of every session
-    // that ends, and they all do.
+    // openraft logs every vote and lost message, which are normal; the ledger reports its failures.
+    // ractor_cluster warns whenever a session ends, which is normal too.
     let filter = EnvFilter::try_from_env("HALE_LOG").unwrap_or_else(|_| {
         EnvFilter::new(format!(
             "{level},openraft=off,sled=warn,raft_log=warn,ractor=warn,ractor_cluster=error"
@@ -35,6 +34,6 @@ pub(crate) fn start(level: &str, format: LogFormat) {
         LogFormat::Json => out.json().try_init(),
     };
     if started.is_err() {
-        tracing::debug!("logging was started before");
+        tracing::debug!("logging is already initialized");
     }
 }

@@ -1,19 +1,19 @@
-//! A backup: the ledger's state and the whole chain up to it, in one file that can be checked
-//! without a node.
+//! The backup format: the ledger state and the audit log up to that state, in one file that can be
+//! verified without a node.
 //!
 //! ```text
 //! "HALEBKUP" version(1)
 //! { kind(1) len(4, big-endian) payload(len) }*
 //!   1  the header, once, first: JSON, see [`Header`]
-//!   2  a piece of the ledger's state, as `Ledger::encode` writes it
-//!   3  an entry of the chain: its stored bytes, from the first to the state's tip
-//!   9  the end, once, last: sha256(32) signature(64)
+//!   2  a chunk of the ledger state, as `Ledger::encode` writes it
+//!   3  the stored bytes of an audit entry, from the first entry to the state's head
+//!   9  the end marker, once, last: sha256(32) signature(64)
 //! ```
 //!
-//! The digest is over every byte before the end's frame; the node that the header names signs it,
-//! under a prefix of its own. Its key is one of those that the chain enrols. So a changed, missing
-//! or added byte shows, and so does a state that is not what the chain leads to. The node's private
-//! key is not in it. Who reads or writes one never holds more than a frame and the state.
+//! The digest covers every byte before the end marker. The node named in the header signs it with a
+//! domain prefix, and the audit log must enrol that node's key. Verification therefore detects any
+//! changed, missing or added byte, and a state that does not match the audit log. A backup contains
+//! no private key. Readers and writers hold at most one frame and the state in memory.
 
 mod read;
 pub(crate) mod restore;
@@ -36,36 +36,36 @@ const STATE: u8 = 2;
 const ENTRY: u8 = 3;
 const END: u8 = 9;
 const END_BYTES: usize = 32 + 64;
-/// The longest payload: one entry.
+/// Maximum payload of a frame: one audit entry.
 const MAX_PAYLOAD: usize = MAX_BODY_BYTES + HEADER_BYTES;
-/// A piece of the state.
+/// Size of a chunk of the ledger state.
 const STATE_PIECE: usize = 256 << 10;
-/// The largest state; what a snapshot may have too.
+/// Maximum size of the ledger state, the same as for a Raft snapshot.
 const MAX_STATE: u64 = 64 << 20;
 
-/// What a backup says of itself.
+/// The metadata of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Header {
-    /// The cluster, as 16 hexadecimal digits.
+    /// The cluster ID, as 16 hexadecimal digits.
     pub(crate) cluster: String,
-    /// Who made it, and signs it.
+    /// The node that created and signed the backup.
     pub(crate) node: NodeId,
-    /// On which host.
+    /// That node's host.
     pub(crate) host: HostName,
-    /// The release that made it.
+    /// That node's Hale version.
     pub(crate) release: String,
-    /// When, by that host's clock.
+    /// The creation time, by that host's clock.
     pub(crate) at: Timestamp,
-    /// The log index that the state is of.
+    /// The Raft log index of the state.
     pub(crate) applied: u64,
-    /// How long the state is.
+    /// The size of the state.
     pub(crate) state_bytes: u64,
-    /// Who was in the Raft group.
+    /// The members of the Raft group.
     pub(crate) group: Group,
-    /// How many entries follow.
+    /// The number of audit entries.
     pub(crate) entries: u64,
-    /// The last one's hash.
+    /// The hash of the last audit entry.
     pub(crate) tip: Digest,
 }
 
@@ -73,71 +73,47 @@ fn signed_bytes(digest: &Digest) -> Vec<u8> {
     [&b"hale-backup-v1\0"[..], digest.as_bytes()].concat()
 }
 
-/// Why a file is not a backup that can be used.
+/// An error in reading or verifying a backup.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BackupError {
-    /// It can't be read.
-    #[error("the backup can't be read")]
+    #[error("cannot read the backup")]
     Io(#[source] std::io::Error),
-    /// It is something else.
-    #[error("this file is no backup of Hale's")]
+    #[error("the file is not a Hale backup")]
     NotABackup,
-    /// A newer binary made it.
-    #[error("the backup has version {0}, this binary knows {VERSION}; use the newer binary")]
+    #[error(
+        "the backup has format version {0}, but this binary supports {VERSION}; use a newer binary"
+    )]
     Newer(u8),
-    /// It is not whole.
-    #[error("the backup is cut short at byte {0}; take another copy of it")]
+    #[error("the backup is truncated at byte {0}; use another copy")]
     CutShort(u64),
-    /// Something in it was changed.
-    #[error("the backup is damaged at byte {at}: {what}; take another copy of it")]
-    Damaged {
-        /// Where.
-        at: u64,
-        /// What.
-        what: String,
-    },
-    /// The digest is not that of the bytes.
-    #[error("the backup's bytes are not those that were signed; take another copy of it")]
+    #[error("the backup is damaged at byte {at}: {what}; use another copy")]
+    Damaged { at: u64, what: String },
+    #[error("the backup does not match its signed digest; use another copy")]
     Digest,
-    /// The signature is not the node's.
-    #[error("the backup is not signed by the node that it names")]
+    #[error("the backup is not signed by the member named in its header")]
     Signature,
-    /// The state in it.
-    #[error("the ledger's state in the backup can't be used")]
+    #[error("cannot decode the ledger state in the backup")]
     State(#[source] StateError),
-    /// The chain in it.
-    #[error("the chain in the backup does not hold: {0}")]
+    #[error("the audit log in the backup failed verification: {0}")]
     Chain(String),
-    /// State and chain.
-    #[error("the ledger's state in the backup is not what its chain leads to: {0}")]
+    #[error("the ledger state in the backup does not match its audit log: {0}")]
     Mismatch(String),
-    /// Whoever takes the entries can't.
-    #[error("an entry of the backup can't be written")]
+    #[error("cannot write an audit entry from the backup")]
     Write(#[source] std::io::Error),
 }
 
-/// Why a backup can't be made.
+/// An error in creating a backup.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WriteError {
-    /// The chain.
-    #[error("the chain can't be read")]
+    #[error("cannot read the audit log")]
     Chain(#[from] AuditError),
-    /// The state.
-    #[error("the ledger's state can't be read")]
+    #[error("cannot read the ledger state")]
     State(#[from] StateError),
-    /// It is behind.
-    #[error("this node's chain has {have} of the {wanted} entries yet; try again in a moment")]
-    Behind {
-        /// How many there are.
-        have: u64,
-        /// How many there should be.
-        wanted: u64,
-    },
-    /// The header.
-    #[error("the header can't be written")]
+    #[error("this node's audit log has only {have} of {wanted} entries; retry in a moment")]
+    Behind { have: u64, wanted: u64 },
+    #[error("cannot encode the backup header")]
     Header(#[source] serde_json::Error),
-    /// Whoever reads it has gone.
-    #[error("nobody takes the backup any more")]
+    #[error("the client stopped reading the backup")]
     Gone,
 }
 

@@ -1,5 +1,5 @@
-//! A backup is read and checked: every byte, every link and signature, and that the state is what
-//! the chain leads to.
+//! Reads and verifies a backup: its digest, every hash link and signature, and that the state
+//! matches the audit log.
 
 use super::{
     BackupError, END, END_BYTES, ENTRY, HEADER, Header, MAGIC, MAX_PAYLOAD, MAX_STATE, STATE,
@@ -12,7 +12,7 @@ use hale_model::{Digest, Hasher, NodeId, Signature};
 use std::collections::BTreeSet;
 use std::io::Read;
 
-/// What is in a backup that holds.
+/// The contents of a verified backup.
 #[derive(Debug)]
 pub(crate) struct Backup {
     pub(crate) header: Header,
@@ -24,20 +24,20 @@ pub(crate) struct Backup {
 }
 
 impl Backup {
-    /// The cluster's number.
+    /// Returns the cluster ID.
     pub(crate) fn cluster(&self) -> Result<u64, BackupError> {
         u64::from_str_radix(&self.header.cluster, 16).map_err(|e| BackupError::Damaged {
             at: 0,
-            what: format!("its cluster is no number: {e}"),
+            what: format!("invalid cluster ID: {e}"),
         })
     }
 }
 
-/// Reads a backup to its end and hands on each entry. What was handed on counts only once this
-/// returns: the signature stands at the end.
+/// Reads a backup and passes each audit entry to `take`. The entries are trustworthy only after
+/// this returns `Ok`, because the signature is at the end.
 ///
 /// # Errors
-/// The first thing that does not hold, or what `take` says.
+/// Returns the first failed check, or the error from `take`.
 pub(crate) fn read(
     input: impl Read,
     mut take: impl FnMut(Entry) -> std::io::Result<()>,
@@ -61,7 +61,7 @@ pub(crate) fn read(
             STATE if verifier.entries() == 0 => {
                 state.extend_from_slice(&payload);
                 if state.len() as u64 > header.state_bytes.min(MAX_STATE) {
-                    return Err(damaged("the state is longer than it should be"));
+                    return Err(damaged("the ledger state is longer than declared"));
                 }
             }
             ENTRY if verifier.entries() < header.entries => {
@@ -78,7 +78,7 @@ pub(crate) fn read(
                 source.is_over()?;
                 return whole(header, state, verifier.finish(), digest, source.at);
             }
-            _ => return Err(damaged("a part stands where it does not belong")),
+            _ => return Err(damaged("unexpected frame")),
         }
     }
     let report = verifier.finish();
@@ -113,19 +113,19 @@ fn whole(
         return Err(BackupError::Chain(first_fault(&report)));
     }
     if state.len() as u64 != header.state_bytes {
-        return differs("it is not as long as the header says");
+        return differs("the state's length differs from the header");
     }
     if (report.entries, report.tip) != (header.entries, header.tip) {
-        return differs("the chain does not end where the header says");
+        return differs("the audit log's head differs from the header");
     }
     let ledger = Ledger::decode(&state).map_err(BackupError::State)?;
     let tip = ledger.tip();
     if (report.entries, report.tip) != (tip.entries, tip.hash) {
-        return differs("the chain does not end where the state says");
+        return differs("the audit log's head differs from the state");
     }
     let roster: BTreeSet<NodeId> = ledger.roster().map(|(n, _)| *n).collect();
     if roster != report.roster {
-        return differs("other nodes are on its roster");
+        return differs("the member lists differ");
     }
     if !roster.contains(&header.node) {
         return Err(BackupError::Signature);
@@ -179,9 +179,9 @@ impl<R: Read> Source<R> {
         let damaged = |what: String| BackupError::Damaged { at, what };
         let (kind, payload) = self.frame()?;
         if kind != HEADER {
-            return Err(damaged("it does not begin with a header".into()));
+            return Err(damaged("the header is missing".into()));
         }
-        serde_json::from_slice(&payload).map_err(|e| damaged(format!("its header: {e}")))
+        serde_json::from_slice(&payload).map_err(|e| damaged(format!("invalid header: {e}")))
     }
 
     fn frame(&mut self) -> Result<(u8, Vec<u8>), BackupError> {
@@ -191,7 +191,7 @@ impl<R: Read> Source<R> {
         let [kind, len @ ..] = head;
         let len = u32::from_be_bytes(len) as usize;
         if len > MAX_PAYLOAD {
-            let what = format!("a part of {len} bytes");
+            let what = format!("a frame of {len} bytes exceeds the limit");
             return Err(BackupError::Damaged { at, what });
         }
         let mut payload = vec![0; len];
@@ -205,7 +205,7 @@ impl<R: Read> Source<R> {
             Err(BackupError::CutShort(_)) => Ok(()),
             Ok(()) => Err(BackupError::Damaged {
                 at,
-                what: "there is more after its end".into(),
+                what: "unexpected data after the end marker".into(),
             }),
             Err(e) => Err(e),
         }

@@ -1,4 +1,4 @@
-//! A new data directory is made of a backup, after all nodes were lost.
+//! Creates a data directory from a backup, after the loss of all nodes.
 
 use super::{Backup, BackupError, read};
 use crate::cluster::address_book::Settings;
@@ -13,56 +13,40 @@ use std::io::{self, BufReader};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-/// So many bytes of entries are written at once.
+/// Audit entries are written in batches of this many bytes.
 const BATCH: usize = 1 << 20;
 
-/// Why a backup can't be restored.
+/// An error in restoring a backup.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RestoreError {
-    /// The file.
-    #[error("{path} can't be restored")]
+    #[error("cannot restore {path}")]
     Backup {
-        /// Which.
         path: PathBuf,
-        /// Why.
         #[source]
         source: BackupError,
     },
-    /// The directory is not empty.
-    #[error("{0} is not empty; restore into a directory of its own with --data-dir")]
+    #[error("cannot restore: {0} is not empty; choose an empty directory with --data-dir")]
     NotEmpty(PathBuf),
-    /// The key is not a member's.
     #[error(
-        "the key in {path} is node {node}'s, which is not on the backup's roster; leave out \
+        "the key in {path} belongs to node {node}, which is not a member in the backup; omit \
          --key-file to restore as a new node"
     )]
-    NotAMember {
-        /// The key's file.
-        path: PathBuf,
-        /// Whose it is.
-        node: String,
-    },
-    /// It has another host.
-    #[error("that key belongs to host {0}; leave out --host, or leave out --key-file")]
+    NotAMember { path: PathBuf, node: String },
+    #[error("the key belongs to host {0}; omit --host or --key-file")]
     OtherHost(HostName),
-    /// The files.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The chain.
-    #[error("the chain can't be written to {path}")]
+    #[error("cannot write the audit log to {path}")]
     Chain {
-        /// Where.
         path: PathBuf,
-        /// Why.
         #[source]
         source: io::Error,
     },
-    /// The ledger.
     #[error(transparent)]
     Ledger(#[from] RecoveryError),
 }
 
-/// Reads and checks a backup's file.
+/// Reads and verifies a backup file.
 pub(crate) fn open(path: &Path) -> Result<Backup, RestoreError> {
     reading(path, |_| Ok(()))
 }
@@ -77,7 +61,7 @@ fn reading(path: &Path, take: impl FnMut(Entry) -> io::Result<()>) -> Result<Bac
     backup.map_err(unusable)
 }
 
-/// Who the new node will be.
+/// The identity of the restored node.
 #[derive(Debug)]
 pub(crate) struct NewNode {
     key: Option<Keypair>,
@@ -85,12 +69,12 @@ pub(crate) struct NewNode {
 }
 
 impl NewNode {
-    /// A new node on this host.
+    /// Returns a new identity on `host`.
     pub(crate) fn on(host: HostName) -> Self {
         Self { key: None, host }
     }
 
-    /// The member of the backup whose key is in a file.
+    /// Returns the identity of the backup's member whose key is in `path`.
     pub(crate) fn with_key_of(
         path: &Path,
         backup: &Backup,
@@ -115,13 +99,13 @@ impl NewNode {
         })
     }
 
-    /// The member it is; none if it is a new node.
+    /// Returns the member's ID, or `None` for a new identity.
     pub(crate) fn member(&self) -> Option<NodeId> {
         self.key.as_ref().map(Keypair::node_id)
     }
 }
 
-/// Whether a directory may be restored into.
+/// Checks that a directory is empty or missing.
 pub(crate) fn is_free(dir: &Path) -> Result<(), RestoreError> {
     match fs::read_dir(dir) {
         Ok(mut found) => match found.next() {
@@ -133,10 +117,10 @@ pub(crate) fn is_free(dir: &Path) -> Result<(), RestoreError> {
     }
 }
 
-/// Makes the directory of a node that goes on from a backup. If it fails nothing is left there.
+/// Restores a backup into a new data directory, which is left empty on failure.
 ///
 /// # Errors
-/// If the directory is not empty, the file does not hold, or the disk does not take it.
+/// Fails if the directory is not empty, the backup is invalid or a write fails.
 pub(crate) fn restore(
     file: &Path,
     dir: &Path,
@@ -153,7 +137,8 @@ pub(crate) fn restore(
     made
 }
 
-/// The cluster's number is written last: before it is there, this is no node's directory.
+/// Populates the directory. The cluster ID is written last, because it marks the directory as
+/// complete.
 fn fill(
     file: &Path,
     data: &DataDir,
@@ -207,7 +192,7 @@ fn fill(
     Ok(done)
 }
 
-/// What was made here goes; the directory itself may be a mount point.
+/// Removes the contents but not the directory, which may be a mount point.
 fn empty(dir: &Path) {
     for found in fs::read_dir(dir).into_iter().flatten().flatten() {
         let path = found.path();
@@ -216,7 +201,7 @@ fn empty(dir: &Path) {
             false => fs::remove_file(&path),
         };
         if let Err(error) = gone {
-            tracing::warn!(path = %path.display(), %error, "it could not be removed");
+            tracing::warn!(path = %path.display(), %error, "failed to clean up after an incomplete restore");
         }
     }
 }

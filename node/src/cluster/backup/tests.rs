@@ -1,4 +1,4 @@
-//! A backup that is not exactly what was written is found out.
+//! Tests of writing, verifying and restoring backups.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -27,7 +27,7 @@ async fn node(dir: &Path, n: u8) -> (Consensus, Arc<SegmentChain>) {
     (started.unwrap(), chain)
 }
 
-/// A backup of a cluster of one, with a few records.
+/// Returns a backup of a single-node cluster with a few records.
 pub(crate) async fn backup(dir: &Path) -> Vec<u8> {
     let (consensus, chain) = node(dir, 0).await;
     consensus.found().await.unwrap();
@@ -94,7 +94,7 @@ async fn another_state_or_another_maker_is_found() {
     consensus.found().await.unwrap();
     let copy = consensus.copy().await.unwrap();
     let segments = chain.segments().unwrap();
-    // A stranger who signs it by the book.
+    // A valid signature by a node that is not a member.
     let mut out = vec![];
     let take = |piece: Vec<u8>| {
         out.extend(piece);
@@ -103,7 +103,7 @@ async fn another_state_or_another_maker_is_found() {
     let at = Timestamp::from_millis(1_000);
     write(&copy, &segments, 7, (&key(5), &host(0)), at, take).unwrap();
     assert!(matches!(check(&out), Err(BackupError::Signature)));
-    // A chain that is not there yet is no backup.
+    // An audit log that is behind the state cannot be backed up.
     let body = canonical::to_bytes(&serde_json::json!({ "n": 1 })).unwrap();
     let entry = Signed::new(EntryKind::Record, body, &key(0));
     consensus.propose(Command::Append { entry }).await.unwrap();
@@ -141,7 +141,7 @@ async fn a_backup_becomes_a_node_in_an_empty_directory_or_nothing() {
     assert!(matches!(refused, Err(RestoreError::Backup { .. })));
     assert_eq!(std::fs::read_dir(new.path()).unwrap().count(), 0);
 
-    // As the member it was: its key is on the roster.
+    // Restore as an existing member, with its key.
     let seed = dir.path().join("node.key");
     std::fs::write(&seed, key(0).seed()).unwrap();
     let found = open(&file).unwrap();
@@ -157,7 +157,7 @@ async fn a_backup_becomes_a_node_in_an_empty_directory_or_nothing() {
     assert_eq!(consensus.metrics().entries, 6);
     let entries: Result<Vec<_>, _> = chain.segments().unwrap().read(0..6).collect();
     assert_eq!(entries.unwrap()[5].kind, EntryKind::Recovery);
-    // And its own backup is one too.
+    // The restored node can be backed up again.
     let copy = consensus.copy().await.unwrap();
     let again = check(&written(&copy, &chain.segments().unwrap())).unwrap();
     assert_eq!(again.report.recoveries.len(), 1);

@@ -1,4 +1,4 @@
-//! A backup is made: piece by piece, as fast as it is taken.
+//! Writes a backup in chunks, at the pace of its consumer.
 
 use super::signed_bytes;
 use super::{END, ENTRY, HEADER, Header, MAGIC, STATE, STATE_PIECE, VERSION, WriteError};
@@ -6,13 +6,13 @@ use hale_audit::archive::Segments;
 use hale_consensus::Copy;
 use hale_model::{Hasher, HostName, Keypair, Timestamp};
 
-/// So much is handed on at once.
+/// Output is buffered up to this size.
 const PIECE: usize = 256 << 10;
 
-/// Hands on a backup of this copy and the chain that it stands on.
+/// Writes a backup of `copy` and of the audit log up to its head, passing each chunk to `take`.
 ///
 /// # Errors
-/// If the chain can't be read, or whoever takes the pieces says that it has gone.
+/// Fails if the audit log cannot be read or `take` returns false.
 pub(crate) fn write(
     copy: &Copy,
     chain: &Segments,
@@ -89,7 +89,7 @@ impl<F: FnMut(Vec<u8>) -> bool> Pieces<F> {
     }
 
     fn hand_on(&mut self) -> Result<(), WriteError> {
-        // A frame of the transport holds 16 MiB, so one piece with one entry in it fits.
+        // A transport frame holds 16 MiB, enough for a full buffer plus one entry.
         let piece = std::mem::replace(&mut self.waiting, Vec::with_capacity(PIECE * 2));
         if piece.is_empty() || (self.take)(piece) {
             return Ok(());

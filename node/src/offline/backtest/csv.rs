@@ -1,5 +1,5 @@
-//! A folder of `timestamp,value` files. Files of one folder are one host, whose name is the
-//! folder's; `series.json` may say otherwise.
+//! Reads a directory of `timestamp,value` files. Each directory is one host of the same name,
+//! unless `series.json` specifies the host.
 
 use super::{BacktestError, Recorded};
 use crate::offline::recorded::{self, Descriptions};

@@ -1,4 +1,4 @@
-//! A host's history as rounds, as its node would have taken them.
+//! Replays a host's history as the collection cycles that its node would have seen.
 
 use super::report::{Alert, Host, Outcome, Report, Told};
 use super::{BacktestError, Recorded, Settings};
@@ -15,11 +15,11 @@ use indicatif::ProgressBar;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// An alert is told again only if it is graver than any within this time.
+/// Within this time, a series alerts again only at a higher severity.
 const COOLDOWN: Duration = hale_baseline::replay::COOLDOWN;
-/// Rounds are no closer and no further apart.
+/// Minimum and maximum length of a collection cycle.
 const ROUND_MS: (i64, i64) = (1000, 300_000);
-/// How often an incident that changes is decided on.
+/// Maximum number of decisions for an incident that keeps changing.
 const MOST_DECISIONS: usize = 8;
 const DAY_S: f64 = 86_400.0;
 
@@ -45,7 +45,7 @@ pub(super) fn run(
     Ok(report)
 }
 
-/// What is typical of the most finely sampled series.
+/// Returns the cycle length: the smallest median sampling interval of any series.
 fn round_ms(series: &[Recorded]) -> i64 {
     let typical = |s: &Recorded| {
         let mut steps: Vec<i64> = s
@@ -60,7 +60,7 @@ fn round_ms(series: &[Recorded]) -> i64 {
     finest.unwrap_or(ROUND_MS.1).clamp(ROUND_MS.0, ROUND_MS.1)
 }
 
-/// One value of one series, in the order of time.
+/// One sample of one series, with its collection cycle.
 struct Step {
     round: i64,
     at: Timestamp,
@@ -80,14 +80,14 @@ fn steps(series: &[Recorded]) -> Vec<Step> {
         }));
     }
     steps.sort_by_key(|s| (s.round, s.series, s.at));
-    // A round holds one value of a series, the last.
+    // Keep only the last sample of a series in each cycle.
     steps.reverse();
     steps.dedup_by_key(|s| (s.round, s.series));
     steps.reverse();
     steps
 }
 
-/// What a host's name may not hold becomes a dash.
+/// Converts text to a host name, replacing invalid characters with dashes.
 fn name_of(host: &str) -> Result<HostName, BacktestError> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:@/".contains(c);
     let name: String = host
@@ -160,13 +160,13 @@ fn of_host(
     Ok(())
 }
 
-/// One host's history, under way.
+/// The state of one host's backtest.
 struct Run<'a> {
     baselines: HostBaselines,
     correlator: Correlator,
-    /// When an alert of a series was told last, and how grave.
+    /// The time and severity of each series' last alert.
     told: BTreeMap<SeriesKey, (Timestamp, Severity)>,
-    /// What was decided about the incidents that are open.
+    /// The decisions for each open incident.
     deciding: BTreeMap<IncidentId, (Incident, Vec<Decision>)>,
     counted_from: Timestamp,
     settings: &'a Settings,
@@ -192,7 +192,7 @@ impl Run<'_> {
             let before = self.told.get(series);
             let is_news = before
                 .is_none_or(|(t, s)| observed.at.since(*t) >= COOLDOWN || *s < anomaly.severity);
-            // While it goes on, it stays told.
+            // A continuing anomaly extends the cooldown.
             let severity = match before {
                 Some((_, s)) if !is_news => (*s).max(anomaly.severity),
                 _ => anomaly.severity,
@@ -228,7 +228,7 @@ impl Run<'_> {
     }
 
     fn resolved(&mut self, incident: Incident) {
-        // What happened while something was wrong is not learned as normal.
+        // Exclude the incident's period from the baselines.
         for anomaly in &incident.anomalies {
             let filter = SeriesFilter {
                 series: Some(anomaly.reading.series.metric.clone()),
@@ -241,7 +241,7 @@ impl Run<'_> {
         self.tell(&incident, &decisions.unwrap_or_default());
     }
 
-    /// Tells the incidents that are open when the history ends.
+    /// Reports the incidents that are still open when the history ends.
     fn end(mut self) {
         let open: Vec<(Incident, Vec<Decision>)> =
             std::mem::take(&mut self.deciding).into_values().collect();
@@ -251,7 +251,7 @@ impl Run<'_> {
     }
 
     fn tell(&mut self, incident: &Incident, decisions: &[Decision]) {
-        // The first decision that lets something run is the one that would have been acted on.
+        // The node would have acted on the first decision with the highest route.
         let rank = |d: &Decision| match d.route {
             Route::Execute => 2,
             Route::Ask => 1,

@@ -1,5 +1,5 @@
-//! `hale backtest`: what Hale would have seen, decided and done in recorded history. The history of
-//! a host goes through the same baselines, correlation and decision as a node's own rounds.
+//! `hale backtest`: shows what Hale would have detected and decided in recorded history. The
+//! history passes through the same baselines, correlation and decision code as live samples.
 
 mod csv;
 mod engine;
@@ -14,47 +14,34 @@ use hale_model::{Sample, Timestamp};
 use indicatif::ProgressBar;
 use std::path::PathBuf;
 
-/// Why a history can't be run.
+/// An error in running a backtest.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BacktestError {
-    /// The recorded series.
     #[error(transparent)]
     Recorded(#[from] RecordedError),
-    /// What is in a file.
     #[error("{path}, line {line}: {why}")]
     Line {
-        /// Which file.
         path: PathBuf,
-        /// Its line, from 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// What is wrong, and what to write.
         why: String,
     },
-    /// Nothing to run.
-    #[error("there is no series in {0}; a history needs at least one")]
+    #[error("no series found in {0}; a backtest needs at least one")]
     Nothing(String),
-    /// The server.
-    #[error("{url} could not be asked: {why}")]
-    Server {
-        /// Where.
-        url: String,
-        /// Why.
-        why: String,
-    },
-    /// A baseline setting.
+    #[error("cannot query {url}: {why}")]
+    Server { url: String, why: String },
     #[error(transparent)]
     Baseline(#[from] hale_baseline::BaselineError),
-    /// The decision's model.
     #[error(transparent)]
     Decision(#[from] hale_decision::replay::ReplayError),
 }
 
-/// Where the history is.
+/// The source of the history.
 #[derive(Debug, Clone)]
 pub(crate) enum Source {
-    /// A folder of `timestamp,value` files.
+    /// A directory of `timestamp,value` files.
     Csv(PathBuf),
-    /// Metrics as OTLP/JSON, one export request a line or one in the whole file.
+    /// OTLP/JSON metrics, one export request per line or one per file.
     Otlp(PathBuf),
     /// A Prometheus server's range API.
     Prometheus(prometheus::Asked),
@@ -66,16 +53,16 @@ pub(crate) use prometheus::Asked;
 #[derive(Debug, Clone)]
 pub(crate) struct Recorded {
     pub(crate) host: String,
-    /// Its nature; the value is not used.
+    /// The series' metadata. The value is unused.
     pub(crate) sample: Sample,
-    /// Whose clock its nights follow, if that is known.
+    /// The time zone for daily patterns, if known.
     pub(crate) zone: Option<String>,
-    /// In the order of their time, each time once.
+    /// Sorted by time, without duplicate timestamps.
     pub(crate) rows: Vec<(Timestamp, f64)>,
 }
 
 impl Recorded {
-    /// Brings the rows in order.
+    /// Sorts the rows and removes duplicate timestamps.
     fn sorted(mut self) -> Self {
         self.rows.sort_by_key(|(t, _)| *t);
         self.rows.dedup_by_key(|(t, _)| *t);
@@ -83,17 +70,17 @@ impl Recorded {
     }
 }
 
-/// How it is judged.
+/// The settings of a backtest.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Settings {
     pub(crate) baseline: hale_baseline::BaselineConfig,
     pub(crate) policy: hale_decision::confidence::Policy,
     pub(crate) correlation: hale_decision::incident::Settings,
-    /// Alerts before this much of the history has passed are counted apart: it is learned from.
+    /// Length of the warm-up period. Alerts during it are counted separately.
     pub(crate) learn_days: f64,
 }
 
-/// Reads the history and runs it.
+/// Reads the history and runs the backtest.
 pub(crate) async fn run(
     source: &Source,
     settings: Settings,
@@ -111,7 +98,7 @@ pub(crate) async fn run(
     engine::run(series, &settings, entries, bar)
 }
 
-/// Reads a history of any bytes: an OTLP file, and a server's answer.
+/// Parses arbitrary bytes as an OTLP file and as a Prometheus response.
 #[cfg(any(test, fuzzing))]
 pub(crate) fn fuzzed(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);

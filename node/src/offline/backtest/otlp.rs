@@ -1,5 +1,5 @@
-//! Metrics as OTLP/JSON (OpenTelemetry Protocol 1.x, `ExportMetricsServiceRequest`): one request a
-//! line, or one in the whole file. Gauges and sums are read; histograms are left out.
+//! Reads OTLP/JSON metrics (OpenTelemetry Protocol 1.x, `ExportMetricsServiceRequest`), one request
+//! per line or one per file. Reads gauges and sums, and ignores histograms.
 
 use super::{BacktestError, Recorded};
 use crate::offline::recorded::at;
@@ -48,7 +48,7 @@ struct Metric {
 struct Points {
     data_points: Vec<Point>,
     is_monotonic: bool,
-    /// 2, or its name, is cumulative.
+    /// Cumulative if it is 2 or the name of that enum value.
     aggregation_temporality: Value,
 }
 
@@ -58,7 +58,7 @@ struct Point {
     attributes: Vec<Attribute>,
     /// 64-bit integers are strings in JSON.
     time_unix_nano: Value,
-    /// A number, or `NaN` and its like as text.
+    /// A number, or a string such as `NaN`.
     as_double: Value,
     as_int: Value,
 }
@@ -138,7 +138,7 @@ fn take(request: Request, all: &mut All) {
             };
             for point in points.data_points {
                 let mut labels = attributes(&point.attributes);
-                // What tells two resources of one host apart.
+                // These attributes distinguish resources on the same host.
                 for name in ["service.name", "service.instance.id"] {
                     if let Some(value) = about.get(name) {
                         labels

@@ -1,5 +1,5 @@
-//! A Prometheus server's range API (`/api/v1/query_range`), asked piece by piece: a server answers
-//! with at most 11,000 points a series.
+//! Reads a Prometheus server's range API (`/api/v1/query_range`) in chunks, because the server
+//! returns at most 11,000 points per series.
 
 use super::{BacktestError, Recorded};
 use crate::support::with_causes;
@@ -9,23 +9,23 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What is asked for.
+/// The range queries to run.
 #[derive(Debug, Clone)]
 pub(crate) struct Asked {
-    /// `http://prometheus:9090`
+    /// The server's base URL, such as `http://prometheus:9090`.
     pub(crate) url: String,
-    /// Each a PromQL expression or a selector.
+    /// PromQL expressions or selectors.
     pub(crate) queries: Vec<String>,
     pub(crate) from: Timestamp,
     pub(crate) until: Timestamp,
     pub(crate) step: Duration,
 }
 
-/// Points asked for at once.
+/// Number of points per series in one request.
 const AT_ONCE: i64 = 10_000;
-/// How long one piece may take.
+/// Timeout for one request.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// The most that one answer may hold, in bytes, and all of them together, in values.
+/// Maximum size of one response, and maximum number of values in all responses.
 const MOST_BYTES: usize = 512 << 20;
 const MOST_VALUES: usize = 50_000_000;
 
@@ -88,7 +88,8 @@ pub(super) async fn read(asked: &Asked, bar: &ProgressBar) -> Result<Vec<Recorde
             }
             if values > MOST_VALUES {
                 return Err(failed(
-                    "that is over 50 million values; ask for fewer series, less time, or a larger --step"
+                    "the result exceeds 50 million values; query fewer series, a shorter range \
+                     or a larger --step"
                         .into(),
                 ));
             }
@@ -105,7 +106,7 @@ async fn ask(
     form: &[(&str, String)],
 ) -> Result<Vec<Series>, String> {
     let path = format!("{}/api/v1/query_range", url.trim_end_matches('/'));
-    let mut whole = reqwest::Url::parse(&path).map_err(|e| format!("{path} is no address: {e}"))?;
+    let mut whole = reqwest::Url::parse(&path).map_err(|e| format!("invalid URL {path}: {e}"))?;
     whole.query_pairs_mut().extend_pairs(form);
     let mut response = client
         .get(whole)
@@ -116,7 +117,7 @@ async fn ask(
     while let Some(piece) = response.chunk().await.map_err(|e| with_causes(&e))? {
         body.extend_from_slice(&piece);
         if body.len() > MOST_BYTES {
-            return Err("an answer is over 512 MiB; name fewer series with --query".into());
+            return Err("a response exceeds 512 MiB; select fewer series with --query".into());
         }
     }
     parse(&body)
@@ -125,19 +126,18 @@ async fn ask(
 fn parse(body: &[u8]) -> Result<Vec<Series>, String> {
     let answer: Answer = serde_json::from_slice(body).map_err(|e| {
         let start = String::from_utf8_lossy(&body[..body.len().min(80)]).into_owned();
-        format!("that is no answer of Prometheus' range API: {e}, in `{start}`")
+        format!("not a Prometheus range API response: {e}; it starts with `{start}`")
     })?;
     match answer.data {
         Some(data) if answer.status == "success" && data.kind == "matrix" => Ok(data.result),
-        Some(data) if answer.status == "success" => Err(format!(
-            "a range of values was expected, not a {}",
-            data.kind
-        )),
-        _ => Err(format!("the server says: {}", answer.error)),
+        Some(data) if answer.status == "success" => {
+            Err(format!("expected a matrix result, got a {}", data.kind))
+        }
+        _ => Err(format!("the server returned an error: {}", answer.error)),
     }
 }
 
-/// An answer of any bytes.
+/// Parses arbitrary bytes as a response.
 #[cfg(any(test, fuzzing))]
 pub(super) fn fuzzed(body: &[u8]) -> Vec<Recorded> {
     let mut all = BTreeMap::new();
@@ -152,13 +152,14 @@ fn take(series: Series, query: &str, all: &mut BTreeMap<(String, SeriesKey), Rec
     let metric = labels
         .remove("__name__")
         .unwrap_or_else(|| query.to_owned());
-    // The port is the exporter's, not the host's; two of one host are told apart by the label.
+    // The port belongs to the exporter. The `instance` label still distinguishes exporters on one
+    // host.
     let host = labels.get("instance").map_or("prometheus", |i| {
         i.rsplit_once(':').map_or(i.as_str(), |(h, _)| h)
     });
     let host = host.to_owned();
     let service = labels.get("job").and_then(|j| j.parse().ok());
-    // By convention (OpenMetrics): what counts up ends in _total, _count, _sum or _bucket.
+    // By OpenMetrics convention, counters end in _total, _count, _sum or _bucket.
     let counts = ["_total", "_count", "_sum", "_bucket"];
     let kind = if counts.iter().any(|end| metric.ends_with(end)) {
         SeriesKind::Counter

@@ -1,10 +1,10 @@
-//! What Hale would have seen, decided and done.
+//! The result of a backtest.
 
 use hale_model::{Severity, Timestamp};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// An alert that would have been told.
+/// An alert that would have fired.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Alert {
     pub(crate) at: Timestamp,
@@ -15,19 +15,19 @@ pub(crate) struct Alert {
     pub(crate) value: f64,
     pub(crate) expected: f64,
     pub(crate) seconds_to_limit: Option<f64>,
-    /// Whether it fell into the time that is only learned from.
+    /// Whether it fired during the warm-up period.
     pub(crate) learning: bool,
 }
 
-/// What would have become of an incident.
+/// How an incident would have been handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Outcome {
-    /// A playbook would have run without a human.
+    /// A playbook would have run unattended.
     Acted,
-    /// A human would have been asked.
+    /// Approval would have been requested.
     Asked,
-    /// A human would have been called.
+    /// An operator would have been paged.
     Escalated,
 }
 
@@ -40,8 +40,7 @@ impl Outcome {
         }
     }
 
-    /// Minutes of a person's attention, about: a question is read and answered, a call means
-    /// somebody looks.
+    /// Returns the estimated minutes of operator attention: reviewing a request, or investigating.
     fn minutes(self) -> f64 {
         match self {
             Self::Acted => 0.0,
@@ -55,7 +54,7 @@ impl Outcome {
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Told {
     pub(crate) opened_at: Timestamp,
-    /// None if it was open when the history ended.
+    /// `None` if it was still open when the history ended.
     pub(crate) resolved_at: Option<Timestamp>,
     pub(crate) host: String,
     pub(crate) service: Option<String>,
@@ -67,37 +66,37 @@ pub(crate) struct Told {
     pub(crate) playbook: Option<String>,
     pub(crate) confidence: f64,
     pub(crate) why: String,
-    /// Whether it was opened in the time that is only learned from.
+    /// Whether it opened during the warm-up period.
     pub(crate) learning: bool,
 }
 
-/// One host of the history.
+/// One host in the history.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Host {
     pub(crate) host: String,
     pub(crate) series: usize,
     pub(crate) samples: usize,
     pub(crate) from: Timestamp,
-    /// What came before is only learned from.
+    /// The end of the warm-up period.
     pub(crate) counted_from: Timestamp,
     pub(crate) until: Timestamp,
 }
 
-/// Counts of what came after the time that is only learned from.
+/// Totals after the warm-up period.
 #[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct Counts {
-    /// Weeks of all series together.
+    /// The combined duration of all series, in weeks.
     pub(crate) series_weeks: f64,
     pub(crate) alerts: BTreeMap<String, usize>,
     pub(crate) alerts_per_series_week: f64,
     pub(crate) incidents: BTreeMap<String, usize>,
-    /// Incidents that somebody would have been asked or called about, a week of a host.
+    /// Approval requests and escalations per host and week.
     pub(crate) interruptions_per_host_week: f64,
-    /// Minutes of attention, a week of a host: 3 for a question, 20 for a call.
+    /// Minutes of attention per host and week: 3 per approval request, 20 per escalation.
     pub(crate) minutes_per_host_week: f64,
 }
 
-/// The whole of it.
+/// The complete report.
 #[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct Report {
     pub(crate) hosts: Vec<Host>,

@@ -1,4 +1,4 @@
-//! `hale decision replay`: the playbooks that are found for recorded incidents, and how long that takes.
+//! `hale decision replay`: ranks playbooks for recorded incidents and measures the latency.
 
 use crate::config::embeddings::{EmbeddingsConfig, EmbeddingsError};
 use crate::config::{Config, ConfigError};
@@ -20,62 +20,57 @@ use std::time::Instant;
 /// `hale decision replay`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct DecisionReplayArgs {
-    /// The incidents, one JSON object a line
+    /// Read incidents from this file, one JSON object per line
     #[arg(long, value_name = "FILE")]
     pub(crate) incidents: PathBuf,
-    /// The playbooks, one JSON object a line [default: those in this binary]
+    /// Read playbooks from this file, one JSON object per line [default: the built-in playbooks]
     #[arg(long, value_name = "FILE")]
     pub(crate) playbooks: Option<PathBuf>,
-    /// Decide as a node with this configuration: with its playbooks and its embeddings endpoint
+    /// Use the playbooks and the embeddings endpoint of this node configuration
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// Where the rankings are written
+    /// Write the rankings to this file
     #[arg(value_name = "OUT")]
     pub(crate) output: PathBuf,
 }
 
-/// So many incidents are glanced at before the first is looked at closely.
+/// Number of incidents that pass the first stage before any of them enters the second.
 const AT_ONCE: usize = 256;
 
-/// Why incidents can't be replayed.
+/// An error in replaying incidents.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DecisionsError {
-    /// A file can't be read or written.
     #[error(transparent)]
     File(#[from] RecordedError),
-    /// What is in them.
-    #[error("the incidents can't be replayed")]
+    #[error("cannot replay the incidents")]
     Content(#[from] replay::ReplayError),
-    /// The configuration.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// What it says of the endpoint.
     #[error(transparent)]
     Embeddings(#[from] EmbeddingsError),
-    /// A node would go on without it; figures of two models would tell of neither.
-    #[error("the embeddings endpoint fails: {0}")]
+    /// A node would fall back to the built-in model, but a replay must not mix results of 2 models.
+    #[error("the request to the embeddings endpoint failed: {0}")]
     Endpoint(String),
-    /// What it answers.
-    #[error("the embeddings endpoint's vectors can't be used")]
+    #[error("the embeddings endpoint returned invalid vectors")]
     Vectors(#[from] Unusable),
 }
 
-/// How many incidents were decided, and how long that took.
+/// The number of replayed incidents and their latencies.
 #[derive(Debug, Default)]
 struct Decided {
     incidents: usize,
-    /// Of each first look, and of all that followed where that was not sure, in microseconds.
+    /// In microseconds: the first stage of every incident, and both stages where the second ran.
     glances: Vec<u64>,
     both: Vec<u64>,
 }
 
-/// An endpoint that has embedded the playbooks.
+/// An embeddings endpoint with the playbooks' vectors.
 struct Other {
     endpoint: Endpoint,
     vectors: Vectors,
 }
 
-/// `hale decision replay --incidents IN [--playbooks CATALOGUE] [--config FILE] OUT`.
+/// Runs `hale decision replay --incidents IN [--playbooks CATALOGUE] [--config FILE] OUT`.
 pub(crate) async fn command(
     args: &DecisionReplayArgs,
     json: bool,
@@ -124,7 +119,7 @@ impl Other {
     }
 }
 
-/// A line for each incident.
+/// Ranks each incident and returns one output line per incident.
 async fn decide(
     replay: &Replay,
     other: Option<&Other>,
@@ -138,7 +133,8 @@ async fn decide(
         ..Decided::default()
     };
     for some in incidents.chunks(AT_ONCE) {
-        // First all glances: the network, which needs all the processor's caches, would slow each.
+        // Run the first stage for the whole batch first: the embedding model evicts the CPU caches
+        // and would slow it down.
         let timed = |incident| {
             let began = Instant::now();
             (replay.glance(incident), micros(began))
@@ -172,7 +168,7 @@ fn micros(since: Instant) -> u64 {
     u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX)
 }
 
-/// The median; nothing of nothing.
+/// Returns the median, or `None` if there are no values.
 fn median(mut times: Vec<u64>) -> Option<u64> {
     times.sort_unstable();
     times.get(times.len() / 2).copied()
@@ -194,7 +190,8 @@ fn tell(decided: Decided, output: &Path, json: bool) {
             None => "-".into(),
         };
         format!(
-            "{} incidents replayed into {}\n{at_a_glance} were decided at a glance, which takes {} (median); with the network it takes {}",
+            "{} incidents replayed into {}\n{at_a_glance} were decided by the first stage; \
+             median latency {} for the first stage, {} with the embedding model",
             decided.incidents,
             output.display(),
             took(glance),

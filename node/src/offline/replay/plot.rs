@@ -1,4 +1,4 @@
-//! A series as a picture: its values over the band that was normal, and its alerts.
+//! Draws a series as SVG: its values, its normal range and its alerts.
 
 use hale_baseline::replay::Normal;
 use hale_model::{Severity, Timestamp};
@@ -9,10 +9,10 @@ const HEIGHT: f64 = 360.0;
 const LEFT: f64 = 70.0;
 const BOTTOM: f64 = 40.0;
 const TOP: f64 = 30.0;
-/// Columns: more rows than these are drawn by their least and their most.
+/// Number of columns. Rows that share a column are drawn as their minimum and maximum.
 const COLUMNS: usize = 1100;
 
-/// A row to be drawn.
+/// One point of the plot.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Drawn {
     pub(super) at: Timestamp,
@@ -21,14 +21,14 @@ pub(super) struct Drawn {
     pub(super) alert: Option<Severity>,
 }
 
-/// The least and the most, of the values and of the band, in one column.
+/// The minimum and maximum of the values and of the normal range in one column.
 #[derive(Debug, Clone, Copy)]
 struct Column {
     value: (f64, f64),
     band: Option<(f64, f64)>,
 }
 
-/// The picture.
+/// Renders the plot.
 pub(super) fn svg(name: &str, rows: &[Drawn]) -> String {
     let finite = || rows.iter().filter(|r| r.value.is_finite());
     let Some((first, last)) = finite()
@@ -37,8 +37,8 @@ pub(super) fn svg(name: &str, rows: &[Drawn]) -> String {
         .zip(finite().map(|r| r.at).max())
     else {
         return format!(
-            "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} 60\"><text x=\"10\" \
-             y=\"30\">{}: there is no number in it</text></svg>\n",
+            "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} 60\"><text \
+             x=\"10\" y=\"30\">{}: no numeric values</text></svg>\n",
             escaped(name)
         );
     };
@@ -56,7 +56,7 @@ pub(super) fn svg(name: &str, rows: &[Drawn]) -> String {
         HEIGHT - BOTTOM - (v - bottom) / (top - bottom) * (HEIGHT - BOTTOM - TOP)
     };
     let mut out = String::new();
-    // Writing to a String can't fail.
+    // Writing to a String cannot fail.
     let _ = write!(
         out,
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" \
@@ -65,7 +65,7 @@ pub(super) fn svg(name: &str, rows: &[Drawn]) -> String {
          <text x=\"{LEFT}\" y=\"18\" font-weight=\"bold\">{0}</text>",
         escaped(name)
     );
-    // As many digits as tell two lines apart.
+    // Use enough digits to distinguish adjacent grid lines.
     let digits = (2.0 - (top - bottom).log10()).ceil().clamp(0.0, 9.0) as usize;
     for n in 0..5 {
         let v = bottom + (top - bottom) * f64::from(n) / 4.0;

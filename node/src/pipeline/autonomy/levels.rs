@@ -1,5 +1,5 @@
-//! How much each playbook may do on this node: the operator's rules, the proof that came with it, and
-//! what the ledger says of how it did in this environment. A demotion holds at once, a promotion once it
+//! Computes each playbook's autonomy level on this node from the operator's rules, its proof level
+//! and its history in this environment. A demotion applies immediately; a promotion applies once it
 //! is signed on the ledger.
 
 use crate::config::Config;
@@ -13,7 +13,7 @@ use hale_model::ledger::{History, LEVEL_SCHEMA, LevelChange};
 use hale_model::{NodeMode, PlaybookName, ServiceName, Timestamp};
 use hale_playbooks::Impact;
 
-/// What levels follow from, as of one moment.
+/// A snapshot of the inputs that determine autonomy levels.
 #[derive(Clone, Copy)]
 pub(crate) struct Levels<'a> {
     pub(crate) config: &'a Config,
@@ -22,7 +22,7 @@ pub(crate) struct Levels<'a> {
 }
 
 impl Levels<'_> {
-    /// How a playbook did, by the text that it has here: what another text earned does not count.
+    /// Returns a playbook's history. The history of another revision does not count.
     pub(crate) fn history(
         &self,
         playbook: &PlaybookName,
@@ -36,14 +36,14 @@ impl Levels<'_> {
         }
     }
 
-    /// Whether the ledger counts for another text of this playbook than the one here.
+    /// Returns whether the ledger tracks a different revision of the playbook than this node has.
     pub(crate) fn is_of_another_text(&self, playbook: &PlaybookName) -> bool {
         let here = self.library.get(playbook).map(|k| k.playbook.digest);
         let counted = self.ledger.edition(playbook);
         counted.is_some() && here.is_some() && counted != here
     }
 
-    /// The level and why, with the thresholds that hold there.
+    /// Returns the level, and the policy with its thresholds and the reason for the level.
     pub(crate) fn of(
         &self,
         playbook: &PlaybookName,
@@ -133,7 +133,8 @@ impl Levels<'_> {
         (level, format!("a change in `safe` mode, {why}"))
     }
 
-    /// The promotions and demotions of a playbook that its evidence calls for, and that are not signed.
+    /// Returns the promotions and demotions that a playbook's history justifies but that are not
+    /// signed yet.
     pub(crate) fn unsigned(&self, playbook: &PlaybookName, at: Timestamp) -> Vec<LevelChange> {
         let here = self.library.get(playbook).map(|k| k.playbook.digest);
         let Some(digest) = here.filter(|_| here == self.ledger.edition(playbook)) else {
@@ -182,7 +183,7 @@ impl Levels<'_> {
         autonomy::level(&self.config.decision.autonomy, origin, history)
     }
 
-    /// The level that was signed last, or the one that it began with.
+    /// Returns the last signed level, or the initial level.
     fn signed(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> Level {
         let signed = self.ledger.level(playbook, service, self.environment());
         signed.unwrap_or_else(|| self.earned(playbook, History::default()).0)

@@ -1,8 +1,8 @@
-//! What the ledger is told so that playbooks can earn their levels: this node's environment, their texts,
-//! what became of incidents that they did not run for, and each promotion and demotion, signed.
+//! Reports the inputs for autonomy levels to the ledger: this node's environment, playbook digests,
+//! incident outcomes, and signed promotions and demotions.
 //!
-//! A node speaks when something has happened on it, never because the ledger differs: so two nodes with
-//! other texts or policies do not take turns.
+//! A node reports only after a local event, never because the ledger differs from its own view.
+//! Otherwise two nodes with different playbooks or policies would keep overwriting each other.
 
 use super::shadow::Seen;
 use crate::pipeline::autonomy::levels::Levels;
@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// What is still to be told, by playbook. A node that starts has all of it to tell.
+/// Updates that have not been reported yet, by playbook. At start-up this is every playbook.
 #[derive(Debug, Default)]
 pub(in crate::pipeline) struct Untold {
     texts: Mutex<BTreeMap<PlaybookName, Digest>>,
@@ -30,19 +30,19 @@ pub(in crate::pipeline) struct Untold {
 }
 
 impl Untold {
-    /// These have a text that the ledger may not know.
+    /// Queues digests that the ledger may not have.
     pub(in crate::pipeline) fn texts(&self, texts: BTreeMap<PlaybookName, Digest>) {
         lock(&self.texts).extend(texts);
         self.wake();
     }
 
-    /// These may have earned or lost a level.
+    /// Queues playbooks whose level may have changed.
     pub(in crate::pipeline) fn evidence(&self, playbooks: impl IntoIterator<Item = PlaybookName>) {
         lock(&self.evidence).extend(playbooks);
         self.wake();
     }
 
-    /// The ledger may take now what it did not know of before.
+    /// Wakes the reporting task, for example after an upgrade lets the ledger accept new commands.
     pub(in crate::pipeline) fn wake(&self) {
         self.more.notify_one();
     }
@@ -53,7 +53,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Line {
-    /// Looks at the levels by what this node knows of the ledger.
+    /// Calls `view` with the levels according to the local copy of the ledger.
     pub(in crate::pipeline) fn levels<T>(&self, view: impl FnOnce(Levels<'_>) -> T) -> T {
         let (config, library) = (&self.parts.config, &*self.parts.library.now());
         self.parts.consensus.read_stale(|ledger| {
@@ -65,7 +65,7 @@ impl Line {
         })
     }
 
-    /// Since it was decided, the playbook may have been changed or have lost its level.
+    /// Lowers a decision's route if the playbook has changed or been demoted since it was made.
     pub(in crate::pipeline) fn hold_to_level(
         &self,
         incident: &Incident,
@@ -80,18 +80,18 @@ impl Line {
                 .is_some_and(|at| *at > incident.opened_at);
             if is_newer && policy.max_route > Route::Ask {
                 policy.max_route = Route::Ask;
-                policy.level = "its text was changed during this incident".into();
+                policy.level = "the playbook changed during this incident".into();
             }
             confidence::hold_to(decision, &policy);
         }
     }
 
-    /// Tells what is untold, for as long as the node runs.
+    /// Reports pending updates for as long as the node runs.
     pub(in crate::pipeline) async fn keep_levels(self: Arc<Self>) {
         loop {
             self.untold.more.notified().await;
             while let Err(e) = self.tell_untold().await {
-                tracing::debug!("levels wait for the ledger: {e}");
+                tracing::debug!("failed to report autonomy updates; retrying: {e}");
                 tokio::time::sleep(TELL_AGAIN).await;
             }
         }
@@ -125,7 +125,7 @@ impl Line {
         Ok(())
     }
 
-    /// What a playbook earned is of one text.
+    /// Reports playbook digests, because an earned level belongs to one revision.
     async fn tell_texts(&self) -> Result<(), LedgerError> {
         let texts = lock(&self.untold.texts).clone();
         let unknown: Vec<_> = self.parts.consensus.read_stale(|l| {
@@ -134,26 +134,26 @@ impl Line {
         });
         for some in unknown.chunks(MAX_EDITIONS) {
             let (node, editions) = (self.parts.key.node_id(), some.to_vec());
-            self.tell(
-                "which playbooks there are",
-                Command::Editions { node, editions },
-            )
-            .await?;
+            self.tell("the playbook digests", Command::Editions { node, editions })
+                .await?;
         }
         lock(&self.untold.texts).retain(|name, digest| texts.get(name) != Some(digest));
         lock(&self.untold.evidence).extend(texts.into_keys());
         Ok(())
     }
 
-    /// Where the ledger refuses since another node has added evidence meanwhile, that node signs.
+    /// Signs level changes. If the ledger rejects one because another node has added evidence, that
+    /// node signs it instead.
     async fn sign_levels(&self, playbooks: &BTreeSet<PlaybookName>) -> Result<(), LedgerError> {
-        // Outside the group a node's copy may not have what it has just written itself.
+        // Outside the Raft group, the local copy may lack this node's own latest writes.
         self.parts.consensus.read(|_| ()).await?;
         let unsigned = |playbook| self.levels(|levels| levels.unsigned(playbook, now()));
         let changes: Vec<_> = playbooks.iter().flat_map(unsigned).collect();
         for change in changes {
             if let Some(entry) = self.signed(EntryKind::Level, &change)
-                && self.tell("a level", Command::SetLevel { entry }).await?
+                && self
+                    .tell("a level change", Command::SetLevel { entry })
+                    .await?
             {
                 let (from, to) = (change.from.as_str(), change.to.as_str());
                 tracing::info!(playbook = %change.playbook, from, to, "{}", change.reason);
@@ -169,11 +169,12 @@ impl Line {
     ) -> Option<Signed> {
         let body = canonical::to_bytes(body);
         let body =
-            body.inspect_err(|e| tracing::error!("a {} can't be signed: {e}", kind.as_str()));
+            body.inspect_err(|e| tracing::error!("failed to sign a {} entry: {e}", kind.as_str()));
         Some(Signed::new(kind, body.ok()?, &self.parts.key))
     }
 
-    /// Whether it became an entry of the chain. A refusal is final, and logged.
+    /// Proposes a command and returns whether it added an audit entry. A rejection is logged and
+    /// not retried.
     pub(in crate::pipeline) async fn tell(
         &self,
         what: &str,
@@ -181,12 +182,12 @@ impl Line {
     ) -> Result<bool, LedgerError> {
         let answer = self.parts.consensus.propose(command).await?;
         if let Answer::Refused(refusal) = &answer {
-            tracing::warn!(%refusal, "the ledger does not take {what}");
+            tracing::warn!(%refusal, "the ledger rejected {what}");
         }
         Ok(matches!(answer, Answer::Done { entry: Some(_) }))
     }
 
-    /// Reports to the ledger how incidents ended. What is not reported is not counted.
+    /// Reports incident outcomes to the ledger. A report that fails is not retried or counted.
     pub(in crate::pipeline) fn tell_seen(self: &Arc<Self>, mut seen: Vec<Seen>) {
         self.levels(|levels| {
             let is_counted = |what| match what {
@@ -203,8 +204,12 @@ impl Line {
         } in seen
         {
             match what {
-                Sighting::Agreed => tracing::info!(%playbook, "in shadow it was right"),
-                Sighting::Disagreed => tracing::info!(%playbook, "in shadow it was wrong"),
+                Sighting::Agreed => {
+                    tracing::info!(%playbook, "the shadow decision matched the remediation")
+                }
+                Sighting::Disagreed => {
+                    tracing::info!(%playbook, "the shadow decision differed from the remediation")
+                }
                 Sighting::WentAway | Sighting::Resolved => {}
             }
             let command = Command::Seen {
@@ -216,7 +221,7 @@ impl Line {
             let line = Arc::clone(self);
             tokio::spawn(async move {
                 if let Err(e) = line.parts.consensus.propose(command).await {
-                    tracing::debug!("what became of an incident is not counted: {e}");
+                    tracing::debug!("failed to report an incident's outcome: {e}");
                 }
                 line.untold.evidence([playbook]);
             });
@@ -236,7 +241,7 @@ impl Line {
         seen
     }
 
-    /// Remembers which playbook was chosen where it may not run alone.
+    /// Tracks a decision whose playbook may not run unattended.
     pub(in crate::pipeline) fn note_unrun(&self, incident: &Incident, decision: &Decision) {
         let chosen = decision
             .chosen()
@@ -245,7 +250,7 @@ impl Line {
             return self.unrun.forget(&incident.id);
         };
         let (level, policy) = self.levels(|l| l.of(&playbook, incident.service.as_ref()));
-        // What merely came first of those that do not fit says nothing of it.
+        // The top candidate of a poor match is no evidence about that playbook.
         if decision.confidence.total < policy.ask {
             return self.unrun.forget(&incident.id);
         }

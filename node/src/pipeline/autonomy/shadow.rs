@@ -1,5 +1,6 @@
-//! Incidents for which a playbook was chosen that may not run alone: whether they went away without
-//! it, and whether one in shadow was right. Kept in memory: what a restart forgets is not counted.
+//! Tracks incidents whose playbook may not run unattended: whether they resolved without
+//! intervention, and whether a shadow decision was correct. The state is in memory only, so
+//! incidents that span a restart are not counted.
 
 use hale_model::execution::Mode;
 use hale_model::ledger::Sighting;
@@ -10,12 +11,12 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The most incidents that are remembered; the one that opened first gives way.
+/// Maximum number of tracked incidents. The oldest is evicted first.
 const MOST: usize = 256;
-/// What a human ran after this long was not for the incident any more.
+/// A manual run later than this after an incident opened is not attributed to it.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(24 * 3600);
 
-/// What became of an incident whose playbook did not run.
+/// An incident outcome that counts towards a playbook's history.
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::pipeline) struct Seen {
     pub(in crate::pipeline) playbook: PlaybookName,
@@ -29,7 +30,7 @@ struct Chosen {
     service: Option<ServiceName>,
     is_shadow: bool,
     opened_at: Timestamp,
-    /// A run for it began: it did not go away by itself.
+    /// A run has started, so the incident did not resolve without intervention.
     has_begun: bool,
 }
 
@@ -43,7 +44,7 @@ impl Chosen {
     }
 }
 
-/// What was chosen, by incident.
+/// The chosen playbook of each tracked incident.
 #[derive(Debug, Default)]
 pub(in crate::pipeline) struct Unrun(Mutex<BTreeMap<IncidentId, Chosen>>);
 
@@ -52,7 +53,7 @@ impl Unrun {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A playbook was chosen, and may not run alone.
+    /// Tracks an incident whose chosen playbook may not run unattended.
     pub(in crate::pipeline) fn chosen(
         &self,
         incident: &Incident,
@@ -78,19 +79,19 @@ impl Unrun {
         all.insert(incident.id.clone(), chosen);
     }
 
-    /// It may run alone, or nothing was chosen.
+    /// Stops tracking an incident whose playbook may run unattended, or that has none.
     pub(in crate::pipeline) fn forget(&self, incident: &IncidentId) {
         self.all().remove(incident);
     }
 
-    /// A run for it, or for what it concerns, is under way.
+    /// Records that a run has started for the incident or its service.
     pub(in crate::pipeline) fn begun(&self, incident: &IncidentId, service: Option<&ServiceName>) {
         for (id, chosen) in &mut *self.all() {
             chosen.has_begun |= id == incident || chosen.service.as_ref() == service;
         }
     }
 
-    /// Its signals are normal again.
+    /// Returns the evidence from an incident that has resolved.
     pub(in crate::pipeline) fn resolved(&self, incident: &IncidentId) -> Vec<Seen> {
         let mut all = self.all();
         match all.get(incident) {
@@ -103,7 +104,7 @@ impl Unrun {
             .collect()
     }
 
-    /// A run ended.
+    /// Returns the evidence from a finished run.
     pub(in crate::pipeline) fn finished(&self, report: &ExecutionReport) -> Vec<Seen> {
         let has_run = report.outcome.status != OutcomeStatus::WouldHaveRun;
         let Some(plan) = report.plan.as_ref().filter(|_| has_run) else {
@@ -112,7 +113,7 @@ impl Unrun {
         let mut all = self.all();
         let own = all.remove(&report.incident.id);
         match report.outcome.status {
-            // One that waited for a human is counted when its signals are normal again.
+            // An incident that waited for approval is counted when it resolves.
             OutcomeStatus::SelfResolved if own.is_some() || report.mode == Mode::Autonomous => {
                 vec![Seen {
                     playbook: plan.playbook.clone(),
@@ -121,7 +122,7 @@ impl Unrun {
                 }]
             }
             OutcomeStatus::Success => {
-                // What a human runs by hand has an incident of its own.
+                // A manual run has its own incident, so it is matched by service.
                 let is_manual = matches!(report.mode, Mode::Manual { .. });
                 let is_meant = |c: &Chosen| {
                     is_manual
@@ -240,7 +241,7 @@ mod tests {
         let seen = unrun.resolved(&incident(1).id);
         assert_eq!(seen[0].what, Sighting::WentAway);
         assert!(unrun.resolved(&incident(1).id).is_empty(), "once");
-        // Somebody is at it.
+        // A run has started on the same service.
         unrun.chosen(&incident(2), name("restart"), false);
         unrun.begun(&incident(9).id, incident(2).service.as_ref());
         assert!(unrun.resolved(&incident(2).id).is_empty());
@@ -271,7 +272,7 @@ mod tests {
             assert_eq!((seen.len(), seen[0].what), (1, what));
             assert_eq!(seen[0].playbook, name(shadow));
         }
-        // What failed says nothing, nor what was not in shadow.
+        // A failed run is no evidence, and neither is a decision outside shadow mode.
         unrun.chosen(&incident(1), name("restart"), true);
         let failed = report(incident(2), "restart", manual(), OutcomeStatus::Failed);
         assert!(unrun.finished(&failed).is_empty());

@@ -1,4 +1,4 @@
-//! Notifications, as text and over a real socket.
+//! Tests of notification text and of delivery over a real socket.
 
 use super::*;
 use hale_model::ledger::{ApprovalState, EntryKind, Signed};
@@ -98,7 +98,7 @@ fn a_url_that_can_not_be_used_is_told_without_its_secret() {
     }
 }
 
-/// Answers one request with a status; returns its body.
+/// Responds to one request with `status` and returns the request body.
 async fn answer(listener: &TcpListener, status: &str) -> String {
     let (mut stream, _) = listener.accept().await.unwrap();
     let mut request = Vec::new();
@@ -132,8 +132,8 @@ async fn a_webhook_that_stumbles_hears_it_again() {
     let second = answer(&listener, "200 OK").await;
     assert_eq!(first, second);
     let body: serde_json::Value = serde_json::from_str(&second).unwrap();
-    assert!(body["text"].as_str().unwrap().contains("Waits for you"));
-    // What waits when the node stops is tried once more.
+    assert!(body["text"].as_str().unwrap().contains("Approval required"));
+    // A message that is queued at shutdown gets one last attempt.
     notifier.asked(&approval());
     let stopping = tokio::spawn(async move { notifier.stop(Duration::from_secs(5)).await });
     answer(&listener, "200 OK").await;
