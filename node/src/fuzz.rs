@@ -72,7 +72,7 @@ pub const PARSERS: &[Parser] = &[
                     .to_vec(),
             ]
         },
-        feed: embeddings_answer,
+        feed: embeddings_response,
     },
 ];
 
@@ -136,9 +136,9 @@ static STORE: LazyLock<State> = LazyLock::new(|| {
 
 /// Corrupts a store and opens it. Each change takes 6 bytes: the file and whether to truncate it
 /// (1), the position among its non-zero bytes (4), and the bits to flip (1).
-fn host_store(how: &[u8]) {
+fn host_store(changes: &[u8]) {
     let mut files = STORE.0.clone();
-    for change in how.chunks_exact(6) {
+    for change in changes.chunks_exact(6) {
         let place = change[1..5].iter().fold(0, |n, b| n << 8 | usize::from(*b));
         let nth = usize::from(change[0]) / 2 % files.len();
         let Some(bytes) = files.values_mut().nth(nth) else {
@@ -177,16 +177,16 @@ fn incidents(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let _ = decisions::catalogue(&text);
     for incident in decisions::incidents(&text).unwrap_or_default() {
-        let answer = REPLAY.decide(&incident);
-        assert!(answer.ranked.iter().all(|(_, c)| (0.0..=1.0).contains(c)));
+        let ranking = REPLAY.decide(&incident);
+        assert!(ranking.ranked.iter().all(|(_, c)| (0.0..=1.0).contains(c)));
     }
 }
 
-fn embeddings_answer(bytes: &[u8]) {
-    if let Ok(answer) = crate::config::embeddings::vectors(bytes) {
-        let is_finite = answer.iter().flatten().all(|v| v.is_finite());
-        let texts = (0..answer.len()).map(|n| n.to_string()).collect();
-        assert!(Vectors::default().insert(texts, answer).is_err() || is_finite);
+fn embeddings_response(bytes: &[u8]) {
+    if let Ok(vectors) = crate::config::embeddings::vectors(bytes) {
+        let is_finite = vectors.iter().flatten().all(|v| v.is_finite());
+        let texts = (0..vectors.len()).map(|n| n.to_string()).collect();
+        assert!(Vectors::default().insert(texts, vectors).is_err() || is_finite);
     }
 }
 
@@ -196,33 +196,33 @@ mod tests {
     use hale_hostile::hold_for;
 
     #[test]
-    fn a_configuration_may_be_anything() {
+    fn the_configuration_parser_survives_arbitrary_input() {
         hold_for(&PARSERS[0], 256);
     }
 
     #[test]
-    fn a_backup_may_be_anything_and_only_what_was_written_is_one() {
+    fn only_an_unmodified_backup_is_accepted() {
         hold_for(&PARSERS[1], 128);
     }
 
     #[test]
-    fn a_state_on_the_disk_may_be_spoilt_anywhere() {
+    fn the_store_survives_corruption_anywhere() {
         hold_for(&PARSERS[2], 24);
     }
 
     #[test]
-    fn what_is_replayed_may_be_anything() {
+    fn the_replay_parsers_survive_arbitrary_input() {
         hold_for(&PARSERS[3], 256);
         hold_for(&PARSERS[5], 48);
     }
 
     #[test]
-    fn an_embeddings_endpoint_may_answer_anything() {
+    fn the_embeddings_parser_survives_arbitrary_input() {
         hold_for(&PARSERS[6], 512);
     }
 
     #[test]
-    fn a_history_that_is_tested_back_may_be_anything() {
+    fn the_backtest_parsers_survive_arbitrary_input() {
         hold_for(&PARSERS[4], 512);
     }
 }

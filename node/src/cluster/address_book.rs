@@ -1,7 +1,7 @@
 //! Cluster data that persists across restarts: the settings written by `hale init` or `hale join`,
 //! and a cache of peer addresses that may be out of date.
 
-use crate::storage::data_dir::{IdentityError, at, write_private};
+use crate::storage::data_dir::{DataDirError, io_error, write_private};
 use hale_model::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -28,26 +28,29 @@ impl Settings {
     const FILE: &str = "cluster.json";
 
     /// Reads the settings from a data directory.
-    pub(crate) fn read(dir: &Path) -> Result<Self, IdentityError> {
+    pub(crate) fn read(dir: &Path) -> Result<Self, DataDirError> {
         read(&dir.join(Self::FILE))
     }
 
     /// Writes the settings to a data directory.
-    pub(crate) fn write(&self, dir: &Path) -> Result<(), IdentityError> {
+    pub(crate) fn write(&self, dir: &Path) -> Result<(), DataDirError> {
         write(&dir.join(Self::FILE), self)
     }
 }
 
-fn read<T: Default + for<'de> Deserialize<'de>>(path: &Path) -> Result<T, IdentityError> {
+fn read<T: Default + for<'de> Deserialize<'de>>(path: &Path) -> Result<T, DataDirError> {
     match std::fs::read(path) {
-        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|e| at(path)(io::Error::other(e))),
+        Ok(bytes) => {
+            serde_json::from_slice(&bytes).map_err(|e| io_error(path)(io::Error::other(e)))
+        }
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(T::default()),
-        Err(e) => Err(at(path)(e)),
+        Err(e) => Err(io_error(path)(e)),
     }
 }
 
-fn write<T: Serialize>(path: &Path, value: &T) -> Result<(), IdentityError> {
-    let bytes = serde_json::to_vec_pretty(value).map_err(|e| at(path)(io::Error::other(e)))?;
+fn write<T: Serialize>(path: &Path, value: &T) -> Result<(), DataDirError> {
+    let bytes =
+        serde_json::to_vec_pretty(value).map_err(|e| io_error(path)(io::Error::other(e)))?;
     write_private(path, &bytes)
 }
 
@@ -87,7 +90,7 @@ impl Book {
     }
 
     /// Adds addresses, drops the nodes that `keep` rejects, and saves the book if it changed.
-    pub(crate) fn note(
+    pub(crate) fn update(
         &self,
         seen: impl IntoIterator<Item = (NodeId, SocketAddr)>,
         keep: impl Fn(&NodeId) -> bool,
@@ -111,7 +114,7 @@ impl Book {
 pub(crate) fn own_ip(towards: Option<SocketAddr>) -> IpAddr {
     // Connecting a UDP socket sends nothing; it only consults the routing table. 192.0.2.1 is
     // reserved for documentation (RFC 5737).
-    let anyone = SocketAddr::from(([192, 0, 2, 1], 9));
+    let external = SocketAddr::from(([192, 0, 2, 1], 9));
     let routed = |to: SocketAddr| {
         let any: SocketAddr = match to {
             SocketAddr::V4(_) => SocketAddr::from(([0, 0, 0, 0], 0)),
@@ -123,7 +126,7 @@ pub(crate) fn own_ip(towards: Option<SocketAddr>) -> IpAddr {
     };
     towards
         .and_then(routed)
-        .or_else(|| routed(anyone))
+        .or_else(|| routed(external))
         .or_else(local_ip)
         .unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
 }
@@ -145,7 +148,7 @@ mod tests {
     use hale_model::Keypair;
 
     #[test]
-    fn a_book_keeps_what_was_seen_and_forgets_who_is_gone() {
+    fn addresses_persist_and_removed_nodes_are_dropped() {
         let dir = tempfile::tempdir().unwrap();
         let (a, b) = (
             Keypair::from_seed(&[1; 32]).node_id(),
@@ -153,8 +156,8 @@ mod tests {
         );
         let addr = SocketAddr::from(([10, 0, 0, 1], 7118));
         let book = Book::open(dir.path());
-        book.note([(a, addr), (b, addr)], |_| true);
-        book.note([], |n| *n != b);
+        book.update([(a, addr), (b, addr)], |_| true);
+        book.update([], |n| *n != b);
         let again = Book::open(dir.path());
         assert_eq!(again.all(), [(a, addr)]);
         std::fs::write(dir.path().join("peers.json"), b"{").unwrap();
@@ -162,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_read_as_they_were_written() {
+    fn settings_round_trip() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(Settings::read(dir.path()).unwrap(), Settings::default());
         let settings = Settings {

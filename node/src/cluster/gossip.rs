@@ -2,7 +2,7 @@
 //! its effects and publishes its view to [`Members`].
 
 use super::members::Members;
-use super::raft_transport::Wires;
+use super::raft_transport::PeerNetwork;
 use hale_membership::{Contact, Effect, Event, Membership};
 use hale_model::{NodeId, wire};
 use hale_transport::{Lane, Peer};
@@ -16,24 +16,24 @@ pub(crate) const PACKET: u8 = 0x01;
 /// The frame kind of a full state exchange between two nodes.
 pub(crate) const EXCHANGE: u8 = 0x20;
 /// Capacity of the event queue. Packets are dropped when it is full.
-const QUEUE: usize = 1024;
+const QUEUE_CAPACITY: usize = 1024;
 /// Maximum number of packets waiting for a connection. Dials to unreachable nodes take a while to
 /// time out and must not accumulate.
-const DIALS: usize = 64;
+const MAX_DIALS: usize = 64;
 /// Maximum number of concurrent incoming state exchanges. Each can be several megabytes.
-const EXCHANGES: usize = 2;
+const MAX_EXCHANGES: usize = 2;
 /// Timeout for a state exchange.
-const EXCHANGE_TIME: Duration = Duration::from_secs(5);
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval at which the view is published while the membership does not change.
-const SHOW: Duration = Duration::from_secs(1);
+const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the semaphore that limits packets waiting for a connection.
 pub(crate) fn dials() -> Arc<Semaphore> {
-    Arc::new(Semaphore::new(DIALS))
+    Arc::new(Semaphore::new(MAX_DIALS))
 }
 
 /// A message to the driver task.
-pub(crate) enum Ask {
+pub(crate) enum Message {
     Event(Event),
     /// A peer's full state, and the channel for this node's state in response.
     Exchange(Vec<u8>, oneshot::Sender<Vec<u8>>),
@@ -42,46 +42,49 @@ pub(crate) enum Ask {
 /// A handle to the driver task.
 #[derive(Clone)]
 pub(crate) struct Gossip {
-    asks: mpsc::Sender<Ask>,
+    messages: mpsc::Sender<Message>,
     exchanges: Arc<Semaphore>,
 }
 
 impl Gossip {
-    pub(crate) fn channel() -> (Self, mpsc::Receiver<Ask>) {
-        let (send, receive) = mpsc::channel(QUEUE);
-        let asks = Self {
-            asks: send,
-            exchanges: Arc::new(Semaphore::new(EXCHANGES)),
+    pub(crate) fn channel() -> (Self, mpsc::Receiver<Message>) {
+        let (send, receive) = mpsc::channel(QUEUE_CAPACITY);
+        let gossip = Self {
+            messages: send,
+            exchanges: Arc::new(Semaphore::new(MAX_EXCHANGES)),
         };
-        (asks, receive)
+        (gossip, receive)
     }
 
     /// Queues a packet, or drops it if the queue is full.
     pub(crate) fn packet(&self, from: NodeId, bytes: Vec<u8>) {
         let _ = self
-            .asks
-            .try_send(Ask::Event(Event::Packet { from, bytes }));
+            .messages
+            .try_send(Message::Event(Event::Packet { from, bytes }));
     }
 
     /// Queues an event that must not be dropped.
-    pub(crate) async fn tell(&self, event: Event) {
+    pub(crate) async fn send(&self, event: Event) {
         // Sending fails only after the driver has stopped, when the event no longer matters.
-        let _ = self.asks.send(Ask::Event(event)).await;
+        let _ = self.messages.send(Message::Event(event)).await;
     }
 
     /// Merges a peer's state and returns this node's, or `None` if too many exchanges are running.
     pub(crate) async fn exchange(&self, theirs: &[u8]) -> Option<Vec<u8>> {
-        let _turn = self.exchanges.try_acquire().ok()?;
-        let (reply, answer) = oneshot::channel();
+        let _permit = self.exchanges.try_acquire().ok()?;
+        let (reply, response) = oneshot::channel();
         let theirs = theirs.to_vec();
-        self.asks.send(Ask::Exchange(theirs, reply)).await.ok()?;
-        answer.await.ok()
+        self.messages
+            .send(Message::Exchange(theirs, reply))
+            .await
+            .ok()?;
+        response.await.ok()
     }
 }
 
 /// The resources that the driver needs to perform effects.
-pub(crate) struct Shell {
-    pub(crate) wires: Wires,
+pub(crate) struct Driver {
+    pub(crate) network: PeerNetwork,
     pub(crate) members: Arc<Members>,
     pub(crate) cluster: u64,
     pub(crate) gossip: Gossip,
@@ -91,40 +94,48 @@ pub(crate) struct Shell {
 }
 
 /// Runs the membership state machine until its queue closes or the node leaves.
-pub(crate) async fn run(mut membership: Membership, mut asks: mpsc::Receiver<Ask>, shell: Shell) {
-    let began = Instant::now();
-    let mut shown = Instant::now();
-    shell.members.set(membership.members(), membership.counts());
+pub(crate) async fn run(
+    mut membership: Membership,
+    mut messages: mpsc::Receiver<Message>,
+    driver: Driver,
+) {
+    let started = Instant::now();
+    let mut published = Instant::now();
+    driver
+        .members
+        .set(membership.members(), membership.counts());
     loop {
         let wait = membership
             .next_deadline()
-            .map_or(SHOW, |at| at.saturating_sub(began.elapsed()));
-        let asked = tokio::select! {
-            asked = asks.recv() => match asked {
-                Some(asked) => asked,
+            .map_or(PUBLISH_INTERVAL, |at| at.saturating_sub(started.elapsed()));
+        let message = tokio::select! {
+            message = messages.recv() => match message {
+                Some(message) => message,
                 None => return,
             },
-            () = tokio::time::sleep(wait) => Ask::Event(Event::Tick),
+            () = tokio::time::sleep(wait) => Message::Event(Event::Tick),
         };
-        let event = match asked {
-            Ask::Event(event) => event,
-            Ask::Exchange(theirs, reply) => {
+        let event = match message {
+            Message::Event(event) => event,
+            Message::Exchange(theirs, reply) => {
                 // The requester may have disconnected.
                 let _ = reply.send(membership.everything().unwrap_or_default());
                 Event::Everything(theirs)
             }
         };
-        let is_news = !matches!(event, Event::Tick | Event::Packet { .. });
+        let is_change = !matches!(event, Event::Tick | Event::Packet { .. });
         let left = matches!(event, Event::Leave);
-        let mut changed = is_news;
-        let effects = membership.on(began.elapsed(), event);
+        let mut changed = is_change;
+        let effects = membership.on(started.elapsed(), event);
         for effect in effects {
             changed |= !matches!(effect, Effect::Send { .. });
-            shell.perform(effect, &membership);
+            driver.perform(effect, &membership);
         }
-        if changed || shown.elapsed() >= SHOW {
-            shown = Instant::now();
-            shell.members.set(membership.members(), membership.counts());
+        if changed || published.elapsed() >= PUBLISH_INTERVAL {
+            published = Instant::now();
+            driver
+                .members
+                .set(membership.members(), membership.counts());
         }
         if left {
             // The final packets are queued. The leaving node closes the transport itself.
@@ -133,22 +144,22 @@ pub(crate) async fn run(mut membership: Membership, mut asks: mpsc::Receiver<Ask
     }
 }
 
-impl Shell {
+impl Driver {
     fn perform(&self, effect: Effect, membership: &Membership) {
         match effect {
             Effect::Send { to, bytes } => {
-                let endpoint = self.wires.endpoint.clone();
+                let endpoint = self.network.endpoint.clone();
                 // Gossip tolerates lost packets.
                 if let Some(link) = endpoint.linked(peer(to), Lane::Main) {
                     let _ = link.datagram(PACKET, &bytes);
                     return;
                 }
-                let Ok(turn) = Arc::clone(&self.dials).try_acquire_owned() else {
+                let Ok(permit) = Arc::clone(&self.dials).try_acquire_owned() else {
                     return;
                 };
                 tokio::spawn(async move {
                     let _ = endpoint.datagram(peer(to), PACKET, &bytes).await;
-                    drop(turn);
+                    drop(permit);
                 });
             }
             Effect::Exchange { with } => {
@@ -158,15 +169,15 @@ impl Shell {
                 let Ok(frame) = wire::frame(EXCHANGE, self.cluster, &everything) else {
                     return;
                 };
-                let (endpoint, gossip) = (self.wires.endpoint.clone(), self.gossip.clone());
+                let (endpoint, gossip) = (self.network.endpoint.clone(), self.gossip.clone());
                 tokio::spawn(async move {
-                    let asked = endpoint
-                        .ask(peer(with), Lane::Main, &frame, EXCHANGE_TIME)
+                    let result = endpoint
+                        .ask(peer(with), Lane::Main, &frame, EXCHANGE_TIMEOUT)
                         .await;
-                    if let Ok(answer) = asked
-                        && let Some(theirs) = answer.get(wire::FRAME_HEADER_BYTES..)
+                    if let Ok(response) = result
+                        && let Some(theirs) = response.get(wire::FRAME_HEADER_BYTES..)
                     {
-                        gossip.tell(Event::Everything(theirs.to_vec())).await;
+                        gossip.send(Event::Everything(theirs.to_vec())).await;
                     }
                 });
             }

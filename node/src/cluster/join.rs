@@ -3,7 +3,7 @@
 
 use super::Shared;
 use super::address_book::{Book, Settings, own_ip};
-use crate::storage::data_dir::{DataDir, IdentityError};
+use crate::storage::data_dir::{DataDir, DataDirError};
 use crate::support::now;
 use hale_audit::enrolment::Enrolment;
 use hale_consensus::Copy;
@@ -19,18 +19,18 @@ use std::time::{Duration, Instant};
 
 /// Frame kinds of the join request and its response.
 pub(crate) const HELLO: u8 = 0x40;
-const ANSWER: u8 = 0x41;
+const RESPONSE: u8 = 0x41;
 /// How long a joining node may take to send its request.
-const HELLO_TIME: Duration = Duration::from_secs(5);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for one join attempt.
-const ONE_SEED: Duration = Duration::from_secs(15);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Delay between passes over all seeds.
-const PAUSE: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// How long to wait for the port to be free again. Closed connections hold it while they drain, for
 /// 3 probe timeouts (RFC 9000 §10.2), which can be seconds on a slow path or host.
-const RELEASED: Duration = Duration::from_secs(20);
+const PORT_RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of peers sent to a new member.
-const CONTACTS: usize = 64;
+const MAX_CONTACTS: usize = 64;
 
 /// An error in joining a cluster.
 #[derive(Debug, thiserror::Error)]
@@ -50,7 +50,7 @@ pub(crate) enum JoinError {
         "cannot join through {0}: it does not know the token, so it is not in the cluster that \
          issued it; check the address, and that the connection is not intercepted"
     )]
-    FalseSeed(String),
+    UntrustedSeed(String),
     #[error(
         "cannot join: no seed could be reached within {} s: {}; check the addresses with `hale \
          members` on a member, and that UDP is not blocked", .waited.as_secs(), .why.join("; ")
@@ -61,35 +61,35 @@ pub(crate) enum JoinError {
         why: Vec<String>,
     },
     #[error(transparent)]
-    Identity(#[from] IdentityError),
+    DataDir(#[from] DataDirError),
     #[error(transparent)]
     Store(#[from] hale_consensus::StoreError),
     #[error("invalid join response from {seed}: {why}")]
-    Unusable { seed: String, why: String },
+    InvalidResponse { seed: String, why: String },
 }
 
 /// The inputs for joining a cluster.
-pub(crate) struct Joining<'a> {
+pub(crate) struct JoinParams<'a> {
     pub(crate) data: &'a DataDir,
     pub(crate) key: &'a Keypair,
     pub(crate) host: &'a HostName,
     pub(crate) settings: Settings,
     pub(crate) token: &'a JoinToken,
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
 }
 
 /// Joins through any of the seeds and stores the result in the data directory.
 ///
 /// # Errors
 /// Fails if a member rejects the request or none responds in time. The directory is then unchanged.
-pub(crate) async fn join(joining: Joining<'_>) -> Result<(), JoinError> {
-    if joining.settings.seeds.is_empty() {
+pub(crate) async fn join(params: JoinParams<'_>) -> Result<(), JoinError> {
+    if params.settings.seeds.is_empty() {
         return Err(JoinError::NoSeeds);
     }
     let config = Config {
-        key: joining.key.clone(),
+        key: params.key.clone(),
         cluster: 0,
-        bind: joining.settings.bind.unwrap_or(super::DEFAULT_BIND),
+        bind: params.settings.bind.unwrap_or(super::DEFAULT_BIND),
         trust: Trust {
             roster: Arc::new(|_| false),
             joins: Arc::new(|| false),
@@ -97,67 +97,70 @@ pub(crate) async fn join(joining: Joining<'_>) -> Result<(), JoinError> {
         limits: Limits::default(),
     };
     let (endpoint, arrivals) = Endpoint::bind(config)?;
-    let joined = try_seeds(&joining, &endpoint).await;
+    let joined = try_seeds(&params, &endpoint).await;
     let bound = endpoint.local_addr();
     endpoint.close().await;
     drop((endpoint, arrivals));
     if let Ok(bound) = bound {
-        released(bound).await;
+        wait_for_port(bound).await;
     }
     joined
 }
 
 /// Waits for the port. The transport's task releases it shortly after the last handle is dropped.
-async fn released(port: SocketAddr) {
-    let began = Instant::now();
-    while std::net::UdpSocket::bind(port).is_err() && began.elapsed() < RELEASED {
+async fn wait_for_port(port: SocketAddr) {
+    let started = Instant::now();
+    while std::net::UdpSocket::bind(port).is_err() && started.elapsed() < PORT_RELEASE_TIMEOUT {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
-async fn try_seeds(joining: &Joining<'_>, endpoint: &Endpoint) -> Result<(), JoinError> {
-    let began = Instant::now();
+async fn try_seeds(params: &JoinParams<'_>, endpoint: &Endpoint) -> Result<(), JoinError> {
+    let started = Instant::now();
     loop {
         let mut why = vec![];
-        for seed in &joining.settings.seeds {
-            match try_seed(joining, endpoint, seed).await {
-                Ok((addr, welcome)) => return settle(joining, endpoint, seed, addr, welcome),
-                Err(Tried::Final(error)) => return Err(error),
-                Err(Tried::Again(text)) => {
+        for seed in &params.settings.seeds {
+            match try_seed(params, endpoint, seed).await {
+                Ok((addr, welcome)) => {
+                    return store_membership(params, endpoint, seed, addr, welcome);
+                }
+                Err(AttemptError::Fatal(error)) => return Err(error),
+                Err(AttemptError::Retry(text)) => {
                     tracing::warn!(seed, why = text, "failed to join through this seed");
                     why.push(format!("{seed}: {text}"));
                 }
             }
         }
-        if began.elapsed() + PAUSE > joining.patience {
-            let waited = began.elapsed();
+        if started.elapsed() + RETRY_DELAY > params.timeout {
+            let waited = started.elapsed();
             return Err(JoinError::Unreachable { waited, why });
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
-enum Tried {
-    Final(JoinError),
-    Again(String),
+enum AttemptError {
+    Fatal(JoinError),
+    Retry(String),
 }
 
 async fn try_seed(
-    joining: &Joining<'_>,
+    params: &JoinParams<'_>,
     endpoint: &Endpoint,
     seed: &str,
-) -> Result<(SocketAddr, Welcome), Tried> {
-    let again = |e: &dyn std::fmt::Display| Tried::Again(e.to_string());
+) -> Result<(SocketAddr, Welcome), AttemptError> {
+    let retry = |e: &dyn std::fmt::Display| AttemptError::Retry(e.to_string());
     let found = tokio::net::lookup_host(seed).await;
-    let found = found.map_err(|e| Tried::Again(format!("cannot resolve the name: {e}")))?;
-    let mut last = Tried::Again("the name resolves to no address".into());
+    let found = found.map_err(|e| AttemptError::Retry(format!("cannot resolve the name: {e}")))?;
+    let mut last = AttemptError::Retry("the name resolves to no address".into());
     for addr in found {
-        let asked = tokio::time::timeout(ONE_SEED, ask(joining, endpoint, addr)).await;
-        match asked {
-            Err(_) => last = Tried::Again(format!("timed out after {ONE_SEED:?}")),
-            Ok(Err(e)) => last = again(&e),
-            Ok(Ok((answer, exported))) => {
-                return believe(joining, seed, answer, &exported).map(|w| (addr, w));
+        let result =
+            tokio::time::timeout(ATTEMPT_TIMEOUT, send_hello(params, endpoint, addr)).await;
+        match result {
+            Err(_) => last = AttemptError::Retry(format!("timed out after {ATTEMPT_TIMEOUT:?}")),
+            Ok(Err(e)) => last = retry(&e),
+            Ok(Ok((response, exported))) => {
+                return verify_response(params, seed, response, &exported).map(|w| (addr, w));
             }
         }
     }
@@ -165,29 +168,29 @@ async fn try_seed(
 }
 
 /// Sends the join request. Returns the response and the TLS exporter value that binds both proofs.
-async fn ask(
-    joining: &Joining<'_>,
+async fn send_hello(
+    params: &JoinParams<'_>,
     endpoint: &Endpoint,
     addr: SocketAddr,
 ) -> Result<(Answer, [u8; 32]), String> {
     let text = |e: hale_transport::TransportError| {
-        let told = e.to_string();
+        let message = e.to_string();
         // A member without any join token aborts the handshake of every unknown node.
-        if told.contains("crypto") || told.contains("not on the roster") {
+        if message.contains("crypto") || message.contains("not on the roster") {
             return "it accepts no new nodes because it has no join token; run `hale token create`"
                 .into();
         }
-        told
+        message
     };
     let link = endpoint.join(addr).await.map_err(text)?;
     let exported = link.export(EXPORT_LABEL).map_err(text)?;
     let hello = Hello::new(
-        joining.token,
-        joining.host.clone(),
+        params.token,
+        params.host.clone(),
         env!("CARGO_PKG_VERSION"),
         now().as_millis(),
     );
-    let proven = Proven::new(&hello, &joining.token.verifier(), End::Stranger, &exported);
+    let proven = Proven::new(&hello, &params.token.verifier(), End::Stranger, &exported);
     let bytes = proven
         .and_then(|p| wire::encode(&p))
         .map_err(|e| e.to_string())?;
@@ -196,55 +199,57 @@ async fn ask(
     stream.finish();
     let frame = stream.recv().await.map_err(text)?;
     let frame = frame.ok_or("it closed the connection without a response")?;
-    let answer = wire::decode::<Answer>(frame.payload()).map_err(|e| e.to_string())?;
-    Ok((answer, exported))
+    let response = wire::decode::<Answer>(frame.payload()).map_err(|e| e.to_string())?;
+    Ok((response, exported))
 }
 
 /// Accepts a seed's response only if the seed proves that it knows the token.
-fn believe(
-    joining: &Joining<'_>,
+fn verify_response(
+    params: &JoinParams<'_>,
     seed: &str,
-    answer: Answer,
+    response: Answer,
     exported: &[u8; 32],
-) -> Result<Welcome, Tried> {
+) -> Result<Welcome, AttemptError> {
     let seed = seed.to_owned();
-    let proven = match answer {
+    let proven = match response {
         Answer::Welcome(proven) => proven,
-        Answer::Rejected(Rejection::Unavailable(why)) => return Err(Tried::Again(why)),
-        Answer::Rejected(why) => return Err(Tried::Final(JoinError::Rejected { seed, why })),
+        Answer::Rejected(Rejection::Unavailable(why)) => return Err(AttemptError::Retry(why)),
+        Answer::Rejected(why) => {
+            return Err(AttemptError::Fatal(JoinError::Rejected { seed, why }));
+        }
     };
-    if !proven.holds(&joining.token.verifier(), End::Member, exported) {
-        return Err(Tried::Final(JoinError::FalseSeed(seed)));
+    if !proven.holds(&params.token.verifier(), End::Member, exported) {
+        return Err(AttemptError::Fatal(JoinError::UntrustedSeed(seed)));
     }
     let welcome = wire::decode::<Welcome>(&proven.said).map_err(|e| {
-        Tried::Final(JoinError::Unusable {
+        AttemptError::Fatal(JoinError::InvalidResponse {
             seed: seed.clone(),
             why: e.to_string(),
         })
     })?;
     check_clocks(now().as_millis(), welcome.clock_ms)
-        .map_err(|why| Tried::Final(JoinError::Rejected { seed, why }))?;
+        .map_err(|why| AttemptError::Fatal(JoinError::Rejected { seed, why }))?;
     Ok(welcome)
 }
 
 /// Stores the membership. The cluster ID is written last, because it marks the join as complete.
-fn settle(
-    joining: &Joining<'_>,
+fn store_membership(
+    params: &JoinParams<'_>,
     endpoint: &Endpoint,
     seed: &str,
     addr: SocketAddr,
     welcome: Welcome,
 ) -> Result<(), JoinError> {
-    let unusable = |why: String| JoinError::Unusable {
+    let invalid = |why: String| JoinError::InvalidResponse {
         seed: seed.to_owned(),
         why,
     };
-    let copy: Copy = wire::decode(&welcome.copy).map_err(|e| unusable(e.to_string()))?;
-    let ledger = copy.ledger().map_err(|e| unusable(e.to_string()))?;
-    if !ledger.is_enrolled(&joining.key.node_id()) {
-        return Err(unusable("this node is not in the member list".into()));
+    let copy: Copy = wire::decode(&welcome.copy).map_err(|e| invalid(e.to_string()))?;
+    let ledger = copy.ledger().map_err(|e| invalid(e.to_string()))?;
+    if !ledger.is_enrolled(&params.key.node_id()) {
+        return Err(invalid("this node is not in the member list".into()));
     }
-    let mut settings = joining.settings.clone();
+    let mut settings = params.settings.clone();
     let bound = endpoint.local_addr()?;
     settings.bind.get_or_insert(bound);
     if settings.advertise.is_none() && bound.ip().is_unspecified() {
@@ -253,12 +258,12 @@ fn settle(
         let own = own_ip(Some(addr));
         tracing::info!(%own, seen = %welcome.seen_at, "advertising this address to other nodes; override it with --advertise");
     }
-    copy.write(&joining.data.join("ledger"))?;
-    let dir = joining.data.path();
+    copy.write(&params.data.join("ledger"))?;
+    let dir = params.data.path();
     let book = Book::open(dir);
-    book.note(welcome.contacts, |_| true);
+    book.update(welcome.contacts, |_| true);
     settings.write(dir)?;
-    joining.data.set_cluster(welcome.cluster)?;
+    params.data.set_cluster(welcome.cluster)?;
     tracing::info!(cluster = %format!("{:016x}", welcome.cluster), seed, "joined");
     Ok(())
 }
@@ -266,19 +271,19 @@ fn settle(
 /// Serves one join request. The request must arrive promptly and takes a slot only once it has
 /// arrived, so idle connections cannot block other nodes from joining.
 pub(super) async fn serve(shared: &Shared, mut stream: Stream) {
-    let stranger = stream.peer();
-    let said = tokio::time::timeout(HELLO_TIME, stream.recv()).await;
-    let Ok(Ok(Some(frame))) = said else {
-        return shared.counters.rejected_joins();
+    let peer = stream.peer();
+    let first = tokio::time::timeout(HELLO_TIMEOUT, stream.recv()).await;
+    let Ok(Ok(Some(frame))) = first else {
+        return shared.counters.count_join();
     };
     if frame.kind() != HELLO {
-        return shared.counters.rejected_joins();
+        return shared.counters.count_join();
     }
-    let answer = match shared.strangers.try_acquire() {
-        Ok(_turn) => {
-            let considered = consider(shared, &stream, stranger, frame.payload());
-            let considered = tokio::time::timeout(ONE_SEED, considered).await;
-            considered.unwrap_or_else(|_| {
+    let response = match shared.join_slots.try_acquire() {
+        Ok(_permit) => {
+            let handled = handle_hello(shared, &stream, peer, frame.payload());
+            let handled = tokio::time::timeout(ATTEMPT_TIMEOUT, handled).await;
+            handled.unwrap_or_else(|_| {
                 Err(Rejection::Unavailable("the join request timed out".into()))
             })
         }
@@ -286,31 +291,34 @@ pub(super) async fn serve(shared: &Shared, mut stream: Stream) {
             "too many concurrent join requests".into(),
         )),
     };
-    let answer = answer.unwrap_or_else(|why| {
-        tracing::warn!(node = %stranger.short(), %why, "rejected a join request");
-        shared.counters.rejected_joins();
+    let response = response.unwrap_or_else(|why| {
+        tracing::warn!(node = %peer.short(), %why, "rejected a join request");
+        shared.counters.count_join();
         Answer::Rejected(why)
     });
     // Keep the connection open until the joining node has read the response or disconnected.
-    let told = tokio::time::timeout(ONE_SEED, tell(&mut stream, &answer)).await;
-    match told {
+    let sent = tokio::time::timeout(ATTEMPT_TIMEOUT, send_response(&mut stream, &response)).await;
+    match sent {
         Ok(Ok(())) => {}
         Ok(Err(error)) => {
-            tracing::warn!(node = %stranger.short(), %error, "failed to send a join response");
+            tracing::warn!(node = %peer.short(), %error, "failed to send a join response");
         }
         Err(_) => {
-            tracing::warn!(node = %stranger.short(), "timed out sending a join response")
+            tracing::warn!(node = %peer.short(), "timed out sending a join response")
         }
     }
 }
 
-async fn tell(stream: &mut Stream, answer: &Answer) -> Result<(), hale_transport::TransportError> {
-    let sent = stream.send(ANSWER, &wire::encode(answer)?).await;
+async fn send_response(
+    stream: &mut Stream,
+    response: &Answer,
+) -> Result<(), hale_transport::TransportError> {
+    let sent = stream.send(RESPONSE, &wire::encode(response)?).await;
     if let Err(hale_transport::TransportError::Frame(error)) = &sent {
         // Send a rejection instead, so that the joining node can report the cause.
         let why = Rejection::Unavailable(format!("cannot send the join response: {error}"));
         let bytes = wire::encode(&Answer::Rejected(why))?;
-        stream.send(ANSWER, &bytes).await?;
+        stream.send(RESPONSE, &bytes).await?;
     }
     stream.finish();
     // The joining node closes its side after it has read the response.
@@ -318,15 +326,15 @@ async fn tell(stream: &mut Stream, answer: &Answer) -> Result<(), hale_transport
     sent
 }
 
-async fn consider(
+async fn handle_hello(
     shared: &Shared,
     stream: &Stream,
-    stranger: NodeId,
-    said: &[u8],
+    peer: NodeId,
+    payload: &[u8],
 ) -> Result<Answer, Rejection> {
-    let bad = |_| Rejection::Refused("malformed join request".into());
-    let proven: Proven = wire::decode(said).map_err(bad)?;
-    let hello: Hello = wire::decode(&proven.said).map_err(bad)?;
+    let malformed = |_| Rejection::Refused("malformed join request".into());
+    let proven: Proven = wire::decode(payload).map_err(malformed)?;
+    let hello: Hello = wire::decode(&proven.said).map_err(malformed)?;
     hello.check(now().as_millis())?;
     let id = TokenId::new(hello.token.clone())
         .map_err(|_| Rejection::UnknownToken(hello.token.clone()))?;
@@ -350,28 +358,29 @@ async fn consider(
     // A node that is already a member is retrying after a lost response.
     let enrolled = shared
         .consensus
-        .read_stale(|l| l.roster().any(|(n, h)| *n == stranger && *h == hello.host));
+        .read_stale(|l| l.roster().any(|(n, h)| *n == peer && *h == hello.host));
     if !enrolled {
         if !token.live || token.expires_at_ms <= now().as_millis() {
             return Err(Rejection::Expired(hello.token));
         }
-        admit(shared, stranger, &hello, id).await?;
+        admit(shared, peer, &hello, id).await?;
     }
     let copy = shared.consensus.copy().await;
     let copy = copy.map_err(|e| Rejection::Unavailable(e.to_string()))?;
     let me = shared.key.node_id();
     let mut contacts = vec![(me, shared.advertised)];
     let others = shared.members.others(&me);
-    contacts.extend(others.iter().take(CONTACTS).map(|c| (c.node, c.addr)));
-    let unable = |e: wire::WireError| Rejection::Unavailable(e.to_string());
+    contacts.extend(others.iter().take(MAX_CONTACTS).map(|c| (c.node, c.addr)));
+    let unavailable = |e: wire::WireError| Rejection::Unavailable(e.to_string());
     let welcome = Welcome {
         cluster: shared.cluster,
         clock_ms: now().as_millis(),
         seen_at: stream.link().remote_addr().ip(),
         contacts,
-        copy: wire::encode(&copy).map_err(unable)?,
+        copy: wire::encode(&copy).map_err(unavailable)?,
     };
-    let proven = Proven::new(&welcome, &token.verifier, End::Member, &exported).map_err(unable)?;
+    let proven =
+        Proven::new(&welcome, &token.verifier, End::Member, &exported).map_err(unavailable)?;
     Ok(Answer::Welcome(proven))
 }
 

@@ -11,11 +11,11 @@ use hale_model::{HostName, NodeId};
 use std::time::{Duration, Instant};
 
 /// How long a leaving node waits for its removal to appear in its own copy of the ledger.
-const SEEN: Duration = Duration::from_secs(2);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a leaving node waits for the Raft group to replace a failed voter, or this node.
-const REPLACED: Duration = Duration::from_secs(20);
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(20);
 /// Delay between removal attempts during that wait.
-const AGAIN: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// An error in removing a member.
 #[derive(Debug, thiserror::Error)]
@@ -40,12 +40,12 @@ impl From<LeaveError> for Problem {
 
 /// Keeps this node from campaigning. Dropping the guard before the node has left, including by
 /// cancellation, lets it campaign again.
-struct StandsDown<'a> {
+struct NoCampaignGuard<'a> {
     consensus: &'a Consensus,
     has_left: bool,
 }
 
-impl<'a> StandsDown<'a> {
+impl<'a> NoCampaignGuard<'a> {
     fn new(consensus: &'a Consensus) -> Self {
         consensus.stand_down();
         Self {
@@ -55,7 +55,7 @@ impl<'a> StandsDown<'a> {
     }
 }
 
-impl Drop for StandsDown<'_> {
+impl Drop for NoCampaignGuard<'_> {
     fn drop(&mut self) {
         if !self.has_left {
             self.consensus.stand_again();
@@ -97,36 +97,36 @@ impl Shared {
             let next = self.consensus.transfer_leadership(None).await?;
             tracing::info!(to = %next.short(), "transferred leadership");
         }
-        let mut standing = StandsDown::new(&self.consensus);
-        let began = Instant::now();
+        let mut guard = NoCampaignGuard::new(&self.consensus);
+        let started = Instant::now();
         let removed = loop {
             let removed = self
                 .remove(me, &self.host, by.clone(), reason.clone())
                 .await;
-            let waits = matches!(
+            let lacks_quorum = matches!(
                 removed,
                 Err(LeaveError::Refused(Refusal::NoMajority { .. }))
             );
-            if !waits || began.elapsed() > REPLACED {
+            if !lacks_quorum || started.elapsed() > QUORUM_TIMEOUT {
                 break removed;
             }
             tracing::info!("waiting to leave until the Raft group has a quorum without this node");
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         };
         // The other nodes disconnect this one once they apply the removal, so the response may be
         // lost.
-        let is_gone = || !self.consensus.read_stale(|l| l.is_enrolled(&me));
+        let is_removed = || !self.consensus.read_stale(|l| l.is_enrolled(&me));
         if let Err(error) = removed
-            && !is_gone()
+            && !is_removed()
         {
             return Err(error);
         }
-        standing.has_left = true;
-        let began = Instant::now();
-        while !is_gone() && began.elapsed() < SEEN {
+        guard.has_left = true;
+        let started = Instant::now();
+        while !is_removed() && started.elapsed() < APPLY_TIMEOUT {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        self.gossip.tell(Event::Leave).await;
+        self.gossip.send(Event::Leave).await;
         self.left.send_replace(true);
         Ok(())
     }

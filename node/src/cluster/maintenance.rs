@@ -2,7 +2,7 @@
 //! head, saving peer addresses and disconnecting removed members.
 
 use super::gossip::contact;
-use super::{Shared, Telling};
+use super::{NodeInfo, Shared};
 use hale_consensus::News;
 use hale_membership::{Contact, Event};
 use std::net::SocketAddr;
@@ -13,29 +13,29 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
 
 /// Interval between attempts to find peers while none is alive.
-const LOOK: Duration = Duration::from_secs(2);
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum number of known nodes contacted in one attempt.
-const TRIED: usize = 8;
+const MAX_CONTACTS: usize = 8;
 /// Delay before a removed node is disconnected, so that a leaving node receives the response to its
 /// removal. Its new requests are not served.
-const LAST_ANSWERS: Duration = Duration::from_millis(300);
+const DISCONNECT_DELAY: Duration = Duration::from_millis(300);
 /// Interval at which the profile and the address book are refreshed.
-const RENEW: Duration = Duration::from_secs(5);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(super) fn spawn(on: &Handle, shared: &Arc<Shared>, telling: &Telling) {
-    on.spawn(find_others(Arc::downgrade(shared)));
-    on.spawn(keep_roster(Arc::downgrade(shared)));
-    let telling = Telling {
-        host: telling.host.clone(),
-        zone: telling.zone.clone(),
-        http: telling.http,
-        tags: telling.tags.clone(),
+pub(super) fn spawn(on: &Handle, shared: &Arc<Shared>, info: &NodeInfo) {
+    on.spawn(discover_peers(Arc::downgrade(shared)));
+    on.spawn(enforce_removals(Arc::downgrade(shared)));
+    let info = NodeInfo {
+        host: info.host.clone(),
+        zone: info.zone.clone(),
+        http: info.http,
+        tags: info.tags.clone(),
     };
-    on.spawn(renew(Arc::downgrade(shared), telling));
+    on.spawn(refresh(Arc::downgrade(shared), info));
 }
 
 /// Contacts the last known addresses and the seeds whenever no peer is alive.
-async fn find_others(shared: Weak<Shared>) {
+async fn discover_peers(shared: Weak<Shared>) {
     loop {
         let Some(shared) = shared.upgrade() else {
             return;
@@ -45,72 +45,72 @@ async fn find_others(shared: Weak<Shared>) {
             .consensus
             .read_stale(|l| l.roster().any(|(n, _)| *n != me));
         if has_others && shared.members.others(&me).is_empty() {
-            let contacts = known(&shared);
+            let contacts = known_contacts(&shared);
             if !contacts.is_empty() {
-                shared.gossip.tell(Event::Join(contacts)).await;
+                shared.gossip.send(Event::Join(contacts)).await;
             }
-            ask_seeds(&shared).await;
+            dial_seeds(&shared).await;
         }
         drop(shared);
-        tokio::time::sleep(LOOK.mul_f64(0.75 + jitter() / 2.0)).await;
+        tokio::time::sleep(DISCOVERY_INTERVAL.mul_f64(0.75 + jitter() / 2.0)).await;
     }
 }
 
-fn known(shared: &Shared) -> Vec<Contact> {
+fn known_contacts(shared: &Shared) -> Vec<Contact> {
     let me = shared.key.node_id();
-    let mut known: Vec<Contact> = shared
-        .wires
+    let mut contacts: Vec<Contact> = shared
+        .network
         .book
         .all()
         .into_iter()
         .filter(|(node, _)| *node != me && shared.consensus.read_stale(|l| l.is_enrolled(node)))
         .map(|(node, addr)| contact(node, addr))
         .collect();
-    while known.len() > TRIED {
-        let gone = (jitter() * known.len() as f64) as usize;
-        known.swap_remove(gone.min(known.len() - 1));
+    while contacts.len() > MAX_CONTACTS {
+        let index = (jitter() * contacts.len() as f64) as usize;
+        contacts.swap_remove(index.min(contacts.len() - 1));
     }
-    known
+    contacts
 }
 
 /// Rejoins gossip through any member at a seed address. Dials all seeds concurrently, because a
 /// dial to a dead one takes seconds to time out.
-async fn ask_seeds(shared: &Shared) {
+async fn dial_seeds(shared: &Shared) {
     let mut dials = JoinSet::new();
     for seed in shared.settings.seeds.clone() {
-        let (endpoint, own) = (shared.wires.endpoint.clone(), shared.advertised);
+        let (endpoint, own) = (shared.network.endpoint.clone(), shared.advertised);
         dials.spawn(async move {
             let found = tokio::net::lookup_host(seed.as_str()).await;
             let others = found.into_iter().flatten().filter(|a| *a != own);
-            let mut answered = vec![];
+            let mut reached = vec![];
             for addr in others.collect::<Vec<SocketAddr>>() {
                 // The peer's ID is not known yet. Its key is checked against the member list below.
                 if let Ok(link) = endpoint.join(addr).await {
-                    answered.push((link.peer(), addr));
+                    reached.push((link.peer(), addr));
                 }
             }
-            answered
+            reached
         });
     }
-    while let Some(answered) = dials.join_next().await {
-        for (node, addr) in answered.unwrap_or_default() {
+    while let Some(reached) = dials.join_next().await {
+        for (node, addr) in reached.unwrap_or_default() {
             let is_other = node != shared.key.node_id();
             if is_other && shared.consensus.read_stale(|l| l.is_enrolled(&node)) {
-                shared.wires.book.note([(node, addr)], |_| true);
+                shared.network.book.update([(node, addr)], |_| true);
                 let join = Event::Join(vec![contact(node, addr)]);
-                shared.gossip.tell(join).await;
+                shared.gossip.send(join).await;
             }
         }
     }
 }
 
 /// Disconnects removed members and evicts them from gossip.
-async fn keep_roster(shared: Weak<Shared>) {
-    let Some(mut news) = shared.upgrade().map(|s| s.consensus.subscribe()) else {
+async fn enforce_removals(shared: Weak<Shared>) {
+    let Some(mut events) = shared.upgrade().map(|s| s.consensus.subscribe()) else {
         return;
     };
     loop {
-        let matters = match news.recv().await {
+        let is_relevant = match events.recv().await {
             Ok(News::Removed { .. } | News::Replaced) | Err(RecvError::Lagged(_)) => true,
             Ok(_) => false,
             Err(RecvError::Closed) => return,
@@ -118,40 +118,40 @@ async fn keep_roster(shared: Weak<Shared>) {
         let Some(shared) = shared.upgrade() else {
             return;
         };
-        if !matters {
+        if !is_relevant {
             continue;
         }
-        tokio::time::sleep(LAST_ANSWERS).await;
-        shared.wires.endpoint.enforce_roster();
+        tokio::time::sleep(DISCONNECT_DELAY).await;
+        shared.network.endpoint.enforce_roster();
         for member in shared.members.all() {
             let node = member.contact.node;
             let stays = shared.consensus.read_stale(|l| l.is_enrolled(&node));
             if !stays && node != shared.key.node_id() {
                 tracing::info!(node = %node.short(), "disconnected a removed member");
-                shared.gossip.tell(Event::Evict(node)).await;
+                shared.gossip.send(Event::Evict(node)).await;
             }
         }
     }
 }
 
-async fn renew(shared: Weak<Shared>, telling: Telling) {
+async fn refresh(shared: Weak<Shared>, info: NodeInfo) {
     let mut last = None;
     loop {
-        tokio::time::sleep(RENEW.mul_f64(0.75 + jitter() / 2.0)).await;
+        tokio::time::sleep(REFRESH_INTERVAL.mul_f64(0.75 + jitter() / 2.0)).await;
         let Some(shared) = shared.upgrade() else {
             return;
         };
-        let profile = telling.profile(&shared.consensus);
+        let profile = info.profile(&shared.consensus);
         if last.as_ref() != Some(&profile) {
-            shared.gossip.tell(Event::Profile(profile.clone())).await;
+            shared.gossip.send(Event::Profile(profile.clone())).await;
             last = Some(profile);
         }
         let seen = shared.members.others(&shared.key.node_id());
         let consensus = &shared.consensus;
         shared
-            .wires
+            .network
             .book
-            .note(seen.into_iter().map(|c| (c.node, c.addr)), |node| {
+            .update(seen.into_iter().map(|c| (c.node, c.addr)), |node| {
                 consensus.read_stale(|l| l.is_enrolled(node))
             });
     }

@@ -10,7 +10,7 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 use std::time::Instant;
 
 #[derive(Default)]
-struct NodeState {
+struct View {
     members: Vec<Member>,
     /// When each live member was first seen alive.
     since: BTreeMap<NodeId, Instant>,
@@ -19,42 +19,42 @@ struct NodeState {
 
 /// The latest gossip view of the members.
 #[derive(Default)]
-pub(crate) struct Members(RwLock<NodeState>);
+pub(crate) struct Members(RwLock<View>);
 
 impl Members {
-    fn read(&self) -> RwLockReadGuard<'_, NodeState> {
+    fn read(&self) -> RwLockReadGuard<'_, View> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Replaces the view.
     pub(crate) fn set(&self, members: Vec<Member>, counts: Counts) {
-        let mut inner = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut view = self.0.write().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         let alive: BTreeMap<NodeId, Instant> = members
             .iter()
             .filter(|m| m.state != State::Down)
             .map(|m| {
                 let node = m.contact.node;
-                (node, inner.since.get(&node).copied().unwrap_or(now))
+                (node, view.since.get(&node).copied().unwrap_or(now))
             })
             .collect();
-        inner.since = alive;
-        inner.members = members;
-        inner.counts = counts;
+        view.since = alive;
+        view.members = members;
+        view.counts = counts;
     }
 
     /// Returns a node's last known address.
     pub(crate) fn addr_of(&self, node: &NodeId) -> Option<SocketAddr> {
-        let inner = self.read();
-        let found = inner.members.iter().find(|m| m.contact.node == *node);
+        let view = self.read();
+        let found = view.members.iter().find(|m| m.contact.node == *node);
         found.map(|m| m.contact.addr)
     }
 
     /// Returns the address of a node that is alive or suspect.
-    pub(crate) fn living(&self, node: &NodeId) -> Option<SocketAddr> {
-        let inner = self.read();
+    pub(crate) fn live_addr_of(&self, node: &NodeId) -> Option<SocketAddr> {
+        let view = self.read();
         let alive = |m: &&Member| m.contact.node == *node && m.state != State::Down;
-        inner.members.iter().find(alive).map(|m| m.contact.addr)
+        view.members.iter().find(alive).map(|m| m.contact.addr)
     }
 
     /// Returns all known members, including this node.
@@ -69,17 +69,16 @@ impl Members {
 
     /// Returns the members other than `me` that are alive or suspect.
     pub(crate) fn others(&self, me: &NodeId) -> Vec<Contact> {
-        let inner = self.read();
-        let alive = inner.members.iter().filter(|m| m.state != State::Down);
+        let view = self.read();
+        let alive = view.members.iter().filter(|m| m.state != State::Down);
         alive.map(|m| m.contact).filter(|c| c.node != *me).collect()
     }
 
     /// Returns the live members other than `me`, as candidates for the Raft group.
     pub(crate) fn alive(&self, me: &NodeId) -> Vec<Alive> {
-        let inner = self.read();
+        let view = self.read();
         let alive = |m: &&Member| m.state == State::Alive && m.contact.node != *me;
-        inner
-            .members
+        view.members
             .iter()
             .filter(alive)
             .map(|m| Alive {
@@ -92,7 +91,7 @@ impl Members {
                     .as_ref()
                     .map(|p| p.zone.clone())
                     .unwrap_or_default(),
-                since: inner
+                since: view
                     .since
                     .get(&m.contact.node)
                     .map(Instant::elapsed)

@@ -12,7 +12,7 @@ mod raft_transport;
 pub(crate) mod remote;
 mod serving;
 
-use crate::storage::data_dir::{DataDir, IdentityError};
+use crate::storage::data_dir::{DataDir, DataDirError};
 use address_book::{Book, Settings, own_ip};
 use gossip::Gossip;
 use hale_api::Internal;
@@ -23,7 +23,7 @@ use hale_model::port::port;
 use hale_model::{Digest, HostName, Keypair, NodeId};
 use hale_transport::{Arrivals, Config, Endpoint, Limits, TransportError, Trust};
 use members::Members;
-use raft_transport::Wires;
+use raft_transport::PeerNetwork;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -36,9 +36,9 @@ use tokio::sync::{Semaphore, mpsc, watch};
 pub(crate) const DEFAULT_BIND: SocketAddr =
     SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 7118);
 /// How long a node that gossip reports as down has to respond on its open connections.
-const SILENT: Duration = Duration::from_secs(1);
+const DOWN_GRACE_PERIOD: Duration = Duration::from_secs(1);
 /// Maximum number of join requests processed concurrently.
-const STRANGERS: usize = 8;
+const MAX_CONCURRENT_JOINS: usize = 8;
 
 /// An error in starting cluster networking.
 #[derive(Debug, thiserror::Error)]
@@ -48,7 +48,7 @@ pub(crate) enum ClusterError {
     #[error(transparent)]
     Membership(#[from] MembershipError),
     #[error(transparent)]
-    Identity(#[from] IdentityError),
+    DataDir(#[from] DataDirError),
     #[error(transparent)]
     Gateway(#[from] GatewayError),
     #[error("cannot start the cluster's network threads")]
@@ -57,17 +57,17 @@ pub(crate) enum ClusterError {
 
 /// Counters of rejected requests, for metrics.
 #[derive(Default)]
-pub(crate) struct Refusals {
+pub(crate) struct Rejections {
     joins: AtomicU64,
     streams: AtomicU64,
 }
 
-impl Refusals {
-    fn rejected_joins(&self) {
+impl Rejections {
+    fn count_join(&self) {
         self.joins.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn unknown_stream(&self) {
+    fn count_stream(&self) {
         self.streams.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -88,13 +88,13 @@ pub(crate) struct Shared {
     pub(crate) advertised: SocketAddr,
     pub(crate) settings: Settings,
     pub(crate) consensus: Arc<Consensus>,
-    pub(crate) wires: Wires,
+    pub(crate) network: PeerNetwork,
     pub(crate) members: Arc<Members>,
     pub(crate) gossip: Gossip,
-    pub(crate) counters: Refusals,
-    strangers: Semaphore,
+    pub(crate) counters: Rejections,
+    join_slots: Semaphore,
     /// The runtime that serves API requests from other nodes.
-    pub(crate) others: Handle,
+    pub(crate) api_runtime: Handle,
     /// Serves forwarded requests. Set once the API has started.
     pub(crate) internal: OnceLock<Internal>,
     /// Node-to-node RPCs, carried as actor calls.
@@ -105,12 +105,12 @@ pub(crate) struct Shared {
 
 /// The runtime for the port, gossip and Raft. Long computations and the API run elsewhere. Dropping
 /// it does not wait for its threads, because a runtime must not block in an async context.
-pub(crate) struct Threads {
+pub(crate) struct NetworkRuntime {
     handle: Handle,
     runtime: Option<Runtime>,
 }
 
-impl Threads {
+impl NetworkRuntime {
     fn start() -> Result<Self, ClusterError> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(hale_consensus::threads())
@@ -125,7 +125,7 @@ impl Threads {
     }
 }
 
-impl Drop for Threads {
+impl Drop for NetworkRuntime {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
@@ -134,11 +134,11 @@ impl Drop for Threads {
 }
 
 /// A bound cluster port that does not serve requests yet.
-pub(crate) struct Opened {
-    threads: Threads,
+pub(crate) struct BoundPort {
+    threads: NetworkRuntime,
     endpoint: Endpoint,
     arrivals: Arrivals,
-    wires: Wires,
+    network: PeerNetwork,
     advertised: SocketAddr,
     cluster: u64,
     /// The ledger, which decides which peers are trusted. Set once it has started.
@@ -146,7 +146,7 @@ pub(crate) struct Opened {
 }
 
 /// The static part of the profile that a node gossips.
-pub(crate) struct Telling {
+pub(crate) struct NodeInfo {
     pub(crate) host: HostName,
     pub(crate) zone: String,
     pub(crate) http: Option<SocketAddr>,
@@ -157,10 +157,10 @@ pub(crate) struct Telling {
 pub(crate) struct Cluster {
     pub(crate) shared: Arc<Shared>,
     /// Keeps the network threads alive.
-    threads: Threads,
+    threads: NetworkRuntime,
 }
 
-impl Opened {
+impl BoundPort {
     /// Binds the port. No peer is trusted until the ledger has started.
     pub(crate) fn open(
         data: &DataDir,
@@ -168,9 +168,9 @@ impl Opened {
         cluster: u64,
         settings: &Settings,
     ) -> Result<Self, ClusterError> {
-        let threads = Threads::start()?;
+        let threads = NetworkRuntime::start()?;
         let consensus: Arc<OnceLock<Weak<Consensus>>> = Arc::default();
-        let asked = Arc::clone(&consensus);
+        let ledger = Arc::clone(&consensus);
         let joins = Arc::clone(&consensus);
         let bind = settings.bind.unwrap_or(DEFAULT_BIND);
         let config = Config {
@@ -178,7 +178,7 @@ impl Opened {
             cluster,
             bind,
             trust: Trust {
-                roster: Arc::new(move |node| is_enrolled(&asked, node)),
+                roster: Arc::new(move |node| is_enrolled(&ledger, node)),
                 // Accept joins even if all tokens have expired, so that the joining node gets a
                 // clear error.
                 joins: Arc::new(move || {
@@ -189,7 +189,7 @@ impl Opened {
             limits: Limits::default(),
         };
         let (endpoint, arrivals) = {
-            let _on = threads.handle.enter();
+            let _guard = threads.handle.enter();
             Endpoint::bind(config)?
         };
         let book = Arc::new(Book::open(data.path()));
@@ -201,7 +201,7 @@ impl Opened {
             None if bound.ip().is_unspecified() => SocketAddr::new(own_ip(towards), bound.port()),
             None => bound,
         };
-        let wires = Wires {
+        let network = PeerNetwork {
             endpoint: endpoint.clone(),
             members: Arc::default(),
             book,
@@ -210,7 +210,7 @@ impl Opened {
             threads,
             endpoint,
             arrivals,
-            wires,
+            network,
             advertised,
             cluster,
             consensus,
@@ -218,8 +218,8 @@ impl Opened {
     }
 
     /// Returns the transport for Raft.
-    pub(crate) fn wires(&self) -> Arc<Wires> {
-        Arc::new(self.wires.clone())
+    pub(crate) fn network(&self) -> Arc<PeerNetwork> {
+        Arc::new(self.network.clone())
     }
 
     /// Returns the runtime for Raft.
@@ -237,67 +237,67 @@ impl Opened {
         self,
         key: &Keypair,
         settings: Settings,
-        telling: &Telling,
+        info: &NodeInfo,
         consensus: &Arc<Consensus>,
-        life: u64,
+        generation: u64,
     ) -> Result<Cluster, ClusterError> {
         // Set only here. No peer is trusted before this point.
         let _ = self.consensus.set(Arc::downgrade(consensus));
-        let asked = Arc::clone(&self.consensus);
+        let ledger = Arc::clone(&self.consensus);
         let membership_settings = hale_membership::Settings {
             key: key.clone(),
             addr: self.advertised,
-            started_ms: life,
-            seed: life ^ key.node_id().raft_id(),
-            admit: Arc::new(move |node| is_enrolled(&asked, node)),
+            started_ms: generation,
+            seed: generation ^ key.node_id().raft_id(),
+            admit: Arc::new(move |node| is_enrolled(&ledger, node)),
             tuning: Tuning::default(),
         };
-        let membership = membership(membership_settings, telling, consensus)?;
-        let (gossip, asks) = Gossip::channel();
-        let members = Arc::clone(&self.wires.members);
+        let membership = membership(membership_settings, info, consensus)?;
+        let (gossip, messages) = Gossip::channel();
+        let members = Arc::clone(&self.network.members);
         let shared = Arc::new(Shared {
             key: key.clone(),
-            host: telling.host.clone(),
+            host: info.host.clone(),
             cluster: self.cluster,
             advertised: self.advertised,
             settings,
             consensus: Arc::clone(consensus),
-            wires: self.wires.clone(),
+            network: self.network.clone(),
             members: Arc::clone(&members),
             gossip: gossip.clone(),
-            counters: Refusals::default(),
-            strangers: Semaphore::new(STRANGERS),
-            others: Handle::current(),
+            counters: Rejections::default(),
+            join_slots: Semaphore::new(MAX_CONCURRENT_JOINS),
+            api_runtime: Handle::current(),
             internal: OnceLock::new(),
             gateway: OnceLock::new(),
             left: watch::Sender::new(false),
         });
-        let (endpoint, down) = (self.endpoint.clone(), Arc::downgrade(&shared));
-        let shell = gossip::Shell {
-            wires: self.wires,
+        let (endpoint, weak) = (self.endpoint.clone(), Arc::downgrade(&shared));
+        let driver = gossip::Driver {
+            network: self.network,
             members,
             cluster: self.cluster,
             gossip,
             dials: gossip::dials(),
             forget: Arc::new(move |node| {
-                let (endpoint, down, node) = (endpoint.clone(), down.clone(), *node);
+                let (endpoint, weak, node) = (endpoint.clone(), weak.clone(), *node);
                 // Gossip can be wrong and a member can lie, so it must not cut a working Raft
                 // connection.
                 tokio::spawn(async move {
-                    let is_gone = endpoint.forget(&node, SILENT).await;
-                    let shared = down.upgrade().filter(|_| is_gone);
+                    let is_gone = endpoint.forget(&node, DOWN_GRACE_PERIOD).await;
+                    let shared = weak.upgrade().filter(|_| is_gone);
                     if let Some(gateway) = shared.as_ref().and_then(|s| s.gateway.get()) {
                         gateway.forget(&node);
                     }
                 });
             }),
         };
-        let on = &self.threads.handle;
-        on.spawn(gossip::run(membership, asks, shell));
+        let runtime = &self.threads.handle;
+        runtime.spawn(gossip::run(membership, messages, driver));
         let Arrivals { streams, datagrams } = self.arrivals;
-        on.spawn(take_packets(datagrams, shared.gossip.clone()));
-        on.spawn(serving::run(streams, Arc::downgrade(&shared)));
-        maintenance::spawn(on, &shared, telling);
+        runtime.spawn(receive_packets(datagrams, shared.gossip.clone()));
+        runtime.spawn(serving::run(streams, Arc::downgrade(&shared)));
+        maintenance::spawn(runtime, &shared, info);
         Ok(Cluster {
             shared,
             threads: self.threads,
@@ -313,10 +313,10 @@ fn is_enrolled(consensus: &OnceLock<Weak<Consensus>>, node: &NodeId) -> bool {
 /// Creates the membership state machine. Omits the tags if the profile does not fit in a packet.
 fn membership(
     settings: hale_membership::Settings,
-    telling: &Telling,
+    info: &NodeInfo,
     consensus: &Consensus,
 ) -> Result<Membership, MembershipError> {
-    let mut profile = telling.profile(consensus);
+    let mut profile = info.profile(consensus);
     match Membership::new(settings.clone(), &profile) {
         Err(MembershipError::ProfileTooLarge { bytes }) => {
             tracing::warn!(
@@ -326,11 +326,11 @@ fn membership(
             profile.tags.clear();
             Membership::new(settings, &profile)
         }
-        made => made,
+        result => result,
     }
 }
 
-impl Telling {
+impl NodeInfo {
     pub(crate) fn profile(&self, consensus: &Consensus) -> Profile {
         let tip = consensus.read_stale(hale_consensus::Ledger::tip);
         Profile {
@@ -350,7 +350,7 @@ impl Telling {
     }
 }
 
-async fn take_packets(mut datagrams: mpsc::Receiver<hale_transport::Datagram>, gossip: Gossip) {
+async fn receive_packets(mut datagrams: mpsc::Receiver<hale_transport::Datagram>, gossip: Gossip) {
     while let Some(datagram) = datagrams.recv().await {
         if datagram.kind == gossip::PACKET {
             gossip.packet(datagram.from, datagram.payload);
@@ -360,28 +360,28 @@ async fn take_packets(mut datagrams: mpsc::Receiver<hale_transport::Datagram>, g
 
 impl Cluster {
     /// Starts serving API requests from other nodes, over streams and through the gateway.
-    pub(crate) async fn answer_with(&self, internal: Internal) -> Result<(), ClusterError> {
+    pub(crate) async fn serve_api(&self, internal: Internal) -> Result<(), ClusterError> {
         // `internal` and `gateway` are set only here.
         let _ = self.shared.internal.set(internal.clone());
         let cookie = Digest::of_parts(&[b"hale-gateway-v1\0", &self.shared.cluster.to_be_bytes()]);
-        let answer = port(move |question: Question| {
+        let handler = port(move |question: Question| {
             let internal = internal.clone();
-            async move { remote::answer(&internal, &question.bytes).await }
+            async move { remote::serve_rpc(&internal, &question.bytes).await }
         });
         let me = self.shared.key.node_id();
-        let gateway = Gateway::start(me, *cookie.as_bytes(), answer, GatewayLimits::default());
+        let gateway = Gateway::start(me, *cookie.as_bytes(), handler, GatewayLimits::default());
         let _ = self.shared.gateway.set(gateway.await?);
         Ok(())
     }
 
     /// Flushes and closes all connections. The caller must keep the returned threads until the
     /// ledger has stopped.
-    pub(crate) async fn stop(self) -> Threads {
+    pub(crate) async fn stop(self) -> NetworkRuntime {
         if let Some(gateway) = self.shared.gateway.get() {
             gateway.stop().await;
         }
-        let endpoint = self.shared.wires.endpoint.clone();
-        self.shared.wires.book.note(
+        let endpoint = self.shared.network.endpoint.clone();
+        self.shared.network.book.update(
             self.shared
                 .members
                 .all()

@@ -5,26 +5,26 @@ use super::members::Members;
 use hale_consensus::{Alive, Lane, Peer, PeerTransport, TransportError};
 use hale_model::NodeId;
 use hale_model::port::Later;
-use hale_transport::{Endpoint, TransportError as Lost};
+use hale_transport::{Endpoint, TransportError as QuicError};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The QUIC endpoint and the sources of peer addresses. Clones share them.
 #[derive(Clone)]
-pub(crate) struct Wires {
+pub(crate) struct PeerNetwork {
     pub(crate) endpoint: Endpoint,
     pub(crate) members: Arc<Members>,
     pub(crate) book: Arc<Book>,
 }
 
-impl Wires {
+impl PeerNetwork {
     /// Resolves a node's address. Tries, in order: gossip for a live node, an open connection, the
     /// last known address, and `hint`.
     pub(crate) fn find(&self, node: NodeId, hint: &str) -> Option<hale_transport::Peer> {
         let addr = self
             .members
-            .living(&node)
+            .live_addr_of(&node)
             .or_else(|| self.endpoint.linked_at(node))
             .or_else(|| self.members.addr_of(&node))
             .or_else(|| self.book.addr_of(&node))
@@ -33,7 +33,7 @@ impl Wires {
     }
 }
 
-impl PeerTransport for Wires {
+impl PeerTransport for PeerNetwork {
     fn ask(
         &self,
         to: Peer,
@@ -54,10 +54,12 @@ impl PeerTransport for Wires {
                 Lane::Urgent => hale_transport::Lane::Main,
                 Lane::Bulk => hale_transport::Lane::Bulk,
             };
-            let asked = this.endpoint.ask(peer, lane, &frame, timeout).await;
-            asked.map_err(|e| match e {
-                Lost::TimedOut(_) => TransportError::TimedOut,
-                Lost::Unreachable { .. } | Lost::Pausing { .. } => unreachable(e.to_string()),
+            let result = this.endpoint.ask(peer, lane, &frame, timeout).await;
+            result.map_err(|e| match e {
+                QuicError::TimedOut(_) => TransportError::TimedOut,
+                QuicError::Unreachable { .. } | QuicError::Pausing { .. } => {
+                    unreachable(e.to_string())
+                }
                 e => TransportError::Lost {
                     peer: to.node.short(),
                     why: e.to_string(),

@@ -13,14 +13,14 @@ use tokio::sync::mpsc;
 /// The frame kind of a forwarded API request.
 pub(super) const API: u8 = 0x31;
 const HEAD: u8 = 0x32;
-const PIECE: u8 = 0x33;
-const BROKEN: u8 = 0x34;
+const CHUNK: u8 = 0x33;
+const ERROR: u8 = 0x34;
 /// Timeout for the start of a response, and between its chunks.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a buffered response.
-const MAX_ANSWER_BYTES: usize = 8 << 20;
+const MAX_RESPONSE_BYTES: usize = 8 << 20;
 /// Number of chunks buffered for a slow client.
-const PIECES: usize = 16;
+const CHUNK_QUEUE: usize = 16;
 
 /// A forwarded request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +33,7 @@ pub(crate) struct Request {
 
 /// The response to a forwarded request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Answered {
+pub(crate) struct Response {
     pub(crate) status: u16,
     pub(crate) body: Vec<u8>,
 }
@@ -57,7 +57,7 @@ impl Request {
     }
 }
 
-impl Answered {
+impl Response {
     /// Decodes the body, or returns the error that it describes.
     pub(crate) fn read<T: DeserializeOwned>(&self) -> Result<T, Problem> {
         if (200..300).contains(&self.status) {
@@ -102,18 +102,18 @@ fn unreachable(node: &NodeId, why: impl std::fmt::Display) -> Problem {
 impl Shared {
     async fn open_api(&self, node: NodeId, request: &Request) -> Result<Stream, Problem> {
         let peer = self
-            .wires
+            .network
             .find(node, "")
             .ok_or_else(|| unreachable(&node, "its address is unknown"))?;
         let opened = async {
-            let link = self.wires.endpoint.link(peer, Lane::Bulk).await?;
+            let link = self.network.endpoint.link(peer, Lane::Bulk).await?;
             let mut stream = link.open().await?;
             let bytes = wire::encode(request)?;
             stream.send(API, &bytes).await?;
             stream.finish();
             Ok::<_, hale_transport::TransportError>(stream)
         };
-        let opened = tokio::time::timeout(PATIENCE, opened).await;
+        let opened = tokio::time::timeout(RESPONSE_TIMEOUT, opened).await;
         let opened = opened.map_err(|_| unreachable(&node, "timed out"))?;
         opened.map_err(|e| unreachable(&node, e))
     }
@@ -123,21 +123,21 @@ impl Shared {
         &self,
         node: NodeId,
         request: &Request,
-    ) -> Result<Answered, Problem> {
-        let mut pieces = self.forward_streaming(node, request).await?;
-        let status = pieces.status;
+    ) -> Result<Response, Problem> {
+        let mut chunks = self.forward_streaming(node, request).await?;
+        let status = chunks.status;
         let mut body = Vec::new();
-        while let Some(piece) = pieces.body.recv().await {
-            body.extend_from_slice(&piece?);
-            if body.len() > MAX_ANSWER_BYTES {
+        while let Some(chunk) = chunks.body.recv().await {
+            body.extend_from_slice(&chunk?);
+            if body.len() > MAX_RESPONSE_BYTES {
                 return Err(Problem::new(
                     Code::TooLarge,
-                    format!("the response exceeds the limit of {MAX_ANSWER_BYTES} bytes"),
+                    format!("the response exceeds the limit of {MAX_RESPONSE_BYTES} bytes"),
                     "request fewer items with limit=, or query that node directly",
                 ));
             }
         }
-        Ok(Answered { status, body })
+        Ok(Response { status, body })
     }
 
     /// Forwards a request and streams the response.
@@ -145,21 +145,21 @@ impl Shared {
         &self,
         node: NodeId,
         request: &Request,
-    ) -> Result<Pieces, Problem> {
+    ) -> Result<Chunks, Problem> {
         let mut stream = self.open_api(node, request).await?;
-        let head = tokio::time::timeout(PATIENCE, stream.recv()).await;
+        let head = tokio::time::timeout(RESPONSE_TIMEOUT, stream.recv()).await;
         let head = head.map_err(|_| unreachable(&node, "timed out"))?;
         let head = head.map_err(|e| unreachable(&node, e))?;
         let status = head
             .filter(|f| f.kind() == HEAD)
             .and_then(|f| wire::decode::<u16>(f.payload()).ok())
             .ok_or_else(|| unreachable(&node, "it rejected the request"))?;
-        let (send, body) = mpsc::channel(PIECES);
+        let (send, body) = mpsc::channel(CHUNK_QUEUE);
         tokio::spawn(async move {
             loop {
-                let piece = match tokio::time::timeout(PATIENCE, stream.recv()).await {
+                let chunk = match tokio::time::timeout(RESPONSE_TIMEOUT, stream.recv()).await {
                     Ok(Ok(None)) => return,
-                    Ok(Ok(Some(frame))) if frame.kind() == PIECE => Ok(frame.payload().to_vec()),
+                    Ok(Ok(Some(frame))) if frame.kind() == CHUNK => Ok(frame.payload().to_vec()),
                     Ok(Ok(Some(frame))) => {
                         let why = String::from_utf8_lossy(frame.payload()).into_owned();
                         Err(unreachable(&node, why))
@@ -167,53 +167,53 @@ impl Shared {
                     Ok(Err(e)) => Err(unreachable(&node, e)),
                     Err(_) => Err(unreachable(&node, "timed out reading the response")),
                 };
-                let is_last = piece.is_err();
-                if send.send(piece).await.is_err() || is_last {
+                let is_last = chunk.is_err();
+                if send.send(chunk).await.is_err() || is_last {
                     return;
                 }
             }
         });
-        Ok(Pieces { status, body })
+        Ok(Chunks { status, body })
     }
 }
 
 impl Shared {
     /// Sends a request to the node of a host.
-    pub(crate) async fn live(
+    pub(crate) async fn call_node(
         &self,
         node: NodeId,
         request: &Request,
-        within: Duration,
-    ) -> Result<Answered, Problem> {
+        timeout: Duration,
+    ) -> Result<Response, Problem> {
         let gateway = self
             .gateway
             .get()
             .ok_or_else(|| unreachable(&node, "this node is still starting"))?;
         // The gateway may deliver a request twice, so requests with side effects use a stream.
         if request.method != "GET" {
-            let asked = tokio::time::timeout(PATIENCE, self.forward(node, request)).await;
-            return asked.unwrap_or_else(|_| Err(unreachable(&node, "timed out")));
+            let result = tokio::time::timeout(RESPONSE_TIMEOUT, self.forward(node, request)).await;
+            return result.unwrap_or_else(|_| Err(unreachable(&node, "timed out")));
         }
         let bytes = wire::encode(request).map_err(|e| Problem::internal(e.to_string()))?;
         let open = || async {
-            let peer = self.wires.find(node, "").ok_or_else(|| {
+            let peer = self.network.find(node, "").ok_or_else(|| {
                 hale_transport::TransportError::Lost("its address is unknown".into())
             })?;
-            self.wires
+            self.network
                 .endpoint
                 .link(peer, Lane::Main)
                 .await?
                 .open()
                 .await
         };
-        let answer = gateway.ask(node, open, bytes, within).await;
-        let answer = answer.map_err(|e| unreachable(&node, e))?;
-        wire::decode(&answer).map_err(|e| unreachable(&node, e))
+        let reply = gateway.ask(node, open, bytes, timeout).await;
+        let reply = reply.map_err(|e| unreachable(&node, e))?;
+        wire::decode(&reply).map_err(|e| unreachable(&node, e))
     }
 }
 
 /// A streamed response.
-pub(crate) struct Pieces {
+pub(crate) struct Chunks {
     pub(crate) status: u16,
     pub(crate) body: mpsc::Receiver<Result<Vec<u8>, Problem>>,
 }
@@ -221,28 +221,26 @@ pub(crate) struct Pieces {
 /// Returns whether a member may forward this request. Everything else must be sent to the node
 /// directly or go through the ledger, which checks the signer. A compromised member must not be
 /// able to make other nodes sign entries or leave.
-fn may_ask(request: &Request) -> bool {
+fn is_forwardable(request: &Request) -> bool {
     let path = request.path.split('?').next().unwrap_or_default();
     let is_run = || {
         let name = path.strip_prefix("/v1/playbooks/")?.strip_suffix("/run")?;
         (!name.contains('/')).then_some(())
     };
     // A peer requests baselines, or an operator excludes a period from them.
-    let is_of_baselines = || {
+    let is_baselines = || {
         let (host, what) = path.strip_prefix("/v1/hosts/")?.split_once("/baselines/")?;
         let is_known = matches!(what, "states" | "exclude");
         (is_known && !host.is_empty() && !host.contains('/')).then_some(())
     };
     match request.method.as_str() {
         "GET" => true,
-        "POST" => {
-            path == "/v1/leader/transfer" || is_run().is_some() || is_of_baselines().is_some()
-        }
+        "POST" => path == "/v1/leader/transfer" || is_run().is_some() || is_baselines().is_some(),
         _ => false,
     }
 }
 
-fn not_for_members() -> Answered {
+fn not_forwardable() -> Response {
     let problem = Problem::refused(
         "this request cannot be forwarded by another node",
         "send it to that node directly",
@@ -254,40 +252,45 @@ fn not_for_members() -> Answered {
             next: problem.next,
         },
     };
-    Answered {
+    Response {
         status: problem.code.status().as_u16(),
         body: serde_json::to_vec(&body).unwrap_or_default(),
     }
 }
 
 /// Serves a request that a member forwarded over a stream.
-pub(super) async fn serve(shared: &Shared, internal: &Internal, mut stream: Stream, asked: &[u8]) {
-    let Ok(request) = wire::decode::<Request>(asked) else {
-        return shared.counters.unknown_stream();
+pub(super) async fn serve(
+    shared: &Shared,
+    internal: &Internal,
+    mut stream: Stream,
+    payload: &[u8],
+) {
+    let Ok(request) = wire::decode::<Request>(payload) else {
+        return shared.counters.count_stream();
     };
-    if !may_ask(&request) {
-        shared.counters.unknown_stream();
-        let answered = not_for_members();
-        if let Ok(head) = wire::encode(&answered.status)
+    if !is_forwardable(&request) {
+        shared.counters.count_stream();
+        let response = not_forwardable();
+        if let Ok(head) = wire::encode(&response.status)
             && stream.send(HEAD, &head).await.is_ok()
-            && stream.send(PIECE, &answered.body).await.is_ok()
+            && stream.send(CHUNK, &response.body).await.is_ok()
         {
             stream.finish();
         }
         return;
     }
-    let answer = internal.call_streaming(&request.method, &request.path, request.body);
-    let (status, _, mut pieces) = answer.await;
+    let reply = internal.call_streaming(&request.method, &request.path, request.body);
+    let (status, _, mut chunks) = reply.await;
     let Ok(head) = wire::encode(&status) else {
         return;
     };
     if stream.send(HEAD, &head).await.is_err() {
         return;
     }
-    while let Some(piece) = pieces.recv().await {
-        let sent = match piece {
-            Ok(piece) => stream.send(PIECE, &piece).await,
-            Err(why) => stream.send(BROKEN, why.as_bytes()).await,
+    while let Some(chunk) = chunks.recv().await {
+        let sent = match chunk {
+            Ok(chunk) => stream.send(CHUNK, &chunk).await,
+            Err(why) => stream.send(ERROR, why.as_bytes()).await,
         };
         if sent.is_err() {
             return;
@@ -297,24 +300,24 @@ pub(super) async fn serve(shared: &Shared, internal: &Internal, mut stream: Stre
 }
 
 /// Serves a request that arrived through the gateway.
-pub(super) async fn answer(internal: &Internal, asked: &[u8]) -> Vec<u8> {
-    let answered = match wire::decode::<Request>(asked) {
-        Ok(r) if !may_ask(&r) => not_for_members(),
+pub(super) async fn serve_rpc(internal: &Internal, payload: &[u8]) -> Vec<u8> {
+    let response = match wire::decode::<Request>(payload) {
+        Ok(r) if !is_forwardable(&r) => not_forwardable(),
         Ok(r) => {
-            let answer = internal
-                .call(&r.method, &r.path, r.body, MAX_ANSWER_BYTES - 1024)
+            let reply = internal
+                .call(&r.method, &r.path, r.body, MAX_RESPONSE_BYTES - 1024)
                 .await;
-            Answered {
-                status: answer.status,
-                body: answer.body,
+            Response {
+                status: reply.status,
+                body: reply.body,
             }
         }
-        Err(_) => Answered {
+        Err(_) => Response {
             status: 400,
             body: Vec::new(),
         },
     };
-    wire::encode(&answered).unwrap_or_default()
+    wire::encode(&response).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -322,9 +325,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_has_others_answer_questions_and_do_what_is_forwarded() {
+    fn only_reads_and_listed_writes_are_forwardable() {
         let may = |method: &str, path: &str| {
-            may_ask(&Request {
+            is_forwardable(&Request {
                 method: method.into(),
                 path: path.into(),
                 body: vec![],

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// How long a peer may take to send the first frame.
-const FIRST_FRAME: Duration = Duration::from_secs(10);
+const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Accepts streams until the port closes. The transport bounds concurrency by limiting connections
 /// and streams per connection.
@@ -26,7 +26,7 @@ async fn serve(shared: Arc<Shared>, mut stream: Stream) {
     if stream.lane() == Lane::Join {
         return join::serve(&shared, stream).await;
     }
-    let first = tokio::time::timeout(FIRST_FRAME, stream.recv()).await;
+    let first = tokio::time::timeout(FIRST_FRAME_TIMEOUT, stream.recv()).await;
     // The transport has already rejected and counted malformed frames.
     let Ok(Ok(Some(frame))) = first else { return };
     let from = stream.peer();
@@ -37,18 +37,18 @@ async fn serve(shared: Arc<Shared>, mut stream: Stream) {
     match frame.kind() {
         hale_consensus::REQUEST => {
             let reply = shared.consensus.serve(from, &frame.into_bytes()).await;
-            answer(&mut stream, &reply).await;
+            respond(&mut stream, &reply).await;
         }
         EXCHANGE => {
             let ours = shared.gossip.exchange(frame.payload()).await;
             let framed = ours.and_then(|o| wire::frame(EXCHANGE, shared.cluster, &o).ok());
             if let Some(framed) = framed {
-                answer(&mut stream, &framed).await;
+                respond(&mut stream, &framed).await;
             }
         }
         remote::API => {
-            let others = shared.others.clone();
-            others.spawn(async move {
+            let runtime = shared.api_runtime.clone();
+            runtime.spawn(async move {
                 if let Some(internal) = shared.internal.get() {
                     remote::serve(&shared, internal, stream, frame.payload()).await;
                 }
@@ -56,15 +56,15 @@ async fn serve(shared: Arc<Shared>, mut stream: Stream) {
         }
         hale_gateway::FRAME_KIND => {
             if let Some(gateway) = shared.gateway.get() {
-                let _on = shared.others.enter();
+                let _guard = shared.api_runtime.enter();
                 gateway.accept(stream);
             }
         }
-        _ => shared.counters.unknown_stream(),
+        _ => shared.counters.count_stream(),
     }
 }
 
-async fn answer(stream: &mut Stream, frame: &[u8]) {
+async fn respond(stream: &mut Stream, frame: &[u8]) {
     // A peer that has disconnected needs no response.
     if stream.send_frame(frame).await.is_ok() {
         stream.finish();

@@ -2,16 +2,16 @@
 //! until it is stopped.
 
 use crate::cluster::address_book::Settings;
-use crate::cluster::join::{self, JoinError, Joining};
-use crate::cluster::{self, Cluster, ClusterError, Opened, Telling};
+use crate::cluster::join::{self, JoinError, JoinParams};
+use crate::cluster::{self, BoundPort, Cluster, ClusterError, NodeInfo};
 use crate::config::{Config, ConfigError};
-use crate::library::{Current, Library};
-use crate::pipeline::cache::Memory;
+use crate::library::{Library, SharedLibrary};
+use crate::pipeline::cache::Cache;
 use crate::pipeline::{self, Pipeline, PipelineError};
 use crate::service::NodeState;
 use crate::service::backend::NodeBackend;
 use crate::storage::ballast::Ballast;
-use crate::storage::data_dir::{self, DataDir, IdentityError};
+use crate::storage::data_dir::{self, DataDir, DataDirError};
 use crate::storage::store::{HostStore, StoreError};
 use crate::support::now;
 use hale_api::{ApiConfig, Feed, Internal, ServerError, Token};
@@ -50,7 +50,7 @@ pub(crate) enum NodeError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     #[error(transparent)]
-    Identity(#[from] IdentityError),
+    DataDir(#[from] DataDirError),
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error("cannot open the audit log")]
@@ -75,13 +75,13 @@ pub(crate) enum NodeError {
         "{0} already belongs to a cluster; start it with `hale node` and add hosts with `hale \
          join`, or choose another --data-dir for a new cluster"
     )]
-    Founded(PathBuf),
+    AlreadyInCluster(PathBuf),
     /// The node joined a cluster, but its copy of the ledger is missing.
     #[error(
         "{0} belongs to a cluster that this node joined, but holds no ledger; restore the \
          directory, or move it away and join as a new node with `hale join`"
     )]
-    Lost(PathBuf),
+    LedgerMissing(PathBuf),
     #[error(
         "this node left its cluster or was removed, and cannot rejoin with the same key; move \
          {0} away (keep it for `hale audit verify`) and join as a new node with `hale join`"
@@ -156,7 +156,7 @@ pub(crate) async fn run(config: Config, token: Option<JoinToken>) -> Result<(), 
         _ = interrupt.recv() => tracing::info!("stopping"),
         () = node.left() => {
             tracing::info!("this node has left its cluster; stopping");
-            if let Err(error) = node.data.note_that_it_left() {
+            if let Err(error) = node.data.mark_left() {
                 tracing::warn!(%error, "failed to record that this node left its cluster");
             }
         }
@@ -182,18 +182,18 @@ pub(crate) struct Founding {
 /// # Errors
 /// Fails if the data directory already belongs to a cluster or cannot be used.
 pub(crate) async fn init(config: Config) -> Result<Founding, NodeError> {
-    let (data, dir, key, host) = prepared(&config)?;
+    let (data, dir, key, host) = open_data_dir(&config)?;
     let mut settings = settings(&config, &data)?;
     let bind = *settings.bind.get_or_insert(cluster::DEFAULT_BIND);
     let advertise = advertised(&settings, bind)?;
     let chain = SegmentChain::open(&data.join("chain"), Options::default());
     let chain = Arc::new(chain.map_err(NodeError::Chain)?);
-    let id = data.found_cluster()?;
+    let id = data.cluster_or_create()?;
     let mut ledger = ledger_config(&config, &data, &key, &host, id);
     ledger.addr = advertise.to_string();
     let consensus = Consensus::start(ledger, chain, Arc::new(NoPeers)).await?;
     let founded = match consensus.is_founded() {
-        true => Err(NodeError::Founded(dir.clone())),
+        true => Err(NodeError::AlreadyInCluster(dir.clone())),
         false => consensus.found().await.map_err(NodeError::from),
     };
     consensus.stop().await;
@@ -212,12 +212,12 @@ pub(crate) async fn init(config: Config) -> Result<Founding, NodeError> {
 
 /// Returns the address to advertise to other nodes. Fails if the port is in use.
 pub(crate) fn advertised(settings: &Settings, bind: SocketAddr) -> Result<SocketAddr, NodeError> {
-    let taken = |source| {
+    let bind_error = |source| {
         let source = hale_transport::TransportError::Bind { addr: bind, source };
         NodeError::Cluster(source.into())
     };
-    let socket = std::net::UdpSocket::bind(bind).map_err(taken)?;
-    let bound = socket.local_addr().map_err(taken)?;
+    let socket = std::net::UdpSocket::bind(bind).map_err(bind_error)?;
+    let bound = socket.local_addr().map_err(bind_error)?;
     Ok(match settings.advertise {
         Some(addr) => addr,
         None if bound.ip().is_unspecified() => {
@@ -228,7 +228,7 @@ pub(crate) fn advertised(settings: &Settings, bind: SocketAddr) -> Result<Socket
 }
 
 /// Locks the data directory and returns it with its path, the node's key and the host name.
-fn prepared(
+fn open_data_dir(
     config: &Config,
 ) -> Result<(DataDir, PathBuf, hale_model::Keypair, hale_model::HostName), NodeError> {
     let dir = config
@@ -251,17 +251,17 @@ fn prepared(
 
 /// Returns the cluster settings. The configuration overrides those stored in the data directory.
 fn settings(config: &Config, data: &DataDir) -> Result<Settings, NodeError> {
-    let settled = Settings::read(data.path())?;
-    let wanted = &config.cluster;
+    let stored = Settings::read(data.path())?;
+    let configured = &config.cluster;
     Ok(Settings {
-        bind: wanted.bind.or(settled.bind),
-        advertise: wanted.advertise.or(settled.advertise),
-        seeds: if wanted.seeds.is_empty() {
-            settled.seeds
+        bind: configured.bind.or(stored.bind),
+        advertise: configured.advertise.or(stored.advertise),
+        seeds: if configured.seeds.is_empty() {
+            stored.seeds
         } else {
-            wanted.seeds.clone()
+            configured.seeds.clone()
         },
-        zone: wanted.zone.clone().or(settled.zone),
+        zone: configured.zone.clone().or(stored.zone),
     })
 }
 
@@ -278,19 +278,19 @@ fn ledger_config(
     ledger
 }
 
-fn token_of(config: &Config, given: Option<JoinToken>) -> Result<JoinToken, NodeError> {
+fn join_token(config: &Config, given: Option<JoinToken>) -> Result<JoinToken, NodeError> {
     if let Some(token) = given {
         return Ok(token);
     }
     let Some(path) = &config.cluster.token_file else {
         return Err(JoinError::NoToken.into());
     };
-    let unusable = |source: Box<dyn std::error::Error + Send + Sync>| NodeError::Token {
+    let invalid = |source: Box<dyn std::error::Error + Send + Sync>| NodeError::Token {
         path: path.clone(),
         source,
     };
-    let text = std::fs::read_to_string(path).map_err(|e| unusable(e.into()))?;
-    text.parse().map_err(|e: NotAToken| unusable(e.into()))
+    let text = std::fs::read_to_string(path).map_err(|e| invalid(e.into()))?;
+    text.parse().map_err(|e: NotAToken| invalid(e.into()))
 }
 
 /// A running node.
@@ -306,7 +306,7 @@ struct Node {
 
 impl Node {
     async fn start(mut config: Config, token: Option<JoinToken>) -> Result<Self, NodeError> {
-        let (data, data_dir, key, host) = prepared(&config)?;
+        let (data, data_dir, key, host) = open_data_dir(&config)?;
         if data.has_left() {
             return Err(NodeError::Removed(data_dir));
         }
@@ -317,10 +317,10 @@ impl Node {
         } else if let Err(error) = data.adopt_modes() {
             tracing::warn!(%error, "failed to store the default mode; removing the mode setting will revert to `auto`");
         }
-        let ballast = Ballast::keep(&data_dir);
+        let ballast = Ballast::start(&data_dir);
         let api_token = data.token()?;
-        let (library, loading) = Library::load(&config.playbooks);
-        if let Some(m) = loading.mistakes.first() {
+        let (library, report) = Library::load(&config.playbooks);
+        if let Some(m) = report.config_errors.first() {
             let why = format!("{}; {}", m.message, m.instead);
             return Err(ConfigError::Field {
                 field: m.file.clone(),
@@ -328,38 +328,38 @@ impl Node {
             }
             .into());
         }
-        for finding in &loading.findings {
+        for finding in &report.findings {
             tracing::error!("playbook: {finding}");
         }
         // Bind first, so that an address conflict fails before anything else is opened.
-        let found_in = data.join("api.token").to_string_lossy().into_owned();
+        let token_path = data.join("api.token").to_string_lossy().into_owned();
         let api = ApiConfig {
             listen: config.node.listen,
-            token: Token::new(&api_token, found_in),
+            token: Token::new(&api_token, token_path),
         };
         let server = hale_api::bind(api).await?;
 
         let mut settings = settings(&config, &data)?;
-        let number = match data.cluster()? {
-            Some(number) => number,
-            None if settings.seeds.is_empty() => data.found_cluster()?,
+        let cluster_id = match data.cluster()? {
+            Some(cluster_id) => cluster_id,
+            None if settings.seeds.is_empty() => data.cluster_or_create()?,
             None => {
-                let token = token_of(&config, token)?;
-                let joining = Joining {
+                let token = join_token(&config, token)?;
+                let params = JoinParams {
                     data: &data,
                     key: &key,
                     host: &host,
                     settings: settings.clone(),
                     token: &token,
-                    patience: config.cluster.join_timeout.0,
+                    timeout: config.cluster.join_timeout.0,
                 };
-                join::join(joining).await?;
+                join::join(params).await?;
                 settings = self::settings(&config, &data)?;
-                data.found_cluster()?
+                data.cluster_or_create()?
             }
         };
-        let opened = match settings.bind {
-            Some(_) => Some(Opened::open(&data, &key, number, &settings)?),
+        let port = match settings.bind {
+            Some(_) => Some(BoundPort::open(&data, &key, cluster_id, &settings)?),
             None => None,
         };
         let store = HostStore::open(&data.join("state"))?;
@@ -375,73 +375,73 @@ impl Node {
                 torn.kept.display()
             );
         }
-        let mut ledger = ledger_config(&config, &data, &key, &host, number);
+        let mut ledger = ledger_config(&config, &data, &key, &host, cluster_id);
         ledger.zone = settings.zone.clone().unwrap_or_default();
-        let wires: Arc<dyn PeerTransport> = match &opened {
-            Some(opened) => {
-                ledger.addr = opened.advertised().to_string();
-                ledger.threads = Some(opened.threads());
-                opened.wires()
+        let network: Arc<dyn PeerTransport> = match &port {
+            Some(port) => {
+                ledger.addr = port.advertised().to_string();
+                ledger.threads = Some(port.threads());
+                port.network()
             }
             None => Arc::new(NoPeers),
         };
-        let consensus = Arc::new(Consensus::start(ledger, chain.clone(), wires).await?);
+        let consensus = Arc::new(Consensus::start(ledger, chain.clone(), network).await?);
         if !consensus.is_founded() {
             // A node that joined must not create a second cluster with the same ID.
             if !settings.seeds.is_empty() {
-                return Err(NodeError::Lost(data_dir));
+                return Err(NodeError::LedgerMissing(data_dir));
             }
             consensus.found().await?;
             tracing::info!(node = %key.node_id().short(), "created a single-node cluster");
         } else if consensus.read_stale(|l| !l.is_enrolled(&key.node_id())) {
             return Err(NodeError::Removed(data_dir));
         }
-        let telling = Telling {
+        let info = NodeInfo {
             host: host.clone(),
             zone: settings.zone.clone().unwrap_or_default(),
             http: Some(server.addr()),
             tags: config.telemetry.tags.clone(),
         };
-        let cluster = match opened {
+        let cluster = match port {
             None => None,
-            Some(opened) => {
+            Some(port) => {
                 let now_ms = u64::try_from(now().as_millis()).unwrap_or(0);
-                let life = data.next_life(now_ms)?;
-                Some(opened.run(&key, settings, &telling, &consensus, life)?)
+                let generation = data.next_generation(now_ms)?;
+                Some(port.run(&key, settings, &info, &consensus, generation)?)
             }
         };
 
-        let library = Current::new(library);
+        let library = SharedLibrary::new(library);
         let segments = chain.segments().map_err(NodeError::Chain)?;
-        let memory = Arc::new(Memory::of_chain(&segments));
+        let cache = Arc::new(Cache::from_audit_log(&segments));
         drop(segments);
         let feed = Feed::new();
-        let parts = pipeline::Parts {
+        let deps = pipeline::Dependencies {
             config: config.clone(),
             host: host.clone(),
             key: key.clone(),
             consensus: Arc::clone(&consensus),
             store: store.clone(),
             library: library.clone(),
-            memory: Arc::clone(&memory),
+            cache: Arc::clone(&cache),
             feed: feed.clone(),
             log_positions: data.join("log-positions.json"),
             data_dir: data_dir.clone(),
         };
-        let pipeline = Pipeline::start(parts).await?;
+        let pipeline = Pipeline::start(deps).await?;
         let (stop_api, stopping) = watch::channel(false);
-        let inner = Arc::new(NodeState {
+        let state = Arc::new(NodeState {
             config,
             host: host.clone(),
             key,
             consensus: Arc::clone(&consensus),
-            number,
+            cluster_id,
             cluster: cluster.as_ref().map(|c| Arc::clone(&c.shared)),
             http: Some(server.addr()),
             chain,
             slots: pipeline.slots(),
             library,
-            memory,
+            cache,
             feed,
             started_at: now(),
             started: Instant::now(),
@@ -449,15 +449,15 @@ impl Node {
         });
         let addr = server.addr();
         if let Some(cluster) = &cluster {
-            let backend = Arc::new(NodeBackend::local(&inner));
+            let backend = Arc::new(NodeBackend::local(&state));
             let internal = Internal::new(backend, stopping.clone());
-            cluster.answer_with(internal).await?;
+            cluster.serve_api(internal).await?;
             tokio::spawn(crate::service::peer_baselines::learn(Arc::downgrade(
-                &inner,
+                &state,
             )));
         }
-        data.announce(addr, &api_token)?;
-        let backend = Arc::new(NodeBackend::forwarding(&inner));
+        data.write_api_file(addr, &api_token)?;
+        let backend = Arc::new(NodeBackend::forwarding(&state));
         let api = tokio::spawn(server.serve(backend, stopping));
         tracing::info!(%host, %addr, data = %data_dir.display(), "node started; check it with `hale status`");
         Ok(Self {

@@ -30,8 +30,8 @@ impl Listing {
     /// of a Kubernetes ConfigMap.
     pub(crate) fn of(directory: &Path) -> Self {
         let mut found = BTreeMap::new();
-        let mut left = vec![(directory.to_owned(), 0)];
-        while let Some((dir, depth)) = left.pop() {
+        let mut pending = vec![(directory.to_owned(), 0)];
+        while let Some((dir, depth)) = pending.pop() {
             let entries = match fs::read_dir(&dir) {
                 Ok(entries) => entries.flatten().take(MAX_FILES),
                 Err(e) => {
@@ -43,7 +43,7 @@ impl Listing {
                 let path = entry.path();
                 let is_yaml = path.extension().is_some_and(|e| e == "yaml" || e == "yml");
                 if entry.file_type().is_ok_and(|kind| kind.is_dir()) && depth < MAX_DEPTH {
-                    left.push((path, depth + 1));
+                    pending.push((path, depth + 1));
                 } else if is_yaml && found.len() < MAX_FILES {
                     let stamp = stamp(&path);
                     found.insert(path, stamp);
@@ -63,17 +63,17 @@ impl Listing {
 }
 
 fn stamp(path: &Path) -> Result<Stamp, String> {
-    let about = fs::metadata(path).map_err(|e| e.to_string())?;
+    let metadata = fs::metadata(path).map_err(|e| e.to_string())?;
     // Reading a FIFO would block forever.
-    if !about.is_file() {
+    if !metadata.is_file() {
         return Err("not a regular file".into());
     }
-    if about.len() > MAX_FILE_BYTES {
+    if metadata.len() > MAX_FILE_BYTES {
         return Err("larger than the limit of 256 KiB".into());
     }
     Ok(Stamp {
-        inode: about.ino(),
-        bytes: about.len(),
-        changed: (about.ctime(), about.ctime_nsec()),
+        inode: metadata.ino(),
+        bytes: metadata.len(),
+        changed: (metadata.ctime(), metadata.ctime_nsec()),
     })
 }

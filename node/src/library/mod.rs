@@ -18,22 +18,22 @@ use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 
 /// The `source` of built-in playbooks.
-const LIBRARY: &str = "library";
+const BUILT_IN_SOURCE: &str = "library";
 
 /// A playbook with its source.
 #[derive(Debug, Clone)]
-pub(crate) struct Known {
+pub(crate) struct LoadedPlaybook {
     pub(crate) playbook: Arc<Playbook>,
     /// `library` or a file path.
     pub(crate) source: String,
     pub(crate) text: Arc<str>,
 }
 
-impl Known {
+impl LoadedPlaybook {
     /// Returns the proof level. Hale's tests do not cover custom playbooks, so those are only
     /// linted, whatever they declare.
     pub(crate) fn proof(&self) -> Proof {
-        if self.source == LIBRARY {
+        if self.source == BUILT_IN_SOURCE {
             self.playbook.proof
         } else {
             Proof::Linted
@@ -44,7 +44,7 @@ impl Known {
     pub(crate) fn origin(&self) -> Origin {
         match self.proof() {
             Proof::Proven => Origin::Proven,
-            Proof::Linted if self.source == LIBRARY => Origin::Linted,
+            Proof::Linted if self.source == BUILT_IN_SOURCE => Origin::Linted,
             Proof::Linted => Origin::Own,
         }
     }
@@ -58,25 +58,25 @@ impl Known {
     }
 
     /// Validates the configured parameter values and makes them the playbook's defaults.
-    fn settled(mut self, config: &PlaybooksConfig) -> Result<Self, Finding> {
+    fn with_configured_params(mut self, config: &PlaybooksConfig) -> Result<Self, Finding> {
         let name = self.playbook.name.clone();
         for (param, value) in config.params.get(name.as_str()).into_iter().flatten() {
-            settle(Arc::make_mut(&mut self.playbook), param, value).map_err(|why| {
+            set_default(Arc::make_mut(&mut self.playbook), param, value).map_err(|why| {
                 let instead = format!("`hale playbook show {name}` lists its parameters");
-                mistake(&format!("[playbooks.params.{name}]"), why, instead)
+                error_finding(&format!("[playbooks.params.{name}]"), why, instead)
             })?;
         }
         Ok(self)
     }
 }
 
-fn settle(playbook: &mut Playbook, param: &str, value: &Value) -> Result<(), String> {
+fn set_default(playbook: &mut Playbook, param: &str, value: &Value) -> Result<(), String> {
     let given = BTreeMap::from([(param.to_owned(), value.clone())]);
     // Check only this parameter; the others are resolved when the playbook is planned.
-    let mut alone = playbook.clone();
-    alone.parameters.retain(|p| p.name == param);
-    let settled = hale_playbooks::settle(&alone, &hale_playbooks::Env::new(), &given);
-    let mut values = settled.map_err(|e| e.to_string())?;
+    let mut isolated = playbook.clone();
+    isolated.parameters.retain(|p| p.name == param);
+    let resolved = hale_playbooks::settle(&isolated, &hale_playbooks::Env::new(), &given);
+    let mut values = resolved.map_err(|e| e.to_string())?;
     let slot = playbook.parameters.iter_mut().find(|p| p.name == param);
     let slot = slot.ok_or_else(|| format!("unknown parameter `{param}`"))?;
     (slot.default, slot.from) = (values.remove(param), None);
@@ -85,14 +85,14 @@ fn settle(playbook: &mut Playbook, param: &str, value: &Value) -> Result<(), Str
 
 /// The library in use, shared between clones. A reload does not change snapshots already taken.
 #[derive(Debug, Clone)]
-pub(crate) struct Current(Arc<RwLock<Arc<Library>>>);
+pub(crate) struct SharedLibrary(Arc<RwLock<Arc<Library>>>);
 
-impl Current {
+impl SharedLibrary {
     pub(crate) fn new(library: Library) -> Self {
         Self(Arc::new(RwLock::new(Arc::new(library))))
     }
 
-    pub(crate) fn now(&self) -> Arc<Library> {
+    pub(crate) fn snapshot(&self) -> Arc<Library> {
         Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -104,9 +104,9 @@ impl Current {
 /// A snapshot of the node's playbooks.
 #[derive(Debug, Default)]
 pub(crate) struct Library {
-    in_use: BTreeMap<PlaybookName, Known>,
+    active: BTreeMap<PlaybookName, LoadedPlaybook>,
     /// The unmodified built-in playbooks, including those that a custom one overrides.
-    built_in: Vec<Known>,
+    built_in: Vec<LoadedPlaybook>,
     /// The listing of the custom directory when it was read.
     listing: Listing,
 }
@@ -114,10 +114,11 @@ pub(crate) struct Library {
 impl Library {
     /// Loads all playbooks. An invalid custom file is skipped and reported, so that it does not
     /// prevent remediation with the others.
-    pub(crate) fn load(config: &PlaybooksConfig) -> (Self, Loading) {
+    pub(crate) fn load(config: &PlaybooksConfig) -> (Self, LoadReport) {
         // A test lints every built-in playbook.
         let read = |(_, text): (String, String)| {
-            hale_playbooks::parse_linted(&text).map(|p| Known::new(p, &text, LIBRARY))
+            hale_playbooks::parse_linted(&text)
+                .map(|p| LoadedPlaybook::new(p, &text, BUILT_IN_SOURCE))
         };
         let built_in = hale_playbooks::library()
             .into_iter()
@@ -133,15 +134,15 @@ impl Library {
     /// Rereads the custom directory. A playbook keeps its previous version if its file is
     /// unreadable, is invalid or rejects the configured parameters. An editing mistake therefore
     /// neither removes a playbook nor restores the built-in one that it overrides.
-    pub(crate) fn reload(&self, config: &PlaybooksConfig) -> (Self, Loading) {
-        let mut loading = Loading::default();
+    pub(crate) fn reload(&self, config: &PlaybooksConfig) -> (Self, LoadReport) {
+        let mut report = LoadReport::default();
         let listing = config
             .directory
             .as_deref()
             .map(Listing::of)
             .unwrap_or_default();
-        let own = self.own(&listing, &mut loading.findings);
-        let all = self.built_in.iter().cloned().chain(own);
+        let custom = self.custom(&listing, &mut report.findings);
+        let all = self.built_in.iter().cloned().chain(custom);
         let mut all: BTreeMap<_, _> = all.map(|k| (k.playbook.name.clone(), k)).collect();
         // A misspelled name must not silently drop a limit that the operator configured.
         let with_params = config
@@ -153,78 +154,82 @@ impl Library {
             .iter()
             .map(|n| ("[playbooks] disabled".to_owned(), n));
         for (section, name) in with_params.chain(disabled) {
-            if !all.keys().any(|known| known.as_str() == name) {
+            if !all.keys().any(|loaded| loaded.as_str() == name) {
                 let instead = "`hale playbook ls` lists the playbooks".into();
                 let why = format!("unknown playbook `{name}`");
-                loading.mistakes.push(mistake(&section, why, instead));
+                report
+                    .config_errors
+                    .push(error_finding(&section, why, instead));
             }
         }
-        if !loading.mistakes.is_empty() {
+        if !report.config_errors.is_empty() {
             // A new playbook may be the missing one under another name, without its configured
             // limits.
-            all.retain(|name, _| self.in_use.contains_key(name));
+            all.retain(|name, _| self.active.contains_key(name));
         }
-        let mut in_use = BTreeMap::new();
-        for (name, known) in all {
-            let settled = known.settled(config).map_err(|m| loading.mistakes.push(m));
-            let known = settled.ok().or_else(|| self.get(&name).cloned());
+        let mut active = BTreeMap::new();
+        for (name, loaded) in all {
+            let resolved = loaded
+                .with_configured_params(config)
+                .map_err(|m| report.config_errors.push(m));
+            let loaded = resolved.ok().or_else(|| self.get(&name).cloned());
             if !config.disabled.iter().any(|n| n == name.as_str()) {
-                in_use.extend(known.map(|known| (name, known)));
+                active.extend(loaded.map(|loaded| (name, loaded)));
             }
         }
         let built_in = self.built_in.clone();
         (
             Self {
-                in_use,
+                active,
                 built_in,
                 listing,
             },
-            loading,
+            report,
         )
     }
 
     /// Parses the custom playbooks. If two have the same name, the later one wins.
-    fn own(&self, listing: &Listing, findings: &mut Vec<Finding>) -> Vec<Known> {
-        let mut own = vec![];
+    fn custom(&self, listing: &Listing, findings: &mut Vec<Finding>) -> Vec<LoadedPlaybook> {
+        let mut custom = vec![];
         for (path, text) in listing.texts() {
             let file = path.to_string_lossy();
             let unreadable = |why| {
                 let instead = "make it a readable UTF-8 file of at most 256 KiB".into();
-                vec![mistake(
+                vec![error_finding(
                     &file,
                     format!("cannot read the file: {why}"),
                     instead,
                 )]
             };
             let read = text.map_err(unreadable).and_then(|text| {
-                hale_playbooks::parse(&file, &text).map(|p| Known::new(p, &text, &file))
+                hale_playbooks::parse(&file, &text).map(|p| LoadedPlaybook::new(p, &text, &file))
             });
             match read {
-                Ok(known) => own.push(known),
-                Err(wrong) => {
-                    findings.extend(wrong);
-                    let was_there = |k: &&Known| Path::new(&k.source).starts_with(path);
-                    own.extend(self.in_use.values().filter(was_there).cloned());
+                Ok(loaded) => custom.push(loaded),
+                Err(errors) => {
+                    findings.extend(errors);
+                    let is_from_path = |k: &&LoadedPlaybook| Path::new(&k.source).starts_with(path);
+                    custom.extend(self.active.values().filter(is_from_path).cloned());
                 }
             }
         }
-        own
+        custom
     }
 
     pub(crate) fn listing(&self) -> &Listing {
         &self.listing
     }
 
-    pub(crate) fn get(&self, name: &PlaybookName) -> Option<&Known> {
-        self.in_use.get(name)
+    pub(crate) fn get(&self, name: &PlaybookName) -> Option<&LoadedPlaybook> {
+        self.active.get(name)
     }
 
-    pub(crate) fn all(&self) -> impl ExactSizeIterator<Item = &Known> {
-        self.in_use.values()
+    pub(crate) fn all(&self) -> impl ExactSizeIterator<Item = &LoadedPlaybook> {
+        self.active.values()
     }
 
     /// Returns the digest of each playbook by name.
-    pub(crate) fn editions(&self) -> BTreeMap<PlaybookName, Digest> {
+    pub(crate) fn digests(&self) -> BTreeMap<PlaybookName, Digest> {
         self.all()
             .map(|k| (k.playbook.name.clone(), k.playbook.digest))
             .collect()
@@ -242,14 +247,14 @@ impl Library {
 
 /// The problems found while loading.
 #[derive(Debug, Default)]
-pub(crate) struct Loading {
+pub(crate) struct LoadReport {
     /// Problems in playbooks. Files with errors are skipped.
     pub(crate) findings: Vec<Finding>,
     /// Errors in the configuration. They prevent the node from starting.
-    pub(crate) mistakes: Vec<Finding>,
+    pub(crate) config_errors: Vec<Finding>,
 }
 
-fn mistake(section: &str, message: String, instead: String) -> Finding {
+fn error_finding(section: &str, message: String, instead: String) -> Finding {
     Finding {
         file: section.to_owned(),
         line: 1,

@@ -4,7 +4,7 @@ use super::*;
 use std::fs;
 
 /// A library in which a custom playbook, version 2.0.0, overrides the built-in 1.0.0.
-struct Shelf {
+struct Fixture {
     dir: tempfile::TempDir,
     config: PlaybooksConfig,
     library: Library,
@@ -22,7 +22,7 @@ no_rollback_reason: It changes nothing.
     )
 }
 
-impl Shelf {
+impl Fixture {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let config = PlaybooksConfig {
@@ -32,20 +32,20 @@ impl Shelf {
         };
         let first = hale_playbooks::parse("mend.yaml", &text("1.0.0", "most")).unwrap();
         let library = Library {
-            built_in: vec![Known::new(first, "", LIBRARY)],
+            built_in: vec![LoadedPlaybook::new(first, "", BUILT_IN_SOURCE)],
             ..Library::default()
         };
-        let mut shelf = Self {
+        let mut fixture = Self {
             dir,
             config,
             library,
         };
-        shelf.check(
+        fixture.check(
             |file| fs::write(file, text("2.0.0", "most")),
             "2.0.0",
             false,
         );
-        shelf
+        fixture
     }
 
     #[track_caller]
@@ -53,25 +53,28 @@ impl Shelf {
         &mut self,
         change: impl FnOnce(&Path) -> std::io::Result<()>,
         version: &str,
-        is_told: bool,
+        is_reported: bool,
     ) {
         change(&self.dir.path().join("mend.yaml")).unwrap();
         assert_ne!(&Listing::of(self.dir.path()), self.library.listing());
-        let (library, loading) = self.library.reload(&self.config);
+        let (library, report) = self.library.reload(&self.config);
         let mend = &library.playbooks()[0];
         assert_eq!(mend.version, version);
         assert_eq!(mend.parameters[0].default, Some(1.into()));
-        assert_eq!(loading.findings.len() + loading.mistakes.len() > 0, is_told);
+        assert_eq!(
+            report.findings.len() + report.config_errors.len() > 0,
+            is_reported
+        );
         self.library = library;
     }
 }
 
 #[test]
-fn a_file_that_is_broken_leaves_its_former_text_until_it_is_mended() {
-    let mut shelf = Shelf::new();
-    shelf.check(|file| fs::write(file, "metadata: ["), "2.0.0", true);
-    shelf.check(|file| fs::write(file, [0xff]), "2.0.0", true);
-    shelf.check(
+fn a_broken_file_keeps_the_previous_version_until_it_is_fixed() {
+    let mut fixture = Fixture::new();
+    fixture.check(|file| fs::write(file, "metadata: ["), "2.0.0", true);
+    fixture.check(|file| fs::write(file, [0xff]), "2.0.0", true);
+    fixture.check(
         |file| fs::write(file, text("3.0.0", "most")),
         "3.0.0",
         false,
@@ -79,8 +82,8 @@ fn a_file_that_is_broken_leaves_its_former_text_until_it_is_mended() {
 }
 
 #[test]
-fn a_text_that_would_shed_the_operators_bound_is_not_taken() {
-    Shelf::new().check(
+fn a_version_that_drops_a_configured_parameter_is_rejected() {
+    Fixture::new().check(
         |file| fs::write(file, text("3.0.0", "at_most")),
         "2.0.0",
         true,
@@ -89,8 +92,8 @@ fn a_text_that_would_shed_the_operators_bound_is_not_taken() {
 
 #[test]
 fn the_built_in_comes_back_when_the_file_is_removed_and_not_when_the_directory_is_lost() {
-    Shelf::new().check(|file| fs::remove_file(file), "1.0.0", false);
-    Shelf::new().check(
+    Fixture::new().check(|file| fs::remove_file(file), "1.0.0", false);
+    Fixture::new().check(
         |file| fs::remove_dir_all(file.parent().unwrap()),
         "2.0.0",
         true,
@@ -98,11 +101,11 @@ fn the_built_in_comes_back_when_the_file_is_removed_and_not_when_the_directory_i
 }
 
 #[test]
-fn another_name_does_not_free_a_playbook_of_its_bounds() {
-    let mut shelf = Shelf::new();
-    shelf.library.built_in.clear();
+fn renaming_a_playbook_does_not_drop_its_configured_parameters() {
+    let mut fixture = Fixture::new();
+    fixture.library.built_in.clear();
     let renamed = text("2.0.0", "most").replace("name: mend", "name: mned");
-    fs::write(shelf.dir.path().join("mend.yaml"), renamed).unwrap();
-    let (library, loading) = shelf.library.reload(&shelf.config);
-    assert_eq!((library.all().len(), loading.mistakes.len()), (0, 1));
+    fs::write(fixture.dir.path().join("mend.yaml"), renamed).unwrap();
+    let (library, report) = fixture.library.reload(&fixture.config);
+    assert_eq!((library.all().len(), report.config_errors.len()), (0, 1));
 }

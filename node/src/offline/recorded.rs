@@ -36,7 +36,7 @@ pub(crate) enum RecordedError {
     },
 }
 
-pub(crate) fn at(path: &Path) -> impl Fn(std::io::Error) -> RecordedError + '_ {
+pub(crate) fn io_error(path: &Path) -> impl Fn(std::io::Error) -> RecordedError + '_ {
     move |source| RecordedError::Io {
         path: path.to_owned(),
         source,
@@ -46,7 +46,7 @@ pub(crate) fn at(path: &Path) -> impl Fn(std::io::Error) -> RecordedError + '_ {
 /// The metadata of one file in `series.json`.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Described {
+pub(crate) struct SeriesMetadata {
     /// The series key, such as `system.disk_usage_percent{mount="/var"}`.
     pub(crate) series: Option<String>,
     pub(crate) host: Option<String>,
@@ -58,7 +58,7 @@ pub(crate) struct Described {
     pub(crate) tz: Option<String>,
 }
 
-impl Described {
+impl SeriesMetadata {
     /// Returns a sample with the series' metadata. The key defaults to the file name.
     pub(crate) fn sample(&self, name: &Path) -> Sample {
         let stem = name.file_stem().unwrap_or_default().to_string_lossy();
@@ -80,9 +80,9 @@ impl Described {
 
 /// The contents of `series.json`.
 #[derive(Debug, Default)]
-pub(crate) struct Descriptions(BTreeMap<String, Described>);
+pub(crate) struct MetadataFile(BTreeMap<String, SeriesMetadata>);
 
-impl Descriptions {
+impl MetadataFile {
     /// Reads a directory's `series.json`. A missing file is treated as empty.
     pub(crate) fn read(dir: &Path) -> Result<Self, RecordedError> {
         let path = dir.join("series.json");
@@ -91,12 +91,12 @@ impl Descriptions {
                 .map(Self)
                 .map_err(|source| RecordedError::Series { path, source }),
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(Self::default()),
-            Err(e) => Err(at(&path)(e)),
+            Err(e) => Err(io_error(&path)(e)),
         }
     }
 
     /// Returns the metadata of a file by its relative path.
-    pub(crate) fn of(&self, name: &Path) -> Described {
+    pub(crate) fn of(&self, name: &Path) -> SeriesMetadata {
         let name = name.to_string_lossy();
         let known = self.0.get(&*name);
         let known = known.or_else(|| self.0.get(name.trim_end_matches(".csv")));
@@ -114,8 +114,8 @@ pub(crate) fn files(root: &Path) -> Result<Vec<PathBuf>, RecordedError> {
 
 fn search(root: &Path, below: &Path, found: &mut Vec<PathBuf>) -> Result<(), RecordedError> {
     let dir = root.join(below);
-    for entry in fs::read_dir(&dir).map_err(at(&dir))? {
-        let entry = entry.map_err(at(&dir))?;
+    for entry in fs::read_dir(&dir).map_err(io_error(&dir))? {
+        let entry = entry.map_err(io_error(&dir))?;
         let name = below.join(entry.file_name());
         if entry.file_type().is_ok_and(|t| t.is_dir()) {
             search(root, &name, found)?;
@@ -166,7 +166,7 @@ fn row(line: &str) -> Option<Row<'_>> {
 
 /// Converts seconds since the epoch. Rejects values outside the years 1 to 9999, which are
 /// milliseconds or invalid.
-pub(crate) fn of_seconds(seconds: f64) -> Option<Timestamp> {
+pub(crate) fn from_epoch_seconds(seconds: f64) -> Option<Timestamp> {
     let is_time = (-62_135_596_800.0..253_402_300_800.0).contains(&seconds);
     is_time.then(|| Timestamp::from_millis((seconds * 1000.0) as i64))
 }
@@ -174,7 +174,7 @@ pub(crate) fn of_seconds(seconds: f64) -> Option<Timestamp> {
 /// Parses `2014-02-14 14:30:00`, RFC 3339 or seconds since the epoch. The default zone is UTC.
 fn timestamp(text: &str) -> Option<Timestamp> {
     if let Ok(seconds) = text.parse::<f64>() {
-        return of_seconds(seconds);
+        return from_epoch_seconds(seconds);
     }
     let text = text.replacen(' ', "T", 1);
     text.parse().or_else(|_| format!("{text}Z").parse()).ok()
@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_as_the_bench_and_as_prometheus_write_them() {
+    fn benchmark_and_prometheus_timestamps_are_parsed() {
         let at = timestamp("2014-02-14T14:30:00Z");
         assert!(at.is_some());
         for same in [
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_row_is_named_and_what_is_no_number_is_kept_as_such() {
+    fn a_bad_row_is_reported_and_a_bad_value_becomes_nan() {
         let text = "timestamp,value\n1,2\n\n2,\nnever,1\n";
         let rows: Vec<_> = rows(Path::new("a.csv"), text).collect();
         assert_eq!(rows.len(), 3);
@@ -214,18 +214,18 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_what_its_name_says_unless_it_is_described() {
+    fn metadata_overrides_the_series_key_from_the_file_name() {
         let dir = tempfile::tempdir().unwrap();
         let about = r#"{"db/a.csv": {"series": "x.y{m=\"/\"}", "max": 9, "harm": "low"}, "b": {"kind": "counter"}}"#;
         fs::write(dir.path().join("series.json"), about).unwrap();
-        let described = Descriptions::read(dir.path()).unwrap();
-        let of = |name: &str| described.of(Path::new(name)).sample(Path::new(name));
+        let metadata = MetadataFile::read(dir.path()).unwrap();
+        let of = |name: &str| metadata.of(Path::new(name)).sample(Path::new(name));
         let a = of("db/a.csv");
         assert_eq!(a.series, SeriesKey::new("x.y").with("m", "/"));
         assert_eq!((a.harm, a.bounds.map(|b| b.min)), (Harm::Low, Some(0.0)));
         assert_eq!(of("b.csv").kind, SeriesKind::Counter);
         assert_eq!(of("db/load.csv").series, SeriesKey::new("load"));
         fs::write(dir.path().join("series.json"), "[]").unwrap();
-        assert!(Descriptions::read(dir.path()).is_err());
+        assert!(MetadataFile::read(dir.path()).is_err());
     }
 }

@@ -4,12 +4,12 @@
 pub(crate) mod decisions;
 mod plot;
 
-use crate::offline::recorded::{self, Described, Descriptions, RecordedError, Row, at};
+use crate::offline::recorded::{self, MetadataFile, RecordedError, Row, SeriesMetadata, io_error};
 use hale_baseline::moment::LocalTime;
 use hale_baseline::replay::{Replay, ReplayRow};
 use hale_baseline::{Profile, Sensitivity};
 use indicatif::ProgressBar;
-use plot::Drawn;
+use plot::Point;
 use std::fmt::Write as _;
 use std::fs;
 use std::io::Write as _;
@@ -45,21 +45,21 @@ pub(crate) fn baseline(
     options: Options,
     bar: &ProgressBar,
 ) -> Result<usize, ReplayError> {
-    let described = Descriptions::read(input)?;
+    let metadata = MetadataFile::read(input)?;
     let files = recorded::files(input)?;
     bar.set_length(files.len() as u64);
     for name in &files {
         let path = input.join(name);
-        let text = fs::read_to_string(&path).map_err(at(&path))?;
+        let text = fs::read_to_string(&path).map_err(io_error(&path))?;
         let file = File {
             path: &path,
             name,
             text: &text,
         };
-        let out = scored(&file, &described.of(name), options)?;
+        let out = scored(&file, &metadata.of(name), options)?;
         let target = output.join(name);
-        fs::create_dir_all(target.parent().unwrap_or(output)).map_err(at(output))?;
-        fs::write(&target, out).map_err(at(&target))?;
+        fs::create_dir_all(target.parent().unwrap_or(output)).map_err(io_error(output))?;
+        fs::write(&target, out).map_err(io_error(&target))?;
         bar.inc(1);
     }
     bar.finish_and_clear();
@@ -76,16 +76,16 @@ struct File<'a> {
 /// Calls `take` with each input row and its score.
 fn each_row(
     file: &File<'_>,
-    described: &Described,
+    metadata: &SeriesMetadata,
     options: Options,
     mut take: impl FnMut(&Row<'_>, &ReplayRow),
 ) -> Result<(), ReplayError> {
-    let zone = described.tz.as_deref().unwrap_or("UTC");
+    let zone = metadata.tz.as_deref().unwrap_or("UTC");
     let local = LocalTime::named(zone).map_err(|source| ReplayError::Zone {
         file: file.name.display().to_string(),
         source,
     })?;
-    let sample = described.sample(file.name);
+    let sample = metadata.sample(file.name);
     let window = Duration::from_secs(7 * 86_400);
     let mut replay = Replay::new(sample, options.sensitivity, local, window);
     replay.set_profile(options.profile);
@@ -96,10 +96,14 @@ fn each_row(
     Ok(())
 }
 
-fn scored(file: &File<'_>, described: &Described, options: Options) -> Result<String, ReplayError> {
+fn scored(
+    file: &File<'_>,
+    metadata: &SeriesMetadata,
+    options: Options,
+) -> Result<String, ReplayError> {
     let mut out =
         String::from("timestamp,value,anomaly_score,alert,severity,sigma,expected,low,high\n");
-    each_row(file, described, options, |written, row| {
+    each_row(file, metadata, options, |written, row| {
         let Row { when, value, .. } = written;
         let severity = row.severity.map_or("", |s| s.as_str());
         let alert = u8::from(row.alert);
@@ -121,32 +125,32 @@ pub(crate) fn plot_command(
     last_days: Option<u16>,
     json: bool,
 ) -> Result<ExitCode, ReplayError> {
-    let text = fs::read_to_string(file).map_err(at(file))?;
+    let text = fs::read_to_string(file).map_err(io_error(file))?;
     let name = Path::new(file.file_name().unwrap_or_default());
-    let described = Descriptions::read(file.parent().unwrap_or(Path::new(".")))?;
+    let metadata = MetadataFile::read(file.parent().unwrap_or(Path::new(".")))?;
     let whole = File {
         path: file,
         name,
         text: &text,
     };
-    let mut drawn = Vec::new();
-    each_row(&whole, &described.of(name), options, |written, row| {
-        drawn.push(Drawn {
+    let mut points = Vec::new();
+    each_row(&whole, &metadata.of(name), options, |written, row| {
+        points.push(Point {
             at: written.at,
             value: written.number,
             normal: row.normal,
             alert: row.severity,
         });
     })?;
-    if let (Some(days), Some(last)) = (last_days, drawn.iter().map(|d| d.at).max()) {
+    if let (Some(days), Some(last)) = (last_days, points.iter().map(|d| d.at).max()) {
         let length = Duration::from_secs(u64::from(days) * 86_400);
-        drawn.retain(|d| last.since(d.at) <= length);
+        points.retain(|d| last.since(d.at) <= length);
     }
-    let alerts = drawn.iter().filter(|d| d.alert.is_some()).count();
-    fs::write(output, plot::svg(&name.to_string_lossy(), &drawn)).map_err(at(output))?;
+    let alerts = points.iter().filter(|d| d.alert.is_some()).count();
+    fs::write(output, plot::svg(&name.to_string_lossy(), &points)).map_err(io_error(output))?;
     let line = match json {
         true => {
-            let rows = drawn.len();
+            let rows = points.len();
             serde_json::json!({"rows": rows, "alerts": alerts, "output": output}).to_string()
         }
         false => format!("plotted {alerts} alerts in {}", output.display()),
@@ -160,18 +164,18 @@ pub(crate) fn plot_command(
 #[cfg(any(test, fuzzing))]
 pub(crate) fn fuzzed(text: &str) {
     let name = Path::new("a.csv");
-    let counter = Described {
+    let counter = SeriesMetadata {
         kind: hale_model::SeriesKind::Counter,
         max: Some(100.0),
-        ..Described::default()
+        ..SeriesMetadata::default()
     };
-    for described in [Described::default(), counter] {
+    for metadata in [SeriesMetadata::default(), counter] {
         let file = File {
             path: name,
             name,
             text,
         };
-        if let Ok(out) = scored(&file, &described, Options::default()) {
+        if let Ok(out) = scored(&file, &metadata, Options::default()) {
             assert!(out.lines().count() <= 1 + text.lines().count());
         }
     }
@@ -186,7 +190,7 @@ pub(crate) fn baseline_command(
 ) -> Result<ExitCode, ReplayError> {
     let bar = bar(json);
     let count = baseline(input, output, options, &bar)?;
-    told(json, count, "series", output);
+    print_summary(json, count, "series", output);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -199,7 +203,7 @@ fn bar(json: bool) -> ProgressBar {
 }
 
 /// Prints the summary. Ignores a closed pipe, since the files are already written.
-fn told(json: bool, count: usize, what: &str, output: &Path) {
+fn print_summary(json: bool, count: usize, what: &str, output: &Path) {
     let line = if json {
         serde_json::json!({what: count, "output": output}).to_string()
     } else {
@@ -213,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_is_replayed_row_for_row_and_a_bad_row_is_named() {
+    fn a_directory_is_replayed_row_by_row_and_a_bad_row_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let (input, output) = (dir.path().join("in"), dir.path().join("out"));
         fs::create_dir_all(input.join("sub")).unwrap();

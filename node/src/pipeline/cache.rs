@@ -29,22 +29,22 @@ pub(crate) fn reading_of(view: &SeriesView) -> Option<Reading> {
 }
 
 /// Maximum number of cached outcomes.
-const ENDS: usize = 1024;
+const MAX_OUTCOMES: usize = 1024;
 /// A series without a sample for this long is dropped.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(2 * 3600);
+const SERIES_TTL: Duration = Duration::from_secs(2 * 3600);
 /// Number of audit entries scanned for outcomes at start-up.
-const READ_AGAIN: u64 = 4096;
+const STARTUP_SCAN_ENTRIES: u64 = 4096;
 
 /// An incident's outcome and its audit entry.
 #[derive(Debug, Clone)]
-pub(crate) struct End {
+pub(crate) struct CachedOutcome {
     pub(crate) outcome: Outcome,
     pub(crate) entry: EntryRef,
 }
 
 /// The latest sample of each series, and collection counters.
 #[derive(Debug, Default, Clone)]
-pub(crate) struct Round {
+pub(crate) struct LatestSamples {
     pub(crate) at: Option<Timestamp>,
     pub(crate) samples: BTreeMap<SeriesKey, (Timestamp, Sample)>,
     pub(crate) taken: u64,
@@ -53,9 +53,9 @@ pub(crate) struct Round {
 
 /// The latest samples and recent outcomes.
 #[derive(Debug, Default)]
-pub(crate) struct Memory {
-    ends: Mutex<BTreeMap<IncidentId, End>>,
-    round: Mutex<Round>,
+pub(crate) struct Cache {
+    outcomes: Mutex<BTreeMap<IncidentId, CachedOutcome>>,
+    latest: Mutex<LatestSamples>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -63,16 +63,16 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Memory {
+impl Cache {
     /// Loads the most recent outcomes from the audit log.
-    pub(crate) fn of_chain(chain: &Segments) -> Self {
-        let memory = Self::default();
+    pub(crate) fn from_audit_log(chain: &Segments) -> Self {
+        let cache = Self::default();
         let len = chain.len();
-        for entry in chain.read(len.saturating_sub(READ_AGAIN)..len) {
+        for entry in chain.read(len.saturating_sub(STARTUP_SCAN_ENTRIES)..len) {
             match entry {
                 Ok(entry) if entry.kind == EntryKind::Record => {
                     if let Ok(record) = serde_json::from_slice::<Record>(&entry.body) {
-                        memory.ended(&record, EntryRef::from(&entry));
+                        cache.store_outcome(&record, EntryRef::from(&entry));
                     }
                 }
                 Ok(_) => {}
@@ -81,51 +81,51 @@ impl Memory {
                 }
             }
         }
-        memory
+        cache
     }
 
     /// Stores an incident's outcome.
-    pub(crate) fn ended(&self, record: &Record, entry: EntryRef) {
-        let mut ends = lock(&self.ends);
-        ends.insert(
+    pub(crate) fn store_outcome(&self, record: &Record, entry: EntryRef) {
+        let mut outcomes = lock(&self.outcomes);
+        outcomes.insert(
             record.incident_id.clone(),
-            End {
+            CachedOutcome {
                 outcome: record.outcome.clone(),
                 entry,
             },
         );
-        while ends.len() > ENDS {
-            ends.pop_first();
+        while outcomes.len() > MAX_OUTCOMES {
+            outcomes.pop_first();
         }
     }
 
-    pub(crate) fn end(&self, incident: &IncidentId) -> Option<End> {
-        lock(&self.ends).get(incident).cloned()
+    pub(crate) fn outcome(&self, incident: &IncidentId) -> Option<CachedOutcome> {
+        lock(&self.outcomes).get(incident).cloned()
     }
 
     /// Merges the samples of a collection cycle, which may cover only some series.
-    pub(crate) fn round(&self, batch: &Batch, series_at_most: usize) {
-        let mut round = lock(&self.round);
-        round.at = Some(batch.at);
-        round.taken += batch.samples.len() as u64;
-        round.dropped = batch.dropped;
+    pub(crate) fn store_samples(&self, batch: &Batch, max_series: usize) {
+        let mut latest = lock(&self.latest);
+        latest.at = Some(batch.at);
+        latest.taken += batch.samples.len() as u64;
+        latest.dropped = batch.dropped;
         for sample in &batch.samples {
-            if round.samples.len() < series_at_most || round.samples.contains_key(&sample.series) {
-                round
+            if latest.samples.len() < max_series || latest.samples.contains_key(&sample.series) {
+                latest
                     .samples
                     .insert(sample.series.clone(), (batch.at, sample.clone()));
             }
         }
         // Drop series that are no longer collected, such as those of an unmounted disk.
-        let oldest = batch.at.minus(FORGOTTEN_AFTER);
-        round.samples.retain(|_, (at, _)| *at >= oldest);
+        let oldest = batch.at.minus(SERIES_TTL);
+        latest.samples.retain(|_, (at, _)| *at >= oldest);
     }
 
-    pub(crate) fn last_round(&self) -> Round {
-        lock(&self.round).clone()
+    pub(crate) fn latest_samples(&self) -> LatestSamples {
+        lock(&self.latest).clone()
     }
 
-    pub(crate) fn last_round_at(&self) -> Option<Timestamp> {
-        lock(&self.round).at
+    pub(crate) fn last_cycle_at(&self) -> Option<Timestamp> {
+        lock(&self.latest).at
     }
 }

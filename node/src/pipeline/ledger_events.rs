@@ -1,6 +1,6 @@
 //! Handles events from the ledger, and registers this host's services with it.
 
-use super::{ASK_LATER, Line, OWN_ACTION};
+use super::{ACTION_EXCLUSION_PERIOD, Context, MAX_APPROVAL_NOTIFY_DELAY};
 use crate::pipeline::timeline::Subject;
 use hale_consensus::News;
 use hale_executor::actor as executor;
@@ -11,17 +11,17 @@ use std::time::Duration;
 use tokio::sync::broadcast::error::RecvError;
 
 /// Delay before a failed report to the ledger is retried.
-pub(super) const TELL_AGAIN: Duration = Duration::from_secs(5);
+pub(super) const REPORT_RETRY_DELAY: Duration = Duration::from_secs(5);
 
-impl Line {
-    pub(super) async fn follow_ledger(self: Arc<Self>) {
-        let mut news = self.parts.consensus.subscribe();
+impl Context {
+    pub(super) async fn watch_ledger(self: Arc<Self>) {
+        let mut events = self.deps.consensus.subscribe();
         loop {
-            match news.recv().await {
-                Ok(news) => self.hear(news),
+            match events.recv().await {
+                Ok(event) => self.on_ledger_event(event),
                 Err(RecvError::Lagged(missed)) => {
                     tracing::warn!(missed, "missed ledger events; resynchronizing");
-                    self.catch_up();
+                    self.resync();
                 }
                 Err(RecvError::Closed) => return,
             }
@@ -29,64 +29,64 @@ impl Line {
     }
 
     /// Registers this host's services, which budgets count. Retries until the ledger has them.
-    pub(super) async fn tell_services(self: Arc<Self>) {
-        let services = self.parts.config.services_here();
-        let node = self.parts.key.node_id();
-        let known = |l: &hale_consensus::Ledger| l.services(&node) == services;
-        while !self.parts.consensus.read_stale(known) {
+    pub(super) async fn register_services(self: Arc<Self>) {
+        let services = self.deps.config.services_here();
+        let node = self.deps.key.node_id();
+        let is_registered = |l: &hale_consensus::Ledger| l.services(&node) == services;
+        while !self.deps.consensus.read_stale(is_registered) {
             let command = Command::Services {
                 node,
                 services: services.clone(),
             };
-            if let Ok(Answer::Refused(refusal)) = self.parts.consensus.propose(command).await {
+            if let Ok(Answer::Refused(refusal)) = self.deps.consensus.propose(command).await {
                 tracing::warn!(%refusal, "the ledger rejected this host's service list");
                 return;
             }
-            tokio::time::sleep(TELL_AGAIN).await;
+            tokio::time::sleep(REPORT_RETRY_DELAY).await;
         }
     }
 
     /// Resends the ledger state that runs depend on after missed events: this node's leases and
     /// approvals, and the freeze.
-    pub(super) fn catch_up(&self) {
-        let me = self.parts.key.node_id();
-        let (approvals, leases, frozen) = self.parts.consensus.read_stale(|l| {
-            let mine: Vec<_> = l.approvals().filter(|a| a.node == me).cloned().collect();
-            let held: Vec<_> = l.leases().filter(|l| l.holder == me).cloned().collect();
-            (mine, held, l.frozen().is_some())
+    pub(super) fn resync(&self) {
+        let me = self.deps.key.node_id();
+        let (approvals, leases, frozen) = self.deps.consensus.read_stale(|l| {
+            let approvals: Vec<_> = l.approvals().filter(|a| a.node == me).cloned().collect();
+            let leases: Vec<_> = l.leases().filter(|l| l.holder == me).cloned().collect();
+            (approvals, leases, l.frozen().is_some())
         });
         for lease in leases {
             let granted = executor::Message::Granted(Box::new(lease));
-            self.slots.executor.tell(granted);
+            self.slots.executor.send(granted);
         }
         for approval in approvals {
             self.slots
                 .executor
-                .tell(executor::Message::ApprovalChanged(Box::new(approval)));
+                .send(executor::Message::ApprovalChanged(Box::new(approval)));
         }
-        self.slots.executor.tell(executor::Message::Frozen(frozen));
-        self.untold
-            .evidence(self.parts.library.now().editions().into_keys());
-        self.heed_closed_notes();
+        self.slots.executor.send(executor::Message::Frozen(frozen));
+        self.pending
+            .add_evidence(self.deps.library.snapshot().digests().into_keys());
+        self.apply_closed_notes();
     }
 
-    fn hear(&self, news: News) {
-        match news {
+    fn on_ledger_event(&self, event: News) {
+        match event {
             // A snapshot replaces the state without individual events.
-            News::Replaced => self.catch_up(),
-            News::Granted(lease) if lease.holder == self.parts.key.node_id() => {
+            News::Replaced => self.resync(),
+            News::Granted(lease) if lease.holder == self.deps.key.node_id() => {
                 let granted = executor::Message::Granted(Box::new(lease.clone()));
-                self.slots.executor.tell(granted);
+                self.slots.executor.send(granted);
                 let now = crate::support::now();
                 if let Some(service) = &lease.service {
                     let filter = hale_baseline::SeriesFilter {
                         series: None,
                         service: Some(service.to_string()),
                     };
-                    let until = now.plus(OWN_ACTION);
+                    let until = now.plus(ACTION_EXCLUSION_PERIOD);
                     self.slots
                         .baseline
-                        .tell(hale_baseline::actor::Message::Exclude {
+                        .send(hale_baseline::actor::Message::Exclude {
                             filter,
                             from: now,
                             until,
@@ -94,56 +94,53 @@ impl Line {
                         });
                 }
             }
-            News::Closed { lease, .. } if lease.holder == self.parts.key.node_id() => {
-                self.untold.evidence([lease.playbook]);
+            News::Closed { lease, .. } if lease.holder == self.deps.key.node_id() => {
+                self.pending.add_evidence([lease.playbook]);
             }
-            News::Rules(_) => self.untold.wake(),
+            News::Rules(_) => self.pending.wake(),
             News::Appended {
                 kind: EntryKind::Note,
                 ..
-            } => self.heed_closed_notes(),
-            News::Approval { id, node, .. } if node == self.parts.key.node_id() => {
-                let found = self
-                    .parts
-                    .consensus
-                    .read_stale(|l| l.approval(&id).cloned());
+            } => self.apply_closed_notes(),
+            News::Approval { id, node, .. } if node == self.deps.key.node_id() => {
+                let found = self.deps.consensus.read_stale(|l| l.approval(&id).cloned());
                 if let Some(approval) = found {
                     if approval.answered_by.is_some() {
                         let answered =
                             hale_decision::actor::Message::Answered(approval.incident.clone());
-                        self.slots.decision.tell(answered);
+                        self.slots.decision.send(answered);
                     }
-                    self.tell_approval(&approval);
+                    self.announce_approval(&approval);
                     self.slots
                         .executor
-                        .tell(executor::Message::ApprovalChanged(Box::new(approval)));
+                        .send(executor::Message::ApprovalChanged(Box::new(approval)));
                 }
             }
             News::Frozen { frozen, by, reason } => {
                 let text = if frozen {
-                    format!("frozen by {by}: {reason}")
+                    format!("remediation frozen by {by}: {reason}")
                 } else {
-                    format!("thawed by {by}")
+                    format!("remediation resumed by {by}")
                 };
                 let subject = Subject {
                     incident: None,
-                    host: self.parts.host.clone(),
+                    host: self.deps.host.clone(),
                     service: None,
                 };
                 let detail = serde_json::json!({"frozen": frozen, "by": by, "reason": reason});
-                self.parts.feed.tell(subject.says(
+                self.deps.feed.tell(subject.event(
                     crate::support::now(),
                     Stage::Frozen,
                     text,
                     detail,
                 ));
-                self.slots.executor.tell(executor::Message::Frozen(frozen));
+                self.slots.executor.send(executor::Message::Frozen(frozen));
             }
             _ => {}
         }
     }
 
-    fn tell_approval(&self, approval: &hale_model::ledger::Approval) {
+    fn announce_approval(&self, approval: &hale_model::ledger::Approval) {
         use hale_model::ledger::ApprovalState as S;
         let service = serde_json::from_slice::<serde_json::Value>(&approval.plan)
             .ok()
@@ -154,43 +151,45 @@ impl Line {
             host: approval.host.clone(),
             service,
         };
+        let id = &approval.id;
+        let by = approval.answered_by.as_deref().unwrap_or("an operator");
         let text = match approval.state {
             // The executor emits the timeline event for a request; only the notification is sent
             // here.
-            S::Waiting => return self.ask_by_webhook(approval),
+            S::Waiting => return self.notify_if_still_waiting(approval),
             S::Used => return,
-            state => {
-                let by = approval.answered_by.as_deref().unwrap_or("nobody");
-                format!("{} is {state:?} ({by})", approval.id)
-            }
+            S::Approved => format!("{id} approved by {by}"),
+            S::Denied => format!("{id} denied by {by}"),
+            S::Expired => format!("{id} expired without a response"),
+            S::Superseded => format!("{id} withdrawn: the plan changed or the incident resolved"),
         };
         let detail = serde_json::json!({"approval": approval.id, "state": approval.state});
-        self.parts
+        self.deps
             .feed
-            .tell(subject.says(crate::support::now(), Stage::Answered, text, detail));
+            .tell(subject.event(crate::support::now(), Stage::Answered, text, detail));
     }
 
     /// Notifies of an approval request after a short delay, unless the incident has resolved by
     /// then.
-    fn ask_by_webhook(&self, approval: &hale_model::ledger::Approval) {
+    fn notify_if_still_waiting(&self, approval: &hale_model::ledger::Approval) {
         let (notifier, consensus, approval) = (
             self.notifier.clone(),
-            Arc::clone(&self.parts.consensus),
+            Arc::clone(&self.deps.consensus),
             approval.clone(),
         );
-        let later = self
-            .parts
+        let delay = self
+            .deps
             .config
             .telemetry
             .interval
             .0
             .saturating_mul(2)
-            .min(ASK_LATER);
+            .min(MAX_APPROVAL_NOTIFY_DELAY);
         tokio::spawn(async move {
-            tokio::time::sleep(later).await;
+            tokio::time::sleep(delay).await;
             let state = consensus.read_stale(|l| l.approval(&approval.id).map(|a| a.state));
             if state == Some(hale_model::ledger::ApprovalState::Waiting) {
-                notifier.asked(&approval);
+                notifier.approval_requested(&approval);
             }
         });
     }

@@ -1,6 +1,6 @@
 //! The effect of maintenance windows on this host's decisions.
 
-use super::Line;
+use super::Context;
 use crate::pipeline::timeline;
 use crate::support::now;
 use hale_decision::actor::Decided;
@@ -8,16 +8,16 @@ use hale_model::ServiceName;
 use hale_model::ledger::Window;
 use std::sync::Arc;
 
-impl Line {
+impl Context {
     /// Returns the window that covers a service on this host, or the host itself. Of several it
     /// returns the one that expires last.
     pub(super) async fn covering_window(
         self: Arc<Self>,
         service: Option<ServiceName>,
     ) -> Option<Window> {
-        self.parts.consensus.read_stale(|ledger| {
+        self.deps.consensus.read_stale(|ledger| {
             let active = ledger.windows(now());
-            let covering = active.filter(|w| w.covers(&self.parts.host, service.as_ref()));
+            let covering = active.filter(|w| w.covers(&self.deps.host, service.as_ref()));
             covering.max_by_key(|window| window.until).cloned()
         })
     }
@@ -26,7 +26,7 @@ impl Line {
     pub(super) fn report_held(&self, Decided { incident, decision }: &Decided) {
         tracing::info!(incident = %incident.id, "{}", decision.rationale);
         for event in timeline::held(incident, decision) {
-            self.parts.feed.tell(event);
+            self.deps.feed.tell(event);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! This host's root-cause notes. A note opens when the same incident recurs too often, and closing
 //! it resets the count.
 
-use super::Line;
+use super::Context;
 use crate::support::now;
 use hale_decision::actor::Message;
 use hale_decision::confidence;
@@ -10,7 +10,7 @@ use hale_model::{Decision, Incident};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-impl Line {
+impl Context {
     /// Opens a note if the decision calls for one. The ledger keeps one note per incident
     /// signature. If the ledger is unreachable, the next such incident opens the note.
     pub(super) fn open_note(self: &Arc<Self>, incident: &Incident, decision: &Decision) {
@@ -21,14 +21,14 @@ impl Line {
             return;
         };
         // An incident that opened before the last note was closed does not open another.
-        let is_settled = |n: &Note| {
+        let is_covered = |n: &Note| {
             n.signature == incident.signature
                 && n.closed.as_ref().is_none_or(|c| incident.opened_at <= c.at)
         };
         if self
-            .parts
+            .deps
             .consensus
-            .read_stale(|l| l.notes().any(is_settled))
+            .read_stale(|l| l.notes().any(is_covered))
         {
             return;
         }
@@ -36,7 +36,7 @@ impl Line {
             schema: NOTE_SCHEMA.into(),
             incident: incident.id.clone(),
             signature: incident.signature,
-            host: self.parts.host.clone(),
+            host: self.deps.host.clone(),
             service: incident.service.clone(),
             title: incident.title.clone(),
             playbook: chosen.playbook.clone(),
@@ -47,15 +47,15 @@ impl Line {
         let Some(entry) = self.signed(EntryKind::Note, &note) else {
             return;
         };
-        let line = Arc::clone(self);
+        let context = Arc::clone(self);
         tokio::spawn(async move {
-            match line
-                .tell("a root-cause note", Command::Note { entry })
+            match context
+                .submit("a root-cause note", Command::Note { entry })
                 .await
             {
                 Ok(true) => {
                     tracing::warn!(incident = %note.incident, note.times, "opened a root-cause note for a recurring incident; see `hale note ls`");
-                    line.notifier.noted(&note);
+                    context.notifier.note_opened(&note);
                 }
                 Ok(false) => {}
                 Err(e) => {
@@ -66,14 +66,14 @@ impl Line {
     }
 
     /// Resets the recurrence count of incidents whose note was closed.
-    pub(super) fn heed_closed_notes(&self) {
-        let closed: BTreeMap<_, _> = self.parts.consensus.read_stale(|l| {
-            let own = l.notes().filter(|n| n.host == self.parts.host);
+    pub(super) fn apply_closed_notes(&self) {
+        let closed: BTreeMap<_, _> = self.deps.consensus.read_stale(|l| {
+            let own = l.notes().filter(|n| n.host == self.deps.host);
             own.filter_map(|n| Some((n.signature, n.closed.as_ref()?.at)))
                 .collect()
         });
         if !closed.is_empty() {
-            self.slots.decision.tell(Message::CausesFound(closed));
+            self.slots.decision.send(Message::CausesFound(closed));
         }
     }
 }

@@ -3,6 +3,7 @@
 //! Messages are sent in order from a bounded queue, so a slow or unavailable webhook never blocks
 //! the pipeline. The URL is a secret and appears in no log or error.
 
+use super::timeline::human_duration;
 use crate::config::NotifyConfig;
 use hale_model::execution::OutcomeStatus;
 use hale_model::ledger::{Approval, EntryRef, Note};
@@ -17,15 +18,15 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 /// Capacity of the queue. Further messages are dropped and counted.
-const QUEUE: usize = 256;
+const QUEUE_CAPACITY: usize = 256;
 /// Timeout for one attempt.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum attempts per message; about 2 minutes including the delays.
-const ATTEMPTS: u32 = 7;
+const MAX_ATTEMPTS: u32 = 7;
 /// Delay before the first retry. It doubles with each attempt.
-const FIRST_WAIT: Duration = Duration::from_secs(1);
+const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum delay between attempts, even if `Retry-After` is longer.
-const LONGEST_WAIT: Duration = Duration::from_secs(60);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// Maximum length of a message, well below Slack's limit of 40,000 characters.
 const MAX_TEXT_CHARS: usize = 3000;
 
@@ -47,9 +48,9 @@ pub(crate) enum NotifyError {
 
 /// A handle for sending notifications. Does nothing if no webhook is configured.
 #[derive(Clone)]
-pub(crate) struct Notifier(Option<Arc<NodeState>>);
+pub(crate) struct Notifier(Option<Arc<Channel>>);
 
-struct NodeState {
+struct Channel {
     queue: mpsc::Sender<String>,
     dropped: AtomicU64,
     stopping: watch::Sender<bool>,
@@ -66,33 +67,33 @@ impl Notifier {
             return Ok(Self(None));
         };
         let http = reqwest::Client::builder()
-            .timeout(TIMEOUT)
+            .timeout(ATTEMPT_TIMEOUT)
             // A redirect target is a new secret URL, which belongs in the configuration.
             .redirect(reqwest::redirect::Policy::none())
             .build();
         let http = http.map_err(|e| NotifyError::Client(e.without_url()))?;
-        let (queue, waiting) = mpsc::channel(QUEUE);
+        let (queue, queued) = mpsc::channel(QUEUE_CAPACITY);
         let (stopping, stop) = watch::channel(false);
-        let task = tokio::spawn(Sender { http, url, stop }.run(waiting));
-        let inner = NodeState {
+        let task = tokio::spawn(Sender { http, url, stop }.run(queued));
+        let channel = Channel {
             queue,
             dropped: AtomicU64::new(0),
             stopping,
             task: Mutex::new(Some(task)),
         };
-        Ok(Self(Some(Arc::new(inner))))
+        Ok(Self(Some(Arc::new(channel))))
     }
 
     /// Notifies that a plan needs approval.
-    pub(crate) fn asked(&self, approval: &Approval) {
-        self.tell(|| text_of_approval(approval));
+    pub(crate) fn approval_requested(&self, approval: &Approval) {
+        self.enqueue(|| approval_text(approval));
     }
 
     /// Notifies that the host share circuit breaker delays a run.
-    pub(crate) fn tripped(&self, host: &HostName, playbook: &PlaybookName, limit: &str) {
-        self.tell(|| {
+    pub(crate) fn breaker_tripped(&self, host: &HostName, playbook: &PlaybookName, limit: &str) {
+        self.enqueue(|| {
             let (host, playbook) = (escaped(host.as_str()), escaped(playbook.as_str()));
-            cut(format!(
+            truncate(format!(
                 "⏸ *Circuit breaker tripped* on {host}: {playbook} is waiting for runs on \
                  other hosts\nThe limit is {}. Next: `hale leases`",
                 escaped(limit)
@@ -101,35 +102,35 @@ impl Notifier {
     }
 
     /// Notifies that a root-cause note was opened.
-    pub(crate) fn noted(&self, note: &Note) {
-        self.tell(|| text_of_note(note));
+    pub(crate) fn note_opened(&self, note: &Note) {
+        self.enqueue(|| note_text(note));
     }
 
     /// Notifies of an outcome. `entry` is `None` while the record waits for the ledger. Below
     /// `ask_at`, the confidence needed to request approval, no playbook counts as a match.
-    pub(crate) fn recorded(&self, record: &Record, entry: Option<&EntryRef>) {
+    pub(crate) fn recorded(&self, record: &Record, entry: Option<&EntryRef>, ask_at: f64) {
         // A run that a guard stopped for approval is followed by the request, which notifies.
         let is_followed = record.outcome.status == OutcomeStatus::Escalated
             && record.decision.approval_required
             && record.decision.execution_mode == "autonomous";
-        if is_worth_telling(record.outcome.status) && !is_followed {
-            self.tell(|| text_of_record(record, entry));
+        if needs_notification(record.outcome.status) && !is_followed {
+            self.enqueue(|| record_text(record, entry, ask_at));
         }
     }
 
-    fn tell(&self, text: impl FnOnce() -> String) {
-        let Some(inner) = &self.0 else { return };
-        if inner.queue.try_send(text()).is_err() {
-            let dropped = inner.dropped.fetch_add(1, Ordering::Relaxed) + 1;
+    fn enqueue(&self, text: impl FnOnce() -> String) {
+        let Some(channel) = &self.0 else { return };
+        if channel.queue.try_send(text()).is_err() {
+            let dropped = channel.dropped.fetch_add(1, Ordering::Relaxed) + 1;
             tracing::warn!(dropped, "dropped a notification: the webhook queue is full");
         }
     }
 
     /// Makes one last attempt for each queued message, for at most `limit` in total.
     pub(crate) async fn stop(&self, limit: Duration) {
-        let Some(inner) = &self.0 else { return };
-        inner.stopping.send_replace(true);
-        let task = inner
+        let Some(channel) = &self.0 else { return };
+        channel.stopping.send_replace(true);
+        let task = channel
             .task
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -163,15 +164,15 @@ fn webhook(config: &NotifyConfig) -> Result<Option<Secret>, NotifyError> {
 
 /// The result of a delivery attempt.
 #[derive(Debug, PartialEq, Eq)]
-enum Sent {
+enum Delivery {
     Done,
     /// A temporary failure, with the delay from `Retry-After` if there is one.
-    Later {
+    Retry {
         why: String,
         after: Option<Duration>,
     },
     /// A permanent failure.
-    Never(String),
+    Rejected(String),
 }
 
 struct Sender {
@@ -181,11 +182,11 @@ struct Sender {
 }
 
 impl Sender {
-    async fn run(mut self, mut waiting: mpsc::Receiver<String>) {
+    async fn run(mut self, mut queued: mpsc::Receiver<String>) {
         loop {
             let next = tokio::select! {
-                next = waiting.recv() => next,
-                () = stopped(&mut self.stop) => waiting.try_recv().ok(),
+                next = queued.recv() => next,
+                () = stopped(&mut self.stop) => queued.try_recv().ok(),
             };
             match next {
                 Some(text) => self.deliver(&text).await,
@@ -195,15 +196,15 @@ impl Sender {
     }
 
     async fn deliver(&mut self, text: &str) {
-        for attempt in 1..=ATTEMPTS {
+        for attempt in 1..=MAX_ATTEMPTS {
             let (why, after) = match self.attempt(text).await {
-                Sent::Done => return,
-                Sent::Never(why) => {
+                Delivery::Done => return,
+                Delivery::Rejected(why) => {
                     return tracing::warn!(why, "the webhook rejected a notification");
                 }
-                Sent::Later { why, after } => (why, after),
+                Delivery::Retry { why, after } => (why, after),
             };
-            if attempt == ATTEMPTS || *self.stop.borrow() {
+            if attempt == MAX_ATTEMPTS || *self.stop.borrow() {
                 return tracing::warn!(why, attempt, "failed to send a notification");
             }
             let wait = after.unwrap_or_else(|| backoff(attempt, getrandom::u32().unwrap_or(0)));
@@ -214,13 +215,13 @@ impl Sender {
                 "failed to send a notification; retrying"
             );
             tokio::select! {
-                () = tokio::time::sleep(wait.min(LONGEST_WAIT)) => {}
+                () = tokio::time::sleep(wait.min(MAX_RETRY_DELAY)) => {}
                 () = stopped(&mut self.stop) => {}
             }
         }
     }
 
-    async fn attempt(&self, text: &str) -> Sent {
+    async fn attempt(&self, text: &str) -> Delivery {
         let request = self
             .http
             .post(self.url.0.clone())
@@ -231,10 +232,10 @@ impl Sender {
                 let after = after
                     .and_then(|v| v.to_str().ok()?.parse().ok())
                     .map(Duration::from_secs);
-                verdict(response.status(), after)
+                classify(response.status(), after)
             }
             // The error contains the secret URL.
-            Err(e) => Sent::Later {
+            Err(e) => Delivery::Retry {
                 why: e.without_url().to_string(),
                 after: None,
             },
@@ -248,36 +249,36 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 
 /// Classifies a response. Only 408, 429 and 5xx are retried (RFC 9110 section 15, RFC 6585 section
 /// 4).
-fn verdict(status: StatusCode, after: Option<Duration>) -> Sent {
+fn classify(status: StatusCode, after: Option<Duration>) -> Delivery {
     let why = format!("HTTP status {status}");
     match status.as_u16() {
-        200..=299 => Sent::Done,
-        408 | 429 | 500..=599 => Sent::Later { why, after },
-        _ => Sent::Never(why),
+        200..=299 => Delivery::Done,
+        408 | 429 | 500..=599 => Delivery::Retry { why, after },
+        _ => Delivery::Rejected(why),
     }
 }
 
 /// Returns an exponential delay, shortened by up to half at random so that nodes do not retry in
 /// step.
 fn backoff(attempt: u32, random: u32) -> Duration {
-    let full = FIRST_WAIT
+    let full = INITIAL_RETRY_DELAY
         .saturating_mul(1 << (attempt.clamp(1, 16) - 1))
-        .min(LONGEST_WAIT);
+        .min(MAX_RETRY_DELAY);
     full.mul_f64(1.0 - 0.5 * f64::from(random) / f64::from(u32::MAX))
 }
 
 /// Returns false for incidents that resolved without intervention and for denied requests.
-fn is_worth_telling(status: OutcomeStatus) -> bool {
+fn needs_notification(status: OutcomeStatus) -> bool {
     !matches!(status, OutcomeStatus::SelfResolved | OutcomeStatus::Denied)
 }
 
-fn text_of_approval(a: &Approval) -> String {
-    cut(format!(
+fn approval_text(a: &Approval) -> String {
+    truncate(format!(
         "✋ *Approval required* on {}: {} {}\n{}\nConfidence {:.2}, incident {}. Next: `hale \
          approve {}` or `hale deny {}`",
+        escaped(a.host.as_str()),
         escaped(a.playbook.as_str()),
         escaped(&a.version),
-        escaped(a.host.as_str()),
         escaped(&a.rationale),
         f64::from(a.confidence_ppm) / 1e6,
         escaped(a.incident.as_str()),
@@ -286,19 +287,19 @@ fn text_of_approval(a: &Approval) -> String {
     ))
 }
 
-fn text_of_note(note: &Note) -> String {
-    cut(format!(
+fn note_text(note: &Note) -> String {
+    truncate(format!(
         "🔁 *Recurring incident* on {}: {}\n{} times in 30 days. {} does not fix the cause and \
          now requires approval. Next: `hale why {id}`, then `hale note close {id} --cause …`",
-        escaped(&note.title),
         escaped(note.host.as_str()),
+        escaped(&note.title),
         note.times,
         escaped(note.playbook.as_str()),
         id = note.incident,
     ))
 }
 
-fn text_of_record(record: &Record, entry: Option<&EntryRef>) -> String {
+fn record_text(record: &Record, entry: Option<&EntryRef>, ask_at: f64) -> String {
     let o = &record.outcome;
     let head = match o.status {
         OutcomeStatus::Success => "✅ *Resolved*",
@@ -315,8 +316,8 @@ fn text_of_record(record: &Record, entry: Option<&EntryRef>) -> String {
     let context = &record.incident_context;
     let mut text = format!(
         "{head} on {}: {}\n",
-        escaped(&context.title),
-        escaped(&context.host)
+        escaped(&context.host),
+        escaped(&context.title)
     );
     if let Some(playbook) = &record.decision.playbook_selected {
         let version = record
@@ -333,18 +334,28 @@ fn text_of_record(record: &Record, entry: Option<&EntryRef>) -> String {
             "{} {} ({}, confidence {:.2}{}): ",
             escaped(playbook),
             escaped(version),
-            o.resolution_time_seconds,
+            human_duration(o.resolution_time_seconds),
             record.decision.confidence,
             by.unwrap_or_default()
         );
     }
-    text += &escaped(&o.reason);
+    let decision = &record.decision;
+    let is_unmatched = decision.playbook_selected.is_none()
+        && o.reason == decision.decision_rationale
+        && decision.confidence < ask_at;
+    text += &match is_unmatched {
+        true => format!(
+            "No playbook matches (best confidence {:.2}).",
+            decision.confidence
+        ),
+        false => escaped(&o.reason),
+    };
     text += &match entry {
         Some(e) => format!("\nAudit entry {} ({}). ", e.index, e.hash.short()),
         None => "\nThe audit record is not committed yet. ".to_owned(),
     };
     text += &format!("Next: `hale why {}`", record.incident_id);
-    cut(text)
+    truncate(text)
 }
 
 /// Escapes Slack's 3 control characters, so that text from a log cannot inject mentions or links.
@@ -354,7 +365,7 @@ fn escaped(text: &str) -> String {
         .replace('>', "&gt;")
 }
 
-fn cut(text: String) -> String {
+fn truncate(text: String) -> String {
     match text.char_indices().nth(MAX_TEXT_CHARS) {
         Some((at, _)) => format!("{}…", &text[..at]),
         None => text,

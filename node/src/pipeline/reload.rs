@@ -1,7 +1,7 @@
 //! Reloads playbooks while the node runs. The decision actor keeps its old index until the new one
 //! is built, and a run in progress keeps the revision that it started with.
 
-use super::Line;
+use super::Context;
 use crate::library::{Library, Listing};
 use hale_model::{PlaybookName, Timestamp};
 use std::collections::BTreeMap;
@@ -11,72 +11,73 @@ use tokio::task::spawn_blocking;
 
 /// Interval between listings of the directory. It is reloaded once 2 listings agree, so that no
 /// partly written file is read.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// When each playbook last changed.
-pub(super) type Replaced = BTreeMap<PlaybookName, Timestamp>;
+pub(super) type ChangedAt = BTreeMap<PlaybookName, Timestamp>;
 
-impl Line {
+impl Context {
     /// Watches the directory of custom playbooks for as long as the node runs.
-    pub(super) async fn follow_playbooks(self: Arc<Self>) {
-        let Some(directory) = &self.parts.config.playbooks.directory else {
+    pub(super) async fn watch_playbooks(self: Arc<Self>) {
+        let Some(directory) = &self.deps.config.playbooks.directory else {
             return;
         };
         let mut before = None;
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let directory = directory.clone();
-            let seen = spawn_blocking(move || Listing::of(&directory)).await.ok();
-            if seen == before && seen.as_ref() != Some(self.parts.library.now().listing()) {
+            let listing = spawn_blocking(move || Listing::of(&directory)).await.ok();
+            if listing == before && listing.as_ref() != Some(self.deps.library.snapshot().listing())
+            {
                 self.reload().await;
             }
-            before = seen;
+            before = listing;
         }
     }
 
     async fn reload(&self) {
-        let (former, config) = (
-            self.parts.library.now(),
-            self.parts.config.playbooks.clone(),
+        let (previous, config) = (
+            self.deps.library.snapshot(),
+            self.deps.config.playbooks.clone(),
         );
-        let Ok((library, loading)) = spawn_blocking(move || former.reload(&config)).await else {
+        let Ok((library, report)) = spawn_blocking(move || previous.reload(&config)).await else {
             return tracing::error!("failed to reload playbooks; keeping the current ones");
         };
-        for finding in &loading.findings {
+        for finding in &report.findings {
             tracing::error!("playbook: {finding}");
         }
-        for mistake in &loading.mistakes {
+        for error in &report.config_errors {
             tracing::error!(
-                "the configuration no longer matches the playbooks and would prevent a restart: {mistake}"
+                "the configuration no longer matches the playbooks and would prevent a restart: {error}"
             );
         }
-        self.put_in_use(Arc::new(library)).await;
+        self.activate(Arc::new(library)).await;
     }
 
-    async fn put_in_use(&self, library: Arc<Library>) {
-        let mut replaced = self.replaced.lock().await;
-        let (former, mut texts) = (self.parts.library.now().editions(), library.editions());
+    async fn activate(&self, library: Arc<Library>) {
+        let mut changed_at = self.changed_at.lock().await;
+        let (previous, mut digests) = (self.deps.library.snapshot().digests(), library.digests());
         // `impact`, `reverses` and `measures` are not part of a digest.
-        let is_same = self.parts.library.now().playbooks() == library.playbooks();
-        self.parts.library.replace(Arc::clone(&library));
+        let is_same = self.deps.library.snapshot().playbooks() == library.playbooks();
+        self.deps.library.replace(Arc::clone(&library));
         if is_same {
             return;
         }
         self.slots
             .executor
-            .tell(hale_executor::actor::Message::Reload(library.playbooks()));
+            .send(hale_executor::actor::Message::Reload(library.playbooks()));
         self.slots
             .decision
-            .tell(hale_decision::actor::Message::Reload(library.playbooks()));
-        replaced.retain(|name, _| texts.contains_key(name));
-        for playbook in former.keys().filter(|name| !texts.contains_key(*name)) {
+            .send(hale_decision::actor::Message::Reload(library.playbooks()));
+        changed_at.retain(|name, _| digests.contains_key(name));
+        for playbook in previous.keys().filter(|name| !digests.contains_key(*name)) {
             tracing::info!(%playbook, "playbook removed");
         }
-        texts.retain(|name, digest| former.get(name) != Some(digest));
-        for (playbook, digest) in &texts {
-            replaced.insert(playbook.clone(), crate::support::now());
+        digests.retain(|name, digest| previous.get(name) != Some(digest));
+        for (playbook, digest) in &digests {
+            changed_at.insert(playbook.clone(), crate::support::now());
             tracing::info!(%playbook, digest = digest.short(), "playbook loaded");
         }
-        self.untold.texts(texts);
+        self.pending.add_digests(digests);
     }
 }

@@ -1,6 +1,6 @@
 //! Successful runs that wait for their incident to resolve. Only then do they count towards autonomy.
 
-use super::autonomy::shadow::Seen;
+use super::autonomy::shadow::Evidence;
 use hale_model::ledger::Sighting;
 use hale_model::{ExecutionReport, IncidentId, OutcomeStatus, Timestamp};
 use std::collections::BTreeMap;
@@ -8,21 +8,21 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// An incident that resolves later than this after a run was not resolved by it.
-const WITHIN: Duration = Duration::from_secs(600);
+const ATTRIBUTION_WINDOW: Duration = Duration::from_secs(600);
 
 /// The latest successful run for each open incident. A restart of the node forgets them.
 #[derive(Debug, Default)]
-pub(super) struct Resolving(Mutex<BTreeMap<IncidentId, (Seen, Timestamp)>>);
+pub(super) struct Resolving(Mutex<BTreeMap<IncidentId, (Evidence, Timestamp)>>);
 
 impl Resolving {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<IncidentId, (Seen, Timestamp)>> {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<IncidentId, (Evidence, Timestamp)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a run's report. Returns whether the run counts if its incident resolves.
     pub(super) fn finished(&self, report: &ExecutionReport) -> bool {
         let (incident, mut all) = (&report.incident, self.all());
-        all.retain(|_, (_, ended)| report.ended_at.since(*ended) < WITHIN);
+        all.retain(|_, (_, ended)| report.ended_at.since(*ended) < ATTRIBUTION_WINDOW);
         if !report.execution_log.is_empty() {
             all.remove(&incident.id);
         }
@@ -32,12 +32,12 @@ impl Resolving {
         let Some(plan) = report.plan.as_ref().filter(|_| is_real && is_success) else {
             return false;
         };
-        let seen = Seen {
+        let evidence = Evidence {
             playbook: plan.playbook.clone(),
             service: plan.service.clone(),
             what: Sighting::Resolved,
         };
-        all.insert(incident.id.clone(), (seen, report.ended_at));
+        all.insert(incident.id.clone(), (evidence, report.ended_at));
         true
     }
 
@@ -47,8 +47,8 @@ impl Resolving {
     }
 
     /// Returns the run that resolved the incident, once.
-    pub(super) fn resolved(&self, incident: &IncidentId, at: Timestamp) -> Option<Seen> {
-        let (seen, ended) = self.all().remove(incident)?;
-        (at.since(ended) < WITHIN).then_some(seen)
+    pub(super) fn resolved(&self, incident: &IncidentId, at: Timestamp) -> Option<Evidence> {
+        let (evidence, ended) = self.all().remove(incident)?;
+        (at.since(ended) < ATTRIBUTION_WINDOW).then_some(evidence)
     }
 }

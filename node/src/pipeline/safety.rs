@@ -1,6 +1,6 @@
 //! The ports of the executor's guards, and the circuit breakers.
 
-use super::{Line, through};
+use super::{Context, context_port};
 use crate::support::now;
 use hale_consensus::ledger::RULES_WITH_SAFETY;
 use hale_executor::actions::guards::{self, Checks};
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 const HOUR: Duration = Duration::from_secs(3600);
 /// The file that keeps the hourly count across restarts.
-const RECENT_RUNS: &str = "unattended-runs.json";
+const RECENT_RUNS_FILE: &str = "unattended-runs.json";
 
 /// The state of the guards and circuit breakers.
 #[derive(Debug, Default)]
@@ -85,7 +85,7 @@ impl Safety {
         if limit == 0 {
             return Ok(());
         }
-        let path = dir.join(RECENT_RUNS);
+        let path = dir.join(RECENT_RUNS_FILE);
         let mut runs = self.runs.lock().await;
         if runs.is_none() {
             let stored = tokio::fs::read(&path).await.unwrap_or_default();
@@ -115,30 +115,30 @@ impl Safety {
     }
 }
 
-impl Line {
+impl Context {
     pub(super) fn guard_ports(self: &Arc<Self>) -> guards::Ports {
         guards::Ports {
-            permit: through(
+            permit: context_port(
                 self,
-                |line, asked: (PlaybookName, Option<ServiceName>)| async move {
-                    line.levels(|levels| levels.permit(&asked.0, asked.1.as_ref()))
+                |context, request: (PlaybookName, Option<ServiceName>)| async move {
+                    context.levels(|levels| levels.permit(&request.0, request.1.as_ref()))
                 },
             ),
-            windows: through(self, |line, ()| async move {
-                let consensus = &line.parts.consensus;
+            windows: context_port(self, |context, ()| async move {
+                let consensus = &context.deps.consensus;
                 let active = |l: &hale_consensus::Ledger| l.windows(now()).cloned().collect();
                 // A window that was just started on another node must already hold here.
                 let fresh = consensus.read(active).await;
                 fresh.unwrap_or_else(|_| consensus.read_stale(active))
             }),
-            checks: through(
-                self,
-                |line, service| async move { line.safety.checks(&service) },
-            ),
-            count_run: through(self, |line, run| async move {
-                let limit = line.parts.config.breakers.runs_per_hour;
-                line.safety
-                    .count(&line.parts.data_dir, run, limit, now())
+            checks: context_port(self, |context, service| async move {
+                context.safety.checks(&service)
+            }),
+            count_run: context_port(self, |context, run| async move {
+                let limit = context.deps.config.breakers.runs_per_hour;
+                context
+                    .safety
+                    .count(&context.deps.data_dir, run, limit, now())
                     .await
             }),
         }
@@ -146,9 +146,9 @@ impl Line {
 
     /// During a rolling upgrade, replaces the status that 0.5.0 cannot read. The reason keeps the
     /// detail.
-    pub(super) fn as_the_cluster_reads_it(&self, mut report: ExecutionReport) -> ExecutionReport {
+    pub(super) fn downgrade_for_old_nodes(&self, mut report: ExecutionReport) -> ExecutionReport {
         let rules = self
-            .parts
+            .deps
             .consensus
             .read_stale(hale_consensus::Ledger::rules);
         if report.outcome.status == OutcomeStatus::WouldHaveRun && rules < RULES_WITH_SAFETY {
@@ -163,10 +163,12 @@ impl Line {
         command: Command,
     ) -> Result<Answer, LedgerError> {
         let run = match &command {
-            Command::Acquire(ask) => Some((ask.execution.clone(), ask.playbook.clone())),
+            Command::Acquire(request) => {
+                Some((request.execution.clone(), request.playbook.clone()))
+            }
             _ => None,
         };
-        let answer = self.parts.consensus.propose(command).await?;
+        let answer = self.deps.consensus.propose(command).await?;
         if let Answer::Refused(Refusal::BudgetSpent {
             budget, limit_text, ..
         }) = &answer
@@ -177,7 +179,7 @@ impl Line {
             if notified.insert(execution, now()).is_none() {
                 tracing::warn!(%playbook, "the circuit breaker has tripped: {limit_text}");
                 self.notifier
-                    .tripped(&self.parts.host, &playbook, limit_text);
+                    .breaker_tripped(&self.deps.host, &playbook, limit_text);
             }
         }
         Ok(answer)

@@ -32,9 +32,9 @@ impl Secrets {
             .file
             .as_ref()
             .ok_or_else(|| format!("secret `{name}` has no source"))?;
-        let told =
+        let read_error =
             |e: std::io::Error| format!("cannot read secret `{name}` from {}: {e}", path.display());
-        if std::fs::metadata(path).map_err(told)?.len() > MAX_BYTES {
+        if std::fs::metadata(path).map_err(read_error)?.len() > MAX_BYTES {
             return Err(format!(
                 "cannot read secret `{name}`: {} is larger than 64 KiB",
                 path.display()
@@ -42,7 +42,7 @@ impl Secrets {
         }
         std::fs::read_to_string(path)
             .map(|s| s.trim_end_matches(['\n', '\r']).to_owned())
-            .map_err(told)
+            .map_err(read_error)
     }
 }
 
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_read_from_its_file_and_a_missing_one_says_what_to_write() {
+    fn a_secret_is_read_from_its_file_and_a_missing_one_names_its_section() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("s");
         std::fs::write(&path, "hunter2\n").unwrap();

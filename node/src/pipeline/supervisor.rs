@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-const FIRST_DELAY: Duration = Duration::from_millis(200);
-const LONGEST_DELAY: Duration = Duration::from_secs(30);
+const INITIAL_RESTART_DELAY: Duration = Duration::from_millis(200);
+const MAX_RESTART_DELAY: Duration = Duration::from_secs(30);
 /// The backoff resets after an actor has run for this long.
-const TRUSTED_AFTER: Duration = Duration::from_secs(60);
+const BACKOFF_RESET_UPTIME: Duration = Duration::from_secs(60);
 
 /// A reference to the current instance of the actor that handles `M`.
 pub(crate) struct Slot<M>(Arc<watch::Sender<Option<ActorRef<M>>>>);
@@ -39,24 +39,24 @@ impl<M: ractor::Message> Slot<M> {
 
     /// Calls the actor. Returns `None` if it fails or times out. During start-up this waits for the
     /// actor, so that a missing actor is not mistaken for an empty response.
-    pub(crate) async fn ask<T: Send + 'static>(
+    pub(crate) async fn call<T: Send + 'static>(
         &self,
-        within: Duration,
-        question: impl FnOnce(RpcReplyPort<T>) -> M,
+        timeout: Duration,
+        request: impl FnOnce(RpcReplyPort<T>) -> M,
     ) -> Option<T> {
         let mut slot = self.0.subscribe();
-        let began = Instant::now();
-        let filled = tokio::time::timeout(within, slot.wait_for(Option::is_some)).await;
+        let started = Instant::now();
+        let filled = tokio::time::timeout(timeout, slot.wait_for(Option::is_some)).await;
         let actor = filled.ok()?.ok()?.clone()?;
-        let left = within.saturating_sub(began.elapsed());
-        match actor.call(question, Some(left)).await {
-            Ok(ractor::rpc::CallResult::Success(answer)) => Some(answer),
+        let remaining = timeout.saturating_sub(started.elapsed());
+        match actor.call(request, Some(remaining)).await {
+            Ok(ractor::rpc::CallResult::Success(response)) => Some(response),
             _ => None,
         }
     }
 
     /// Sends a message without waiting. Use only for rare messages: there is no backpressure.
-    pub(crate) fn tell(&self, message: M) {
+    pub(crate) fn send(&self, message: M) {
         if let Some(actor) = self.actor()
             && actor.cast(message).is_err()
         {
@@ -65,10 +65,10 @@ impl<M: ractor::Message> Slot<M> {
     }
 
     /// Stops the actor and waits for it.
-    pub(crate) async fn stop(&self, within: Duration) {
+    pub(crate) async fn stop(&self, timeout: Duration) {
         if let Some(actor) = self.actor()
             && actor
-                .stop_and_wait(Some("the node is stopping".into()), Some(within))
+                .stop_and_wait(Some("the node is stopping".into()), Some(timeout))
                 .await
                 .is_err()
         {
@@ -121,9 +121,9 @@ impl Child {
 pub(crate) struct Supervisor;
 
 /// The supervisor's timer message: restart the child with this index.
-pub(crate) struct Due(usize);
+pub(crate) struct Restart(usize);
 
-impl ractor::Message for Due {}
+impl ractor::Message for Restart {}
 
 pub(crate) struct State {
     children: Vec<Child>,
@@ -132,13 +132,13 @@ pub(crate) struct State {
 }
 
 impl Actor for Supervisor {
-    type Msg = Due;
+    type Msg = Restart;
     type State = State;
     type Arguments = Vec<Child>;
 
     async fn pre_start(
         &self,
-        myself: ActorRef<Due>,
+        myself: ActorRef<Restart>,
         children: Vec<Child>,
     ) -> Result<State, ActorProcessingErr> {
         let failures = vec![(0, Instant::now()); children.len()];
@@ -163,8 +163,8 @@ impl Actor for Supervisor {
 
     async fn handle(
         &self,
-        myself: ActorRef<Due>,
-        Due(n): Due,
+        myself: ActorRef<Restart>,
+        Restart(n): Restart,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
         let child = &state.children[n];
@@ -176,7 +176,7 @@ impl Actor for Supervisor {
             }
             Err(e) => {
                 tracing::error!(actor = child.name, "failed to restart actor: {e}");
-                state.again(&myself, n);
+                state.schedule_restart(&myself, n);
             }
         }
         Ok(())
@@ -184,7 +184,7 @@ impl Actor for Supervisor {
 
     async fn handle_supervisor_evt(
         &self,
-        myself: ActorRef<Due>,
+        myself: ActorRef<Restart>,
         event: SupervisionEvent,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
@@ -192,23 +192,23 @@ impl Actor for Supervisor {
             && let Some(n) = state.running.remove(&cell.get_id())
         {
             tracing::error!(actor = state.children[n].name, "actor failed: {error}");
-            state.again(&myself, n);
+            state.schedule_restart(&myself, n);
         }
         Ok(())
     }
 }
 
 impl State {
-    fn again(&mut self, myself: &ActorRef<Due>, n: usize) {
+    fn schedule_restart(&mut self, myself: &ActorRef<Restart>, n: usize) {
         let (failures, since) = &mut self.failures[n];
-        if since.elapsed() > TRUSTED_AFTER {
+        if since.elapsed() > BACKOFF_RESET_UPTIME {
             *failures = 0;
         }
-        let delay = FIRST_DELAY
+        let delay = INITIAL_RESTART_DELAY
             .saturating_mul(1 << (*failures).min(8))
-            .min(LONGEST_DELAY);
+            .min(MAX_RESTART_DELAY);
         *failures += 1;
-        drop(myself.send_after(delay, move || Due(n)));
+        drop(myself.send_after(delay, move || Restart(n)));
     }
 }
 
@@ -218,52 +218,61 @@ mod tests {
 
     struct Fragile;
 
-    enum Say {
-        Break,
+    enum Request {
+        Panic,
         Runs(RpcReplyPort<u32>),
     }
 
-    impl ractor::Message for Say {}
+    impl ractor::Message for Request {}
 
     impl Actor for Fragile {
-        type Msg = Say;
+        type Msg = Request;
         type State = u32;
         type Arguments = u32;
 
-        async fn pre_start(&self, _: ActorRef<Say>, run: u32) -> Result<u32, ActorProcessingErr> {
+        async fn pre_start(
+            &self,
+            _: ActorRef<Request>,
+            run: u32,
+        ) -> Result<u32, ActorProcessingErr> {
             Ok(run)
         }
 
         async fn handle(
             &self,
-            _: ActorRef<Say>,
-            say: Say,
+            _: ActorRef<Request>,
+            request: Request,
             run: &mut u32,
         ) -> Result<(), ActorProcessingErr> {
-            match say {
-                Say::Break => panic!("as planned"),
-                Say::Runs(reply) => reply.send(*run).map_err(Into::into),
+            match request {
+                Request::Panic => panic!("as planned"),
+                Request::Runs(reply) => reply.send(*run).map_err(Into::into),
             }
         }
     }
 
     #[tokio::test]
-    async fn who_asks_before_the_actor_is_started_waits_for_it() {
+    async fn a_call_waits_for_the_actor_to_start() {
         let slot = Slot::empty();
         let second = Duration::from_secs(1);
         let early = slot.clone();
-        let asked = tokio::spawn(async move { early.ask(second, Say::Runs).await });
+        let pending = tokio::spawn(async move { early.call(second, Request::Runs).await });
         tokio::task::yield_now().await;
         let (actor, _) = Fragile::spawn(None, Fragile, 7).await.unwrap();
         slot.fill(actor.clone());
-        assert_eq!(asked.await.unwrap(), Some(7));
+        assert_eq!(pending.await.unwrap(), Some(7));
         actor.stop(None);
-        let nobody = Slot::<Say>::empty();
-        assert_eq!(nobody.ask(Duration::from_millis(10), Say::Runs).await, None);
+        let unfilled = Slot::<Request>::empty();
+        assert_eq!(
+            unfilled
+                .call(Duration::from_millis(10), Request::Runs)
+                .await,
+            None
+        );
     }
 
     #[tokio::test]
-    async fn an_actor_that_panics_is_started_anew_and_found_in_its_slot() {
+    async fn an_actor_that_panics_is_restarted_in_its_slot() {
         let slot = Slot::empty();
         let runs = Arc::new(std::sync::atomic::AtomicU32::new(0));
         let count = Arc::clone(&runs);
@@ -277,10 +286,10 @@ mod tests {
             .await
             .unwrap();
         let second = Duration::from_secs(1);
-        assert_eq!(slot.ask(second, Say::Runs).await, Some(0));
-        slot.tell(Say::Break);
+        assert_eq!(slot.call(second, Request::Runs).await, Some(0));
+        slot.send(Request::Panic);
         for _ in 0..100 {
-            if slot.ask(second, Say::Runs).await == Some(1) {
+            if slot.call(second, Request::Runs).await == Some(1) {
                 supervisor.stop(None);
                 return;
             }

@@ -1,24 +1,30 @@
-//! What is told live of an incident's way: nouns in, sentences with their numbers out.
+//! Builds the timeline events of an incident. The text of an event is one short line; `detail`
+//! has the exact values.
 
 use hale_model::ledger::EntryRef;
 use hale_model::record::Record;
 use hale_model::{
-    Anomaly, Decision, Direction, HostName, Incident, IncidentId, ServiceName, Stage,
-    TimelineEvent, Timestamp,
+    Decision, HostName, Incident, IncidentId, Route, ServiceName, Severity, Stage, TimelineEvent,
+    Timestamp,
 };
 use serde_json::{Value, json};
 use std::fmt::Write;
 
-/// Whose story it is.
+/// The gate that fails when even the best candidate is too poor a match to propose.
+const MATCH_GATE: &str = "confidence_to_ask";
+/// Maximum number of characters quoted from an incident's description.
+const MAX_EXCERPT_CHARS: usize = 80;
+
+/// The incident, host and service that an event is about.
 #[derive(Debug, Clone)]
-pub(crate) struct Subject {
-    pub(crate) incident: Option<IncidentId>,
-    pub(crate) host: HostName,
-    pub(crate) service: Option<ServiceName>,
+pub(super) struct Subject {
+    pub(super) incident: Option<IncidentId>,
+    pub(super) host: HostName,
+    pub(super) service: Option<ServiceName>,
 }
 
 impl Subject {
-    pub(crate) fn of(incident: &Incident) -> Self {
+    fn of(incident: &Incident) -> Self {
         Self {
             incident: Some(incident.id.clone()),
             host: incident.host.clone(),
@@ -26,8 +32,8 @@ impl Subject {
         }
     }
 
-    /// A happening of theirs; its number is given by the feed.
-    pub(crate) fn says(
+    /// Returns an event about this subject. The feed assigns its sequence number.
+    pub(super) fn event(
         &self,
         at: Timestamp,
         stage: Stage,
@@ -47,59 +53,21 @@ impl Subject {
     }
 }
 
-/// An anomaly in a line: `database.connections_utilization 0.98 where 0.05 is normal, 9.1σ above`.
-fn anomaly_line(a: &Anomaly) -> String {
-    let r = &a.reading;
-    let side = match r.direction() {
-        Direction::Above => "above",
-        Direction::Below => "below",
-    };
-    let mut line = format!(
-        "{} is {} where {} is normal: {:.1}σ {side} ({})",
-        r.series,
-        short(r.value),
-        short(r.baseline.expected),
-        r.sigma.abs(),
-        a.severity.as_str(),
-    );
-    if let Some(seconds) = r.seconds_to_limit {
-        let _ = write!(line, ", full in {}", span(seconds));
-    }
-    line
-}
-
-/// A number for people: three significant digits, thousands as k, M, G.
-fn short(v: f64) -> String {
-    let a = v.abs();
-    match a {
-        _ if !v.is_finite() => v.to_string(),
-        _ if a >= 1e9 => format!("{:.1}G", v / 1e9),
-        _ if a >= 1e6 => format!("{:.1}M", v / 1e6),
-        _ if a >= 1e4 => format!("{:.1}k", v / 1e3),
-        _ if a >= 100.0 || v.fract() == 0.0 => format!("{v:.0}"),
-        _ => format!("{v:.2}"),
-    }
-}
-
-fn span(seconds: f64) -> String {
-    match seconds {
-        s if s < 120.0 => format!("{s:.0} s"),
-        s if s < 7200.0 => format!("{:.0} min", s / 60.0),
-        s => format!("{:.1} h", s / 3600.0),
-    }
-}
-
-/// An incident opened.
-pub(crate) fn detected(incident: &Incident) -> TimelineEvent {
+/// Returns the event for a new incident.
+pub(super) fn detected(incident: &Incident) -> TimelineEvent {
     let mut text = incident.title.clone();
-    for anomaly in incident.anomalies.iter().take(3) {
-        let _ = write!(text, "\n{}", anomaly_line(anomaly));
-    }
-    for event in incident.events.iter().take(3) {
-        let message: String = event.message.chars().take(120).collect();
-        let _ = write!(text, "\n{}× {message}", event.count);
-    }
     let lead = incident.lead();
+    // Above `info`, the title ends with the lead anomaly's value.
+    if let Some(lead) = lead.filter(|lead| lead.severity > Severity::Info) {
+        let _ = write!(
+            text,
+            ", expected {}",
+            human_number(lead.reading.baseline.expected)
+        );
+        if let Some(seconds) = lead.reading.seconds_to_limit {
+            let _ = write!(text, ", full in {}", human_duration(seconds));
+        }
+    }
     let detail = json!({
         "severity": incident.severity,
         "sigma": lead.map(|a| a.reading.sigma),
@@ -108,71 +76,51 @@ pub(crate) fn detected(incident: &Incident) -> TimelineEvent {
         "baseline_mean": lead.map(|a| a.reading.baseline.mean),
         "recurrence_30d": incident.recurrence_30d,
     });
-    Subject::of(incident).says(incident.updated_at, Stage::Detected, text, detail)
+    Subject::of(incident).event(incident.updated_at, Stage::Detected, text, detail)
 }
 
-/// An incident's signals are normal again.
-pub(crate) fn resolved(incident: &Incident) -> TimelineEvent {
-    let text = format!("{}: the signals are normal again", incident.title);
-    let detail =
-        json!({"seconds_open": incident.updated_at.since(incident.opened_at).as_secs_f64()});
-    Subject::of(incident).says(incident.updated_at, Stage::Resolved, text, detail)
+/// Returns the event for a resolved incident.
+pub(super) fn resolved(incident: &Incident) -> TimelineEvent {
+    let seconds = incident.updated_at.since(incident.opened_at).as_secs_f64();
+    let text = format!(
+        "all signals are back to normal after {}",
+        human_duration(seconds)
+    );
+    let detail = json!({"seconds_open": seconds});
+    Subject::of(incident).event(incident.updated_at, Stage::Resolved, text, detail)
 }
 
 /// Returns the events of a decision that a maintenance window holds. The last one names the window
 /// instead of a route.
-pub(crate) fn held(incident: &Incident, decision: &Decision) -> [TimelineEvent; 3] {
-    let [understood, matched, mut confident] = decided(incident, decision);
-    confident.text.clone_from(&decision.rationale);
-    if let Some(detail) = confident.detail.as_object_mut() {
+pub(super) fn held(incident: &Incident, decision: &Decision) -> [TimelineEvent; 3] {
+    let [described, matched, mut scored] = decided(incident, decision);
+    scored.text.clone_from(&decision.rationale);
+    if let Some(detail) = scored.detail.as_object_mut() {
         detail.insert("held".into(), json!(true));
     }
-    [understood, matched, confident]
+    [described, matched, scored]
 }
 
-/// A decision, in its three stages: understood, matched, confident.
-pub(crate) fn decided(incident: &Incident, decision: &Decision) -> [TimelineEvent; 3] {
+/// Returns the events of a decision: the incident's description, the match and the route.
+pub(super) fn decided(incident: &Incident, decision: &Decision) -> [TimelineEvent; 3] {
     let subject = Subject::of(incident);
-    let mut understood = format!("“{}”", decision.text);
-    for consumer in incident.top_consumers.iter().take(2) {
-        let _ = write!(understood, "\ntop consumer: {}", consumer.text);
-    }
-    let matches: Vec<String> = decision
-        .matches
-        .iter()
-        .map(|m| format!("{:.2} {}", m.similarity, m.playbook))
-        .collect();
-    let c = &decision.confidence;
-    let confident = format!(
-        "{:.2} = similarity {:.2} {} history {:.2} {} recurrence {:.2} → {}\n{}",
-        c.total,
-        c.similarity,
-        sign(c.history),
-        c.history.abs(),
-        sign(c.recurrence),
-        c.recurrence.abs(),
-        decision.route.as_str(),
-        decision.rationale,
-    );
+    let event = |stage, text, detail| subject.event(decision.at, stage, text, detail);
     [
-        subject.says(
-            decision.at,
+        event(
             Stage::Understood,
-            understood,
+            excerpt(&decision.text),
             json!({"text": decision.text}),
         ),
-        subject.says(
-            decision.at,
+        event(
             Stage::Matched,
-            matches.join("\n"),
+            match_text(decision),
             json!({"matches": decision.matches}),
         ),
-        subject.says(
-            decision.at,
+        event(
             Stage::Confident,
-            confident,
+            route_text(decision),
             json!({
-                "confidence": c,
+                "confidence": decision.confidence,
                 "route": decision.route,
                 "playbook": decision.chosen().map(|m| m.playbook.clone()),
                 "took_us": decision.took_us,
@@ -182,25 +130,19 @@ pub(crate) fn decided(incident: &Incident, decision: &Decision) -> [TimelineEven
     ]
 }
 
-fn sign(v: f64) -> char {
-    if v < 0.0 { '−' } else { '+' }
-}
-
-/// The record is on the chain.
-pub(crate) fn recorded(record: &Record, entry: &EntryRef, host: &HostName) -> TimelineEvent {
+/// Returns the event for a record that was committed to the audit log.
+pub(super) fn recorded(record: &Record, entry: &EntryRef, host: &HostName) -> TimelineEvent {
     let status = record.outcome.status;
-    let text = format!(
-        "{} as entry {} {}\n{} in {:.1} s: {}",
-        status.as_str(),
+    let mut text = status.as_str().to_owned();
+    if let Some(playbook) = &record.decision.playbook_selected {
+        let duration = human_duration(record.outcome.resolution_time_seconds);
+        let _ = write!(text, ": {playbook} after {duration}");
+    }
+    let _ = write!(
+        text,
+        "; audit entry {} ({})",
         entry.index,
-        entry.hash,
-        record
-            .decision
-            .playbook_selected
-            .as_deref()
-            .unwrap_or("no playbook"),
-        record.outcome.resolution_time_seconds,
-        record.outcome.reason,
+        entry.hash.short()
     );
     let service = record.incident_context.tags.get("service");
     let subject = Subject {
@@ -216,26 +158,157 @@ pub(crate) fn recorded(record: &Record, entry: &EntryRef, host: &HostName) -> Ti
         "previous": entry.previous,
         "resolution_time_seconds": record.outcome.resolution_time_seconds,
     });
-    subject.says(record.timestamp_end, Stage::Recorded, text, detail)
+    subject.event(record.timestamp_end, Stage::Recorded, text, detail)
+}
+
+fn failed_gates(decision: &Decision) -> impl Iterator<Item = &str> {
+    let failed = decision.gates.iter().filter(|gate| !gate.passed);
+    failed.map(|gate| gate.name.as_str())
+}
+
+fn is_poor_match(decision: &Decision) -> bool {
+    failed_gates(decision).any(|gate| gate == MATCH_GATE)
+}
+
+fn match_text(decision: &Decision) -> String {
+    let Some(best) = decision.chosen() else {
+        return "no playbook matches".into();
+    };
+    let best = format!("{} (similarity {:.2})", best.playbook, best.similarity);
+    match is_poor_match(decision) {
+        true => format!("no playbook matches; the closest candidate is {best}"),
+        false => best,
+    }
+}
+
+fn route_text(decision: &Decision) -> String {
+    let confidence = decision.confidence.total;
+    if is_poor_match(decision) {
+        return format!("escalating: confidence {confidence:.2} is too low to propose a playbook");
+    }
+    let route = match decision.route {
+        Route::Execute => "approval not required",
+        Route::Ask => "approval required",
+        Route::Escalate => "escalating",
+    };
+    let mut text = format!("{route}: confidence {confidence:.2}");
+    let failed: Vec<&str> = failed_gates(decision).collect();
+    if !failed.is_empty() {
+        let _ = write!(text, ", blocked by {}", failed.join(", "));
+    }
+    text
+}
+
+/// Returns the start of `text` on one line.
+fn excerpt(text: &str) -> String {
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    match line.char_indices().nth(MAX_EXCERPT_CHARS) {
+        Some((end, _)) => format!("{}…", &line[..end]),
+        None => line,
+    }
+}
+
+/// Formats a number compactly, with a k, M or G suffix from 10,000 up.
+fn human_number(value: f64) -> String {
+    match value.abs() {
+        _ if !value.is_finite() => value.to_string(),
+        size if size >= 1e9 => format!("{:.1}G", value / 1e9),
+        size if size >= 1e6 => format!("{:.1}M", value / 1e6),
+        size if size >= 1e4 => format!("{:.1}k", value / 1e3),
+        size if size >= 100.0 || value.fract() == 0.0 => format!("{value:.0}"),
+        _ => format!("{value:.2}"),
+    }
+}
+
+/// Formats a duration in seconds, minutes or hours.
+pub(super) fn human_duration(seconds: f64) -> String {
+    match seconds {
+        s if s < 10.0 => format!("{s:.1} s"),
+        s if s < 120.0 => format!("{s:.0} s"),
+        s if s < 7200.0 => format!("{:.0} min", s / 60.0),
+        s => format!("{:.1} h", s / 3600.0),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use hale_model::{Confidence, Gate, Match, PlaybookName};
+
+    fn decision(confidence: f64, route: Route, failed_gate: &str) -> Decision {
+        let at = Timestamp::from_secs(0);
+        Decision {
+            incident: IncidentId::at(at, 1),
+            at,
+            text: String::new(),
+            read_by: String::new(),
+            matches: vec![Match {
+                playbook: PlaybookName::new("restart").unwrap(),
+                version: "1.0.0".into(),
+                similarity: confidence,
+                features: Default::default(),
+                findings: Default::default(),
+            }],
+            confidence: Confidence {
+                similarity: confidence,
+                history: 0.0,
+                recurrence: 0.0,
+                total: confidence,
+            },
+            route,
+            rationale: String::new(),
+            gates: vec![Gate {
+                name: failed_gate.into(),
+                passed: false,
+                value: String::new(),
+                needed: String::new(),
+                flip: String::new(),
+            }],
+            took_us: 0,
+        }
+    }
 
     #[test]
-    fn numbers_are_told_as_people_say_them() {
-        let told: Vec<String> = [0.0, 0.98, 42.3, 94.8, 176.0, 12_345.0, 8.3e9]
-            .iter()
-            .map(|v| short(*v))
-            .collect();
+    fn a_poor_match_is_named_only_as_the_closest_candidate() {
+        let poor = decision(0.07, Route::Escalate, "confidence_to_ask");
         assert_eq!(
-            told,
+            match_text(&poor),
+            "no playbook matches; the closest candidate is restart (similarity 0.07)"
+        );
+        assert_eq!(
+            route_text(&poor),
+            "escalating: confidence 0.07 is too low to propose a playbook"
+        );
+    }
+
+    #[test]
+    fn a_good_match_that_may_not_run_names_the_gate() {
+        let blocked = decision(0.95, Route::Escalate, "level");
+        assert_eq!(match_text(&blocked), "restart (similarity 0.95)");
+        assert_eq!(
+            route_text(&blocked),
+            "escalating: confidence 0.95, blocked by level"
+        );
+    }
+
+    #[test]
+    fn an_excerpt_is_one_short_line() {
+        assert_eq!(excerpt("disk\n  full"), "disk full");
+        assert_eq!(
+            excerpt(&"ä".repeat(200)).chars().count(),
+            MAX_EXCERPT_CHARS + 1
+        );
+    }
+
+    #[test]
+    fn numbers_and_durations_use_human_units() {
+        assert_eq!(
+            [0.0, 0.98, 42.3, 94.8, 176.0, 12_345.0, 8.3e9].map(human_number),
             ["0", "0.98", "42.30", "94.80", "176", "12.3k", "8.3G"]
         );
         assert_eq!(
-            (span(90.0), span(5400.0), span(36_000.0)),
-            ("90 s".into(), "90 min".into(), "10.0 h".into())
+            [0.42, 90.0, 5400.0, 36_000.0].map(human_duration),
+            ["0.4 s", "90 s", "90 min", "10.0 h"]
         );
     }
 }

@@ -3,7 +3,7 @@
 use crate::cluster::backup;
 use crate::cluster::remote::Request;
 use crate::service::audit;
-use crate::service::{ASK, NodeState, silent};
+use crate::service::{CALL_TIMEOUT, NodeState, timed_out};
 use crate::support::now;
 use hale_api::{
     AnswerRequest, Backend, BaselineQuery, BudgetView, ByRequest, CloseNoteRequest, Code,
@@ -32,7 +32,7 @@ const BACKUP_QUEUE: usize = 4;
 /// The API backend of this node.
 pub(crate) struct NodeBackend {
     node: Arc<NodeState>,
-    may_ask_others: bool,
+    may_forward: bool,
 }
 
 impl NodeBackend {
@@ -40,7 +40,7 @@ impl NodeBackend {
     pub(crate) fn forwarding(node: &Arc<NodeState>) -> Self {
         Self {
             node: Arc::clone(node),
-            may_ask_others: true,
+            may_forward: true,
         }
     }
 
@@ -48,20 +48,20 @@ impl NodeBackend {
     pub(crate) fn local(node: &Arc<NodeState>) -> Self {
         Self {
             node: Arc::clone(node),
-            may_ask_others: false,
+            may_forward: false,
         }
     }
 }
 
 /// Boxes a handler's future, giving it its own reference to the node.
-fn later<T: Send + 'static, F>(
-    inner: &Arc<NodeState>,
+fn boxed<T: Send + 'static, F>(
+    node: &Arc<NodeState>,
     f: impl FnOnce(Arc<NodeState>) -> F,
 ) -> Reply<T>
 where
     F: Future<Output = Result<T, Problem>> + Send + 'static,
 {
-    Box::pin(f(Arc::clone(inner)))
+    Box::pin(f(Arc::clone(node)))
 }
 
 impl Backend for NodeBackend {
@@ -71,38 +71,38 @@ impl Backend for NodeBackend {
     }
 
     fn status(&self, consistency: Consistency) -> Reply<Status> {
-        later(&self.node, |n| async move { n.status(consistency).await })
+        boxed(&self.node, |n| async move { n.status(consistency).await })
     }
 
     fn hosts(&self, _consistency: Consistency) -> Reply<Vec<HostView>> {
-        later(&self.node, |n| async move {
+        boxed(&self.node, |n| async move {
             let own = n.own_host().await;
-            n.hosts_of_all(own).await
+            n.all_hosts(own).await
         })
     }
 
     fn telemetry(&self, host: HostName) -> Reply<Value> {
-        let may_ask = self.may_ask_others;
-        later(&self.node, move |n| async move {
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
             if let Some(node) = n.node_of(&host)? {
-                n.may_ask(may_ask, &host)?;
+                n.check_forwarding(may_forward, &host)?;
                 let path = format!("/v1/hosts/{host}/telemetry");
-                return n.live(node, Request::get(path)).await;
+                return n.call_node(node, Request::get(path)).await;
             }
             let snapshot = n
                 .slots
                 .telemetry
-                .ask(ASK, hale_telemetry::Message::Snapshot)
+                .call(CALL_TIMEOUT, hale_telemetry::Message::Snapshot)
                 .await;
-            snapshot.ok_or_else(|| silent("telemetry actor"))
+            snapshot.ok_or_else(|| timed_out("telemetry actor"))
         })
     }
 
     fn baselines(&self, host: HostName, query: BaselineQuery) -> Reply<Vec<Reading>> {
-        let may_ask = self.may_ask_others;
-        later(&self.node, move |n| async move {
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
             if let Some(node) = n.node_of(&host)? {
-                n.may_ask(may_ask, &host)?;
+                n.check_forwarding(may_forward, &host)?;
                 return n.remote_baselines(node, &host, &query).await;
             }
             n.baselines(query).await
@@ -110,46 +110,46 @@ impl Backend for NodeBackend {
     }
 
     fn series(&self, host: HostName, series: SeriesKey) -> Reply<hale_api::SeriesView> {
-        let may_ask = self.may_ask_others;
-        later(&self.node, move |n| async move {
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
             if let Some(node) = n.node_of(&host)? {
-                n.may_ask(may_ask, &host)?;
-                let series = crate::service::forward::quoted(&series.to_string());
+                n.check_forwarding(may_forward, &host)?;
+                let series = crate::service::forward::percent_encode(&series.to_string());
                 let path = format!("/v1/hosts/{host}/series/{series}");
-                return n.live(node, Request::get(path)).await;
+                return n.call_node(node, Request::get(path)).await;
             }
             n.series(series).await
         })
     }
 
     fn states(&self, host: HostName, request: StatesRequest) -> Reply<States> {
-        let may_ask = self.may_ask_others;
-        later(&self.node, move |n| async move {
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
             if let Some(node) = n.node_of(&host)? {
-                n.may_ask(may_ask, &host)?;
+                n.check_forwarding(may_forward, &host)?;
                 let path = format!("/v1/hosts/{host}/baselines/states");
-                return n.live(node, Request::post(path, &request)?).await;
+                return n.call_node(node, Request::post(path, &request)?).await;
             }
             crate::service::peer_baselines::states(&n, request).await
         })
     }
 
     fn exclude(&self, host: HostName, request: ExcludeRequest) -> Reply<Excluded> {
-        let may_ask = self.may_ask_others;
-        later(&self.node, move |n| async move {
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
             if let Some(node) = n.node_of(&host)? {
-                n.may_ask(may_ask, &host)?;
+                n.check_forwarding(may_forward, &host)?;
                 let path = format!("/v1/hosts/{host}/baselines/exclude");
-                return n.live(node, Request::post(path, &request)?).await;
+                return n.call_node(node, Request::post(path, &request)?).await;
             }
             n.exclude(request).await
         })
     }
 
     fn incidents(&self, query: IncidentQuery) -> Reply<Gathered<IncidentRow>> {
-        let asks = self.may_ask_others && query.consistency == Consistency::Linearizable;
-        later(&self.node, move |n| async move {
-            match asks {
+        let fans_out = self.may_forward && query.consistency == Consistency::Linearizable;
+        boxed(&self.node, move |n| async move {
+            match fans_out {
                 true => n.all_incidents(query).await,
                 false => Ok(n.incidents(query).await?.into()),
             }
@@ -157,33 +157,33 @@ impl Backend for NodeBackend {
     }
 
     fn incident(&self, id: IncidentId, consistency: Consistency) -> Reply<IncidentView> {
-        let may_ask = self.may_ask_others;
-        later(&self.node, move |n| async move {
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
             let path = format!("/v1/incidents/{id}");
             match n.incident(id, consistency).await {
-                Err(e) if e.code == Code::NotFound && may_ask => {
-                    n.whoever_knows(Request::get(path), e).await
+                Err(e) if e.code == Code::NotFound && may_forward => {
+                    n.find_on_any_host(Request::get(path), e).await
                 }
-                answer => answer,
+                result => result,
             }
         })
     }
 
     fn why(&self, id: IncidentId, _consistency: Consistency) -> Reply<Why> {
-        let may_ask = self.may_ask_others;
-        later(&self.node, move |n| async move {
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
             let path = format!("/v1/incidents/{id}/why");
             match n.why(id).await {
-                Err(e) if e.code == Code::NotFound && may_ask => {
-                    n.whoever_knows(Request::get(path), e).await
+                Err(e) if e.code == Code::NotFound && may_forward => {
+                    n.find_on_any_host(Request::get(path), e).await
                 }
-                answer => answer,
+                result => result,
             }
         })
     }
 
     fn approvals(&self, consistency: Consistency) -> Reply<Vec<Approval>> {
-        later(&self.node, |n| async move {
+        boxed(&self.node, |n| async move {
             let waiting = |l: &Ledger| {
                 l.approvals()
                     .filter(|a| a.state == ApprovalState::Waiting)
@@ -195,66 +195,66 @@ impl Backend for NodeBackend {
     }
 
     fn answer(&self, id: ApprovalId, approve: bool, request: AnswerRequest) -> Reply<Approval> {
-        later(&self.node, |n| async move {
+        boxed(&self.node, |n| async move {
             n.answer(id, approve, request).await
         })
     }
 
     fn playbooks(&self, consistency: Consistency) -> Reply<Vec<PlaybookRow>> {
-        later(
+        boxed(
             &self.node,
             |n| async move { n.playbooks(consistency).await },
         )
     }
 
     fn playbook(&self, name: PlaybookName, consistency: Consistency) -> Reply<PlaybookView> {
-        later(&self.node, |n| async move {
+        boxed(&self.node, |n| async move {
             n.playbook(&name, consistency).await
         })
     }
 
     fn run(&self, name: PlaybookName, request: RunRequest) -> Reply<RunView> {
-        let may_ask = self.may_ask_others;
-        later(&self.node, move |n| async move {
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
             if let Some(host) = &request.host
                 && let Some(node) = n.node_of(host)?
             {
-                n.may_ask(may_ask, host)?;
+                n.check_forwarding(may_forward, host)?;
                 let path = format!("/v1/playbooks/{name}/run");
-                return n.live(node, Request::post(path, &request)?).await;
+                return n.call_node(node, Request::post(path, &request)?).await;
             }
             crate::service::manual_run::run(&n, name, request).await
         })
     }
 
     fn lint(&self, text: String) -> Reply<Vec<FindingView>> {
-        later(&self.node, |_| async move {
+        boxed(&self.node, |_| async move {
             Ok(crate::library::lint("playbook.yaml", &text))
         })
     }
 
     fn leases(&self, consistency: Consistency) -> Reply<Vec<Lease>> {
-        later(&self.node, |n| async move {
+        boxed(&self.node, |n| async move {
             n.ledger(consistency, |l| l.leases().cloned().collect())
                 .await
         })
     }
 
     fn looks(&self, consistency: Consistency) -> Reply<Vec<SharedLease>> {
-        later(&self.node, |n| async move {
+        boxed(&self.node, |n| async move {
             n.ledger(consistency, |l| l.looks().cloned().collect())
                 .await
         })
     }
 
     fn waiting(&self, consistency: Consistency) -> Reply<Vec<WaitView>> {
-        later(&self.node, |n| async move { n.waiting(consistency).await })
+        boxed(&self.node, |n| async move { n.waiting(consistency).await })
     }
 
     fn executions(&self, consistency: Consistency) -> Reply<Gathered<ExecutionView>> {
-        let asks = self.may_ask_others && consistency == Consistency::Linearizable;
-        later(&self.node, move |n| async move {
-            match asks {
+        let fans_out = self.may_forward && consistency == Consistency::Linearizable;
+        boxed(&self.node, move |n| async move {
+            match fans_out {
                 true => n.all_executions().await,
                 false => Ok(n.executions().await?.into()),
             }
@@ -262,16 +262,16 @@ impl Backend for NodeBackend {
     }
 
     fn entries(&self, query: EntryQuery) -> Reply<EntryPage> {
-        later(&self.node, |n| async move { n.entries(query).await })
+        boxed(&self.node, |n| async move { n.entries(query).await })
     }
 
     fn entry(&self, index: u64, consistency: Consistency) -> Reply<Entry> {
-        later(&self.node, move |n| async move {
+        boxed(&self.node, move |n| async move {
             if consistency == Consistency::Linearizable {
                 n.consensus.read(|_| ()).await.map_err(Problem::from)?;
             }
             let range = index..index.saturating_add(1);
-            let found = n.chain_entries(range).await?.into_iter().next();
+            let found = n.audit_entries(range).await?.into_iter().next();
             found.ok_or_else(|| {
                 Problem::not_found("entry", index, "`hale audit tail` shows the latest entries")
             })
@@ -279,21 +279,21 @@ impl Backend for NodeBackend {
     }
 
     fn export(&self) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>> {
-        let may_ask = self.may_ask_others;
-        later(&self.node, move |n| async move {
-            if !n.consensus.is_seated() && may_ask {
-                return n.group_streams(Request::get("/v1/audit/export")).await;
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
+            if !n.consensus.is_seated() && may_forward {
+                return n.stream_from_group(Request::get("/v1/audit/export")).await;
             }
             let segments = n.segments()?;
             let (send, receive) = mpsc::channel(EXPORT_QUEUE);
             tokio::task::spawn_blocking(move || {
                 for line in audit::export_lines(&segments, &n.key) {
-                    let broken = line.is_err();
+                    let failed = line.is_err();
                     let line = line.map(String::into_bytes).map_err(|e| {
                         Problem::new(hale_api::Code::Internal, e.to_string(), "hale audit verify")
                     });
                     // Stop if the client has disconnected.
-                    if send.blocking_send(line).is_err() || broken {
+                    if send.blocking_send(line).is_err() || failed {
                         return;
                     }
                 }
@@ -303,10 +303,10 @@ impl Backend for NodeBackend {
     }
 
     fn verify(&self) -> Reply<Verification> {
-        let may_ask = self.may_ask_others;
-        later(&self.node, move |n| async move {
-            if !n.consensus.is_seated() && may_ask {
-                return n.group_answers(Request::get("/v1/audit/verify")).await;
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
+            if !n.consensus.is_seated() && may_forward {
+                return n.forward_to_group(Request::get("/v1/audit/verify")).await;
             }
             n.consensus.read(|_| ()).await.map_err(Problem::from)?;
             let segments = n.segments()?;
@@ -318,68 +318,68 @@ impl Backend for NodeBackend {
                     e.to_string(),
                     "restore the audit log from a backup",
                 )),
-                Err(_) => Err(silent("verifier")),
+                Err(_) => Err(timed_out("verifier")),
             }
         })
     }
 
     fn freeze_state(&self, consistency: Consistency) -> Reply<FreezeState> {
-        later(&self.node, |n| async move {
+        boxed(&self.node, |n| async move {
             let state = n.ledger(consistency, NodeState::freeze_state).await?;
-            Ok(n.dated(state).await)
+            Ok(n.with_freeze_time(state).await)
         })
     }
 
     fn freeze(&self, frozen: bool, request: FreezeRequest) -> Reply<FreezeState> {
-        later(
+        boxed(
             &self.node,
             |n| async move { n.freeze(frozen, request).await },
         )
     }
 
     fn windows(&self, consistency: Consistency) -> Reply<Vec<Window>> {
-        later(&self.node, |n| async move { n.windows(consistency).await })
+        boxed(&self.node, |n| async move { n.windows(consistency).await })
     }
 
     fn start_window(&self, request: StartWindowRequest) -> Reply<StartedWindow> {
-        later(&self.node, |n| async move { n.start_window(request).await })
+        boxed(&self.node, |n| async move { n.start_window(request).await })
     }
 
     fn end_window(&self, id: String, request: ByRequest) -> Reply<Window> {
-        later(
+        boxed(
             &self.node,
             |n| async move { n.end_window(id, request).await },
         )
     }
 
     fn members(&self, consistency: Consistency) -> Reply<Vec<MemberView>> {
-        later(&self.node, |n| async move { n.members(consistency).await })
+        boxed(&self.node, |n| async move { n.members(consistency).await })
     }
 
     fn remove_member(&self, member: MemberName, request: RemoveRequest) -> Reply<MemberView> {
-        later(
+        boxed(
             &self.node,
             |n| async move { n.remove(member, request).await },
         )
     }
 
     fn leave(&self, request: RemoveRequest) -> Reply<MemberView> {
-        later(&self.node, |n| async move { n.leave(request).await })
+        boxed(&self.node, |n| async move { n.leave(request).await })
     }
 
     fn voters(&self) -> Reply<VotersView> {
-        let may_ask = self.may_ask_others;
-        later(&self.node, move |n| async move {
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
             let own = n.voters();
             // Only the leader knows each voter's replication progress.
-            let leader = own.leader.filter(|l| *l != n.key.node_id() && may_ask);
+            let leader = own.leader.filter(|l| *l != n.key.node_id() && may_forward);
             if let (Some(leader), Some(cluster)) = (leader, &n.cluster) {
                 let request = Request::get("/v1/voters");
-                let asked = cluster.forward(leader, &request);
-                if let Ok(Ok(answered)) = tokio::time::timeout(ASK, asked).await
-                    && let Ok(told) = answered.read()
+                let forwarded = cluster.forward(leader, &request);
+                if let Ok(Ok(response)) = tokio::time::timeout(CALL_TIMEOUT, forwarded).await
+                    && let Ok(voters) = response.read()
                 {
-                    return Ok(told);
+                    return Ok(voters);
                 }
             }
             Ok(own)
@@ -387,78 +387,78 @@ impl Backend for NodeBackend {
     }
 
     fn leader(&self) -> Reply<LeaderView> {
-        later(&self.node, |n| async move { Ok(n.leader()) })
+        boxed(&self.node, |n| async move { Ok(n.leader()) })
     }
 
     fn transfer_leadership(&self, request: TransferRequest) -> Reply<LeaderView> {
-        let may_ask = self.may_ask_others;
-        later(&self.node, move |n| async move {
-            n.transfer(request, may_ask).await
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
+            n.transfer(request, may_forward).await
         })
     }
 
     fn tokens(&self, consistency: Consistency) -> Reply<Vec<TokenView>> {
-        later(&self.node, |n| async move { n.tokens(consistency).await })
+        boxed(&self.node, |n| async move { n.tokens(consistency).await })
     }
 
     fn create_token(&self, request: CreateTokenRequest) -> Reply<NewToken> {
-        later(&self.node, |n| async move { n.create_token(request).await })
+        boxed(&self.node, |n| async move { n.create_token(request).await })
     }
 
     fn revoke_token(&self, id: String, request: ByRequest) -> Reply<TokenView> {
-        later(
+        boxed(
             &self.node,
             |n| async move { n.revoke_token(id, request).await },
         )
     }
 
     fn notes(&self, consistency: Consistency) -> Reply<Vec<Note>> {
-        later(&self.node, |n| async move { n.notes(consistency).await })
+        boxed(&self.node, |n| async move { n.notes(consistency).await })
     }
 
     fn close_note(&self, id: IncidentId, request: CloseNoteRequest) -> Reply<Note> {
-        later(
+        boxed(
             &self.node,
             |n| async move { n.close_note(id, request).await },
         )
     }
 
     fn budgets(&self, consistency: Consistency) -> Reply<Vec<BudgetView>> {
-        later(&self.node, |n| async move { n.budgets(consistency).await })
+        boxed(&self.node, |n| async move { n.budgets(consistency).await })
     }
 
     fn set_budget(&self, request: SetBudgetRequest) -> Reply<BudgetView> {
-        later(&self.node, |n| async move { n.set_budget(request).await })
+        boxed(&self.node, |n| async move { n.set_budget(request).await })
     }
 
     fn remove_budget(&self, name: String, request: ByRequest) -> Reply<BudgetView> {
-        later(&self.node, |n| async move {
+        boxed(&self.node, |n| async move {
             n.remove_budget(name, request).await
         })
     }
 
     fn backup(&self) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>> {
-        let may_ask = self.may_ask_others;
-        later(&self.node, move |n| async move {
-            if !n.consensus.is_seated() && may_ask {
-                return n.group_streams(Request::get("/v1/backup")).await;
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
+            if !n.consensus.is_seated() && may_forward {
+                return n.stream_from_group(Request::get("/v1/backup")).await;
             }
             let copy = n.consensus.copy().await.map_err(Problem::from)?;
             let segments = n.segments()?;
             let (send, receive) = mpsc::channel(BACKUP_QUEUE);
             tokio::task::spawn_blocking(move || {
-                let told = |e: backup::WriteError| {
+                let to_problem = |e: backup::WriteError| {
                     Problem::unavailable(
                         e.to_string(),
                         "retry, or check the audit log with `hale audit verify`",
                     )
                 };
                 // Stop if the client has disconnected.
-                let take = |piece| send.blocking_send(Ok(piece)).is_ok();
-                let maker = (&n.key, &n.host);
-                let written = backup::write(&copy, &segments, n.number, maker, now(), take);
+                let take = |chunk| send.blocking_send(Ok(chunk)).is_ok();
+                let signer = (&n.key, &n.host);
+                let written = backup::write(&copy, &segments, n.cluster_id, signer, now(), take);
                 if let Err(e) = written {
-                    let _ = send.blocking_send(Err(told(e)));
+                    let _ = send.blocking_send(Err(to_problem(e)));
                 }
             });
             Ok(receive)
@@ -470,8 +470,8 @@ impl Backend for NodeBackend {
     }
 
     fn metrics(&self) -> Later<Vec<hale_api::metrics::Family>> {
-        let inner = Arc::clone(&self.node);
-        Box::pin(async move { crate::service::node_metrics::families(&inner).await })
+        let node = Arc::clone(&self.node);
+        Box::pin(async move { crate::service::node_metrics::families(&node).await })
     }
 
     fn ledger_age(&self) -> Duration {

@@ -18,10 +18,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The tag that gives the zone of a node without a cluster setting for it.
-const ZONE: &str = "zone";
+const ZONE_TAG: &str = "zone";
 
 /// Returns the error for an operation that needs a cluster port.
-pub(crate) fn alone() -> Problem {
+pub(crate) fn standalone_error() -> Problem {
     Problem::unavailable(
         "this node is standalone: it has no cluster port",
         "restart it with --bind 0.0.0.0:7118 or set [cluster] bind; `hale init` sets this for a new node",
@@ -30,9 +30,12 @@ pub(crate) fn alone() -> Problem {
 
 impl NodeState {
     /// Returns the ledger's members with their gossip state.
-    pub(crate) async fn members(&self, fresh: Consistency) -> Result<Vec<MemberView>, Problem> {
+    pub(crate) async fn members(
+        &self,
+        consistency: Consistency,
+    ) -> Result<Vec<MemberView>, Problem> {
         let roster: Vec<(NodeId, HostName)> = self
-            .ledger(fresh, |l| {
+            .ledger(consistency, |l| {
                 l.roster().map(|(n, h)| (*n, h.clone())).collect()
             })
             .await?;
@@ -63,10 +66,10 @@ impl NodeState {
     ) -> MemberView {
         let is_self = node == self.key.node_id();
         let profile = known.and_then(|m| m.profile.as_ref());
-        let mut seated = metrics.voters.iter().chain(&metrics.learners);
+        let mut raft_members = metrics.voters.iter().chain(&metrics.learners);
         let addr = known.map(|m| m.contact.addr.to_string()).or_else(|| {
-            let seat = seated.find(|p| p.node == node);
-            seat.map(|p| p.addr.clone()).filter(|a| !a.is_empty())
+            let peer = raft_members.find(|p| p.node == node);
+            peer.map(|p| p.addr.clone()).filter(|a| !a.is_empty())
         });
         let tip = self.consensus.read_stale(Ledger::tip);
         let chain = match is_self {
@@ -102,7 +105,7 @@ impl NodeState {
                 true => own_tags.clone(),
                 false => profile.map(|p| p.tags.clone()).unwrap_or_default(),
             },
-            seat: seat(metrics, node),
+            seat: raft_role(metrics, node),
             chain_entries: chain.map(|(entries, _)| entries),
             chain_tip: chain.map(|(_, hash)| hash),
             is_self,
@@ -111,12 +114,12 @@ impl NodeState {
     }
 
     fn zone(&self) -> Option<String> {
-        let settled = self.cluster.as_ref().and_then(|c| c.settings.zone.clone());
-        settled.or_else(|| self.config.telemetry.tags.get(ZONE).cloned())
+        let stored = self.cluster.as_ref().and_then(|c| c.settings.zone.clone());
+        stored.or_else(|| self.config.telemetry.tags.get(ZONE_TAG).cloned())
     }
 
     /// Resolves a member by name or ID.
-    async fn meant(&self, name: &MemberName) -> Result<MemberView, Problem> {
+    async fn resolve_member(&self, name: &MemberName) -> Result<MemberView, Problem> {
         let members = self.members(Consistency::Linearizable).await?;
         name.among(&members).cloned()
     }
@@ -126,8 +129,8 @@ impl NodeState {
         name: MemberName,
         request: RemoveRequest,
     ) -> Result<MemberView, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(alone)?;
-        let mut member = self.meant(&name).await?;
+        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
+        let mut member = self.resolve_member(&name).await?;
         if member.is_self {
             return Err(Problem::refused(
                 "a node cannot remove itself",
@@ -142,10 +145,10 @@ impl NodeState {
     }
 
     pub(crate) async fn leave(&self, request: RemoveRequest) -> Result<MemberView, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(alone)?;
+        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
         let members = self.members(Consistency::Stale).await?;
         let own = members.into_iter().find(|m| m.is_self);
-        let mut own = own.ok_or_else(alone)?;
+        let mut own = own.ok_or_else(standalone_error)?;
         cluster.leave(request.by, request.reason).await?;
         own.removed = true;
         Ok(own)
@@ -170,7 +173,7 @@ impl NodeState {
                 false => metrics.matched.get(&peer.node).copied(),
             };
             let matched = matched.filter(|_| metrics.leads);
-            let silent = match is_self {
+            let since_contact = match is_self {
                 true => Some(Duration::ZERO),
                 false => metrics.silent.get(&peer.node).copied(),
             };
@@ -178,7 +181,7 @@ impl NodeState {
                 node: peer.node,
                 host: hosts.get(&peer.node).cloned(),
                 addr: known.map_or_else(|| peer.addr.clone(), |m| m.contact.addr.to_string()),
-                seat: seat(&metrics, peer.node),
+                seat: raft_role(&metrics, peer.node),
                 zone: if is_self {
                     self.zone()
                 } else {
@@ -186,7 +189,7 @@ impl NodeState {
                 },
                 matched,
                 lag: matched.map(|m| metrics.last_log.saturating_sub(m)),
-                silent_ms: silent.filter(|_| metrics.leads).map(ms),
+                silent_ms: since_contact.filter(|_| metrics.leads).map(ms),
             }
         };
         let age = self
@@ -220,13 +223,13 @@ impl NodeState {
             })
         };
         let is_self = leader == Some(self.key.node_id());
-        let told = leader.and_then(|node| self.gossip().remove(&node)?.profile?.http);
+        let advertised_http = leader.and_then(|node| self.gossip().remove(&node)?.profile?.http);
         LeaderView {
             leader,
             host: leader.and_then(host),
             http: match is_self {
                 true => self.http.map(|a| a.to_string()),
-                false => told,
+                false => advertised_http,
             },
             term: metrics.term,
             is_self,
@@ -240,7 +243,7 @@ impl NodeState {
         may_forward: bool,
     ) -> Result<LeaderView, Problem> {
         let to = match request.member()? {
-            Some(name) => Some(self.meant(&name).await?.node),
+            Some(name) => Some(self.resolve_member(&name).await?.node),
             None => None,
         };
         let group = self.consensus.group();
@@ -262,16 +265,18 @@ impl NodeState {
         let next = self.consensus.transfer_leadership(to).await;
         next.map_err(|e| Problem::refused(e.to_string(), "hale voters"))?;
         // Respond as soon as the new leader is known.
-        let began = std::time::Instant::now();
-        while self.leader().leader.is_none_or(|l| l == me) && began.elapsed() < super::ASK {
+        let started = std::time::Instant::now();
+        while self.leader().leader.is_none_or(|l| l == me)
+            && started.elapsed() < super::CALL_TIMEOUT
+        {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         Ok(self.leader())
     }
 
-    pub(crate) async fn tokens(&self, fresh: Consistency) -> Result<Vec<TokenView>, Problem> {
+    pub(crate) async fn tokens(&self, consistency: Consistency) -> Result<Vec<TokenView>, Problem> {
         let mut tokens: Vec<TokenView> = self
-            .ledger(fresh, |l| l.tokens().map(token_view).collect())
+            .ledger(consistency, |l| l.tokens().map(token_view).collect())
             .await?;
         tokens.sort_by_key(|t| std::cmp::Reverse(t.expires_at));
         Ok(tokens)
@@ -281,7 +286,7 @@ impl NodeState {
         &self,
         request: CreateTokenRequest,
     ) -> Result<NewToken, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(alone)?;
+        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
         let (mut entropy, mut secret) = ([0u8; 5], [0u8; 32]);
         crate::storage::data_dir::fill_random(&mut entropy)
             .map_err(|e| Problem::internal(e.to_string()))?;
@@ -311,10 +316,10 @@ impl NodeState {
             entry,
         })
         .await?;
-        let made = self
+        let created = self
             .ledger(Consistency::Linearizable, |l| l.token(&id).map(token_view))
             .await?;
-        let view = made.ok_or_else(|| no_token(&id))?;
+        let view = created.ok_or_else(|| no_token(&id))?;
         let text = token.reveal();
         Ok(NewToken {
             join: format!("hale join {} --token {text}", cluster.advertised),
@@ -329,10 +334,10 @@ impl NodeState {
         request: ByRequest,
     ) -> Result<TokenView, Problem> {
         let id = TokenId::new(id.clone()).map_err(|_| no_token(&id))?;
-        let was = self
+        let previous = self
             .ledger(Consistency::Linearizable, |l| l.token(&id).map(token_view))
             .await?;
-        let was = was.ok_or_else(|| no_token(&id))?;
+        let previous = previous.ok_or_else(|| no_token(&id))?;
         let body = json!({
             "schema": "hale.token-revoked.v1",
             "token": id,
@@ -342,28 +347,33 @@ impl NodeState {
         let entry = self.signed(EntryKind::Token, &body)?;
         let by = request.by;
         self.propose(Command::RevokeToken { id, by, entry }).await?;
-        Ok(was)
+        Ok(previous)
     }
 
-    pub(crate) async fn budgets(&self, fresh: Consistency) -> Result<Vec<BudgetView>, Problem> {
-        self.ledger(fresh, |l| l.budgets().map(|b| budget_view(l, b)).collect())
-            .await
+    pub(crate) async fn budgets(
+        &self,
+        consistency: Consistency,
+    ) -> Result<Vec<BudgetView>, Problem> {
+        self.ledger(consistency, |l| {
+            l.budgets().map(|b| budget_view(l, b)).collect()
+        })
+        .await
     }
 
     pub(crate) async fn set_budget(
         &self,
         request: SetBudgetRequest,
     ) -> Result<BudgetView, Problem> {
-        let small = |n: u64| u32::try_from(n).unwrap_or(u32::MAX);
+        let to_u32 = |n: u64| u32::try_from(n).unwrap_or(u32::MAX);
         let budget = Budget {
             name: request.name.clone(),
             service: request.service.clone(),
             limit: match request.limit()? {
-                BudgetLimitView::AtMost(n) => BudgetLimit::AtMost(small(n)),
+                BudgetLimitView::AtMost(n) => BudgetLimit::AtMost(to_u32(n)),
                 BudgetLimitView::Percent(p) => {
                     BudgetLimit::Percent(u8::try_from(p).unwrap_or(u8::MAX))
                 }
-                BudgetLimitView::PerHour(n) => BudgetLimit::PerHour(small(n)),
+                BudgetLimitView::PerHour(n) => BudgetLimit::PerHour(to_u32(n)),
             },
         };
         let body = json!({
@@ -384,7 +394,7 @@ impl NodeState {
         name: String,
         request: ByRequest,
     ) -> Result<BudgetView, Problem> {
-        let was = self.budget(&name).await?;
+        let previous = self.budget(&name).await?;
         let body = json!({
             "schema": "hale.budget-dropped.v1",
             "name": name,
@@ -395,7 +405,7 @@ impl NodeState {
         let by = request.by;
         self.propose(Command::DropBudget { name, by, entry })
             .await?;
-        Ok(was)
+        Ok(previous)
     }
 
     async fn budget(&self, name: &str) -> Result<BudgetView, Problem> {
@@ -407,8 +417,8 @@ impl NodeState {
         found.ok_or_else(|| Problem::not_found("budget", name, "hale budget ls"))
     }
 
-    pub(crate) async fn waiting(&self, fresh: Consistency) -> Result<Vec<WaitView>, Problem> {
-        self.ledger(fresh, |l| {
+    pub(crate) async fn waiting(&self, consistency: Consistency) -> Result<Vec<WaitView>, Problem> {
+        self.ledger(consistency, |l| {
             let numbered = l.waiting().zip(1u64..);
             numbered
                 .map(|(w, position)| wait_view(w, position))
@@ -444,7 +454,7 @@ impl NodeState {
         let tags = self
             .slots
             .telemetry
-            .ask(super::ASK, hale_telemetry::Message::Tags)
+            .call(super::CALL_TIMEOUT, hale_telemetry::Message::Tags)
             .await;
         tags.unwrap_or_else(|| self.config.telemetry.tags.clone())
     }
@@ -509,13 +519,13 @@ fn role(metrics: &Metrics, me: NodeId) -> &'static str {
     }
 }
 
-fn seat(metrics: &Metrics, node: NodeId) -> Seat {
-    let sits = |peers: &[hale_consensus::Peer]| peers.iter().any(|p| p.node == node);
+fn raft_role(metrics: &Metrics, node: NodeId) -> Seat {
+    let contains = |peers: &[hale_consensus::Peer]| peers.iter().any(|p| p.node == node);
     if metrics.leader.as_ref().is_some_and(|l| l.node == node) {
         Seat::Leader
-    } else if sits(&metrics.voters) {
+    } else if contains(&metrics.voters) {
         Seat::Voter
-    } else if sits(&metrics.learners) {
+    } else if contains(&metrics.learners) {
         Seat::Learner
     } else {
         Seat::None

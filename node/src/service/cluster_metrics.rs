@@ -11,11 +11,11 @@ pub(crate) fn families(n: &NodeState, out: &mut Vec<Family>) {
     let Some(cluster) = &n.cluster else { return };
     gossip(cluster, out);
     transport(cluster, out);
-    questions(cluster, out);
+    rpcs(cluster, out);
 }
 
 /// Returns a family with one point for each value of `label`.
-fn by(kind: Kind, name: &str, help: &str, label: &str, points: &[(&str, u64)]) -> Family {
+fn labelled(kind: Kind, name: &str, help: &str, label: &str, points: &[(&str, u64)]) -> Family {
     let family = Family::new(kind, name, help);
     points.iter().fold(family, |f, (value, n)| {
         f.point([(label, *value)], *n as f64)
@@ -61,19 +61,20 @@ fn group(n: &NodeState, out: &mut Vec<Family>) {
             "hale_raft_lag_entries",
             "Raft log entries that a voter or learner lags behind the leader.",
         );
-        let mut silent = Family::new(
+        let mut last_contact = Family::new(
             Kind::Gauge,
             "hale_raft_silent_seconds",
             "Seconds since the leader's last contact with a voter or learner.",
         );
         for (node, matched) in &m.matched {
-            let lacks = m.last_log.saturating_sub(*matched);
-            lag = lag.point([("node", node.short().as_str())], lacks as f64);
+            let behind = m.last_log.saturating_sub(*matched);
+            lag = lag.point([("node", node.short().as_str())], behind as f64);
             if let Some(since) = m.silent.get(node) {
-                silent = silent.point([("node", node.short().as_str())], since.as_secs_f64());
+                last_contact =
+                    last_contact.point([("node", node.short().as_str())], since.as_secs_f64());
             }
         }
-        out.extend([lag, silent]);
+        out.extend([lag, last_contact]);
     }
     out.push(Family::counter(
         "hale_ledger_refused_total",
@@ -95,7 +96,7 @@ fn group(n: &NodeState, out: &mut Vec<Family>) {
 fn gossip(cluster: &Shared, out: &mut Vec<Family>) {
     let members = cluster.members.all();
     let count = |state| members.iter().filter(|m| m.state == state).count() as u64;
-    out.push(by(
+    out.push(labelled(
         Kind::Gauge,
         "hale_members",
         "Members by gossip state, including this node.",
@@ -107,7 +108,7 @@ fn gossip(cluster: &Shared, out: &mut Vec<Family>) {
         ],
     ));
     let c = cluster.members.counts();
-    out.push(by(
+    out.push(labelled(
         Kind::Counter,
         "hale_gossip_packets_total",
         "Gossip packets, by direction.",
@@ -119,7 +120,7 @@ fn gossip(cluster: &Shared, out: &mut Vec<Family>) {
         "Bytes of gossip packets sent.",
         c.bytes_out as f64,
     ));
-    out.push(by(
+    out.push(labelled(
         Kind::Counter,
         "hale_gossip_refused_total",
         "Gossip data rejected for a wrong sender, an unknown member or a bad signature, by kind.",
@@ -134,14 +135,14 @@ fn gossip(cluster: &Shared, out: &mut Vec<Family>) {
 }
 
 fn transport(cluster: &Shared, out: &mut Vec<Family>) {
-    let endpoint = &cluster.wires.endpoint;
+    let endpoint = &cluster.network.endpoint;
     let c = endpoint.counts();
     out.push(Family::gauge(
         "hale_connections",
         "Open QUIC connections.",
         endpoint.open_connections() as f64,
     ));
-    out.push(by(
+    out.push(labelled(
         Kind::Counter,
         "hale_connections_total",
         "QUIC connections, by outcome.",
@@ -154,7 +155,7 @@ fn transport(cluster: &Shared, out: &mut Vec<Family>) {
         ],
     ));
     let (joins, streams) = cluster.counters.counts();
-    out.push(by(
+    out.push(labelled(
         Kind::Counter,
         "hale_transport_refused_total",
         "Connections and frames rejected on the cluster port, by reason.",
@@ -172,14 +173,14 @@ fn transport(cluster: &Shared, out: &mut Vec<Family>) {
             ("join", joins),
         ],
     ));
-    out.push(by(
+    out.push(labelled(
         Kind::Counter,
         "hale_frames_total",
         "Frames on streams, by direction.",
         "direction",
         &[("in", c.frames_in), ("out", c.frames_out)],
     ));
-    out.push(by(
+    out.push(labelled(
         Kind::Counter,
         "hale_datagrams_total",
         "Datagrams received, sent and dropped.",
@@ -192,7 +193,7 @@ fn transport(cluster: &Shared, out: &mut Vec<Family>) {
     ));
 }
 
-fn questions(cluster: &Shared, out: &mut Vec<Family>) {
+fn rpcs(cluster: &Shared, out: &mut Vec<Family>) {
     let Some(gateway) = cluster.gateway.get() else {
         return;
     };
@@ -202,7 +203,7 @@ fn questions(cluster: &Shared, out: &mut Vec<Family>) {
         "Open sessions for node-to-node RPCs.",
         gateway.sessions() as f64,
     ));
-    out.push(by(
+    out.push(labelled(
         Kind::Counter,
         "hale_questions_total",
         "Node-to-node RPCs, by outcome.",
@@ -215,7 +216,7 @@ fn questions(cluster: &Shared, out: &mut Vec<Family>) {
             ("unanswered_here", c.unanswered),
         ],
     ));
-    out.push(by(
+    out.push(labelled(
         Kind::Counter,
         "hale_actor_sessions_refused_total",
         "RPC sessions and frames rejected, by reason.",

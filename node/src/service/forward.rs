@@ -1,8 +1,8 @@
 //! Forwards requests to the node of the host concerned, to all nodes, or to the Raft group if this
 //! node does not store the audit log. A request is forwarded at most once.
 
-use crate::cluster::remote::{Answered, Request};
-use crate::service::{NodeState, alone, silent};
+use crate::cluster::remote::{Request, Response};
+use crate::service::{NodeState, standalone_error, timed_out};
 use hale_api::{
     Code, ExecutionView, Gathered, HostView, IncidentFilter, IncidentQuery, IncidentRow, Problem,
 };
@@ -17,11 +17,11 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 /// Timeout for a request to one host.
-const ONE_HOST: Duration = Duration::from_secs(5);
+const HOST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout per host for a request to all hosts.
-const EACH: Duration = Duration::from_secs(3);
+const FAN_OUT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of hosts queried concurrently.
-const AT_A_TIME: usize = 32;
+const MAX_FAN_OUT: usize = 32;
 
 impl NodeState {
     /// Returns the node of another host, or `None` for this host.
@@ -36,17 +36,23 @@ impl NodeState {
     }
 
     /// Sends a request to another node and decodes the response.
-    pub(crate) async fn live<T: DeserializeOwned>(
+    pub(crate) async fn call_node<T: DeserializeOwned>(
         &self,
         node: NodeId,
         request: Request,
     ) -> Result<T, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(alone)?;
-        cluster.live(node, &request, ONE_HOST).await?.read()
+        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
+        cluster
+            .call_node(node, &request, HOST_TIMEOUT)
+            .await?
+            .read()
     }
 
     /// Tries each other member of the Raft group until one responds.
-    pub(crate) async fn of_group<T, F>(&self, ask: impl Fn(NodeId) -> F) -> Result<T, Problem>
+    pub(crate) async fn try_group_members<T, F>(
+        &self,
+        send: impl Fn(NodeId) -> F,
+    ) -> Result<T, Problem>
     where
         F: Future<Output = Result<T, Problem>>,
     {
@@ -57,8 +63,8 @@ impl NodeState {
         // Try the leader last, since it is the busiest.
         members.sort_by_key(|n| Some(*n) == leader);
         for node in members.into_iter().filter(|n| *n != self.key.node_id()) {
-            match ask(node).await {
-                Ok(answer) => return Ok(answer),
+            match send(node).await {
+                Ok(response) => return Ok(response),
                 Err(e) => last = e,
             }
         }
@@ -66,42 +72,42 @@ impl NodeState {
     }
 
     /// Forwards a request to the Raft group and decodes the response.
-    pub(crate) async fn group_answers<T: DeserializeOwned>(
+    pub(crate) async fn forward_to_group<T: DeserializeOwned>(
         &self,
         request: Request,
     ) -> Result<T, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(alone)?;
-        let answered = self
-            .of_group(|node| cluster.forward(node, &request))
+        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
+        let response = self
+            .try_group_members(|node| cluster.forward(node, &request))
             .await?;
-        answered.read()
+        response.read()
     }
 
     /// Forwards a request to the Raft group and streams the response.
-    pub(crate) async fn group_streams(
+    pub(crate) async fn stream_from_group(
         &self,
         request: Request,
     ) -> Result<mpsc::Receiver<Result<Vec<u8>, Problem>>, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(alone)?;
-        let ask = |node| cluster.forward_streaming(node, &request);
-        let mut pieces = self.of_group(ask).await?;
-        if pieces.status == 200 {
-            return Ok(pieces.body);
+        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
+        let send = |node| cluster.forward_streaming(node, &request);
+        let mut chunks = self.try_group_members(send).await?;
+        if chunks.status == 200 {
+            return Ok(chunks.body);
         }
         let mut body = Vec::new();
-        while let Some(Ok(piece)) = pieces.body.recv().await {
-            body.extend_from_slice(&piece);
+        while let Some(Ok(chunk)) = chunks.body.recv().await {
+            body.extend_from_slice(&chunk);
         }
-        let answered = Answered {
-            status: pieces.status,
+        let response = Response {
+            status: chunks.status,
             body,
         };
-        let refused: Result<serde_json::Value, Problem> = answered.read();
-        Err(refused.err().unwrap_or_else(|| silent("group")))
+        let decoded: Result<serde_json::Value, Problem> = response.read();
+        Err(decoded.err().unwrap_or_else(|| timed_out("group")))
     }
 
     /// Queries every other live host. Returns the responses and the hosts that did not respond.
-    async fn everyone<T: DeserializeOwned + Send + 'static>(
+    async fn fan_out<T: DeserializeOwned + Send + 'static>(
         &self,
         request: Request,
     ) -> (Vec<(HostName, T)>, Vec<HostName>) {
@@ -113,26 +119,26 @@ impl NodeState {
             .consensus
             .read_stale(|l| l.roster().map(|(n, h)| (*n, h.clone())).collect());
         let alive: Vec<NodeId> = cluster.members.others(&me).iter().map(|c| c.node).collect();
-        let (mut told, mut silent) = (Vec::new(), Vec::new());
-        let mut waiting = roster.into_iter().filter(|(n, _)| *n != me);
-        let mut asked = JoinSet::new();
+        let (mut responses, mut silent) = (Vec::new(), Vec::new());
+        let mut remaining = roster.into_iter().filter(|(n, _)| *n != me);
+        let mut requests = JoinSet::new();
         loop {
-            while asked.len() < AT_A_TIME
-                && let Some((node, host)) = waiting.next()
+            while requests.len() < MAX_FAN_OUT
+                && let Some((node, host)) = remaining.next()
             {
                 if !alive.contains(&node) {
                     silent.push(host);
                     continue;
                 }
                 let (cluster, request) = (Arc::clone(cluster), request.clone());
-                asked.spawn(async move {
-                    let answered = cluster.live(node, &request, EACH).await;
-                    (host, answered.and_then(|a| a.read::<T>()))
+                requests.spawn(async move {
+                    let response = cluster.call_node(node, &request, FAN_OUT_TIMEOUT).await;
+                    (host, response.and_then(|a| a.read::<T>()))
                 });
             }
-            match asked.join_next().await {
+            match requests.join_next().await {
                 None => break,
-                Some(Ok((host, Ok(value)))) => told.push((host, value)),
+                Some(Ok((host, Ok(value)))) => responses.push((host, value)),
                 // "Not found" is a valid response.
                 Some(Ok((_, Err(error)))) if error.code == Code::NotFound => {}
                 Some(Ok((host, Err(error)))) => {
@@ -143,17 +149,17 @@ impl NodeState {
             }
         }
         silent.sort();
-        (told, silent)
+        (responses, silent)
     }
 
     /// Queries all other hosts for an object that only one of them has.
-    pub(crate) async fn whoever_knows<T: DeserializeOwned + Send + 'static>(
+    pub(crate) async fn find_on_any_host<T: DeserializeOwned + Send + 'static>(
         &self,
         request: Request,
         unknown: Problem,
     ) -> Result<T, Problem> {
-        let (mut told, silent) = self.everyone::<T>(request).await;
-        match told.pop() {
+        let (mut responses, silent) = self.fan_out::<T>(request).await;
+        match responses.pop() {
             Some((_, value)) => Ok(value),
             None if silent.is_empty() => Err(unknown),
             None => {
@@ -172,7 +178,7 @@ impl NodeState {
         query: IncidentQuery,
     ) -> Result<Gathered<IncidentRow>, Problem> {
         #[derive(Deserialize)]
-        struct Told {
+        struct Body {
             incidents: Vec<IncidentRow>,
         }
         let state = match query.state {
@@ -184,12 +190,12 @@ impl NodeState {
         let service = service.map(|s| format!("&service={s}")).unwrap_or_default();
         let limit = query.limit;
         let path = format!("/v1/incidents?state={state}&limit={limit}{service}");
-        let (own, (told, silent)) = tokio::join!(
+        let (own, (responses, silent)) = tokio::join!(
             self.incidents(query),
-            self.everyone::<Told>(Request::get(path))
+            self.fan_out::<Body>(Request::get(path))
         );
         let mut items = own?;
-        items.extend(told.into_iter().flat_map(|(_, t)| t.incidents));
+        items.extend(responses.into_iter().flat_map(|(_, t)| t.incidents));
         items.sort_by_key(|i| std::cmp::Reverse(i.opened_at));
         items.truncate(limit);
         Ok(Gathered { items, silent })
@@ -197,15 +203,15 @@ impl NodeState {
 
     pub(crate) async fn all_executions(&self) -> Result<Gathered<ExecutionView>, Problem> {
         #[derive(Deserialize)]
-        struct Told {
+        struct Body {
             executions: Vec<ExecutionView>,
         }
-        let (own, (told, silent)) = tokio::join!(
+        let (own, (responses, silent)) = tokio::join!(
             self.executions(),
-            self.everyone::<Told>(Request::get("/v1/executions"))
+            self.fan_out::<Body>(Request::get("/v1/executions"))
         );
         let mut items = own?;
-        items.extend(told.into_iter().flat_map(|(_, t)| t.executions));
+        items.extend(responses.into_iter().flat_map(|(_, t)| t.executions));
         items.sort_by_key(|e| e.started_at);
         Ok(Gathered { items, silent })
     }
@@ -217,20 +223,20 @@ impl NodeState {
         query: &hale_api::BaselineQuery,
     ) -> Result<Vec<Reading>, Problem> {
         #[derive(Deserialize)]
-        struct Told {
+        struct Body {
             baselines: Vec<Reading>,
         }
         let mut path = format!("/v1/hosts/{host}/baselines?limit={}", query.limit);
         if let Some(series) = &query.series {
             path.push_str("&series=");
-            path.push_str(&quoted(series));
+            path.push_str(&percent_encode(series));
         }
-        let told: Told = self.live(node, Request::get(path)).await?;
-        Ok(told.baselines)
+        let body: Body = self.call_node(node, Request::get(path)).await?;
+        Ok(body.baselines)
     }
 
     /// Returns all member hosts. Data about other hosts comes from gossip.
-    pub(crate) async fn hosts_of_all(&self, own: HostView) -> Result<Vec<HostView>, Problem> {
+    pub(crate) async fn all_hosts(&self, own: HostView) -> Result<Vec<HostView>, Problem> {
         let members = self.members(hale_api::Consistency::Stale).await?;
         let mut hosts: Vec<HostView> = members
             .into_iter()
@@ -252,7 +258,7 @@ impl NodeState {
 }
 
 /// Percent-encodes all but the unreserved characters (RFC 3986 section 2.1).
-pub(crate) fn quoted(text: &str) -> String {
+pub(crate) fn percent_encode(text: &str) -> String {
     let mut out = String::new();
     for b in text.bytes() {
         match b {

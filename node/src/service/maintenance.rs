@@ -11,8 +11,8 @@ use std::time::Duration;
 
 impl NodeState {
     /// Returns the active windows of the cluster, oldest first.
-    pub(crate) async fn windows(&self, fresh: Consistency) -> Result<Vec<Window>, Problem> {
-        self.ledger(fresh, active_windows).await
+    pub(crate) async fn windows(&self, consistency: Consistency) -> Result<Vec<Window>, Problem> {
+        self.ledger(consistency, active_windows).await
     }
 
     /// Returns the active windows that apply to this host or to a service on it.
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_on_older_rules_is_told_to_upgrade() {
+    fn a_window_is_refused_until_the_cluster_is_upgraded() {
         let request = StartWindowRequest {
             host: None,
             service: None,

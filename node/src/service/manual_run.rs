@@ -8,7 +8,7 @@ use hale_model::{PlaybookName, StepStatus};
 use std::time::Duration;
 
 /// Timeout for the executor's response. A dry run performs the read-only checks.
-const DRY_RUN: Duration = Duration::from_secs(25);
+const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Plans a playbook and returns the plan. Starts the run unless it is a dry run.
 pub(crate) async fn run(
@@ -16,7 +16,7 @@ pub(crate) async fn run(
     name: PlaybookName,
     request: RunRequest,
 ) -> Result<RunView, Problem> {
-    if n.library.now().get(&name).is_none() {
+    if n.library.snapshot().get(&name).is_none() {
         return Err(Problem::not_found("playbook", &name, "hale playbook ls"));
     }
     let manual = |dry_run| Manual {
@@ -27,11 +27,11 @@ pub(crate) async fn run(
         dry_run,
         by: request.by.clone(),
     };
-    let shown = match ask(n, manual(true)).await? {
-        ManualAnswer::DryRun(shown) => *shown,
+    let planned_run = match call_executor(n, manual(true)).await? {
+        ManualAnswer::DryRun(planned_run) => *planned_run,
         ManualAnswer::Started { .. } => return Err(unexpected()),
     };
-    let mut view = view(shown, &name);
+    let mut view = view(planned_run, &name);
     if request.dry_run {
         return Ok(view);
     }
@@ -47,7 +47,7 @@ pub(crate) async fn run(
         );
         return Err(Problem::refused(why, "hale thaw"));
     }
-    match ask(n, manual(false)).await? {
+    match call_executor(n, manual(false)).await? {
         ManualAnswer::Started {
             execution,
             incident,
@@ -65,10 +65,10 @@ pub(crate) async fn run(
     }
 }
 
-async fn ask(n: &NodeState, manual: Manual) -> Result<ManualAnswer, Problem> {
-    let ask = |reply| Message::RunManual(Box::new(manual), reply);
-    match n.slots.executor.ask(DRY_RUN, ask).await {
-        Some(Ok(answer)) => Ok(answer),
+async fn call_executor(n: &NodeState, manual: Manual) -> Result<ManualAnswer, Problem> {
+    let message = |reply| Message::RunManual(Box::new(manual), reply);
+    match n.slots.executor.call(DRY_RUN_TIMEOUT, message).await {
+        Some(Ok(response)) => Ok(response),
         Some(Err(why)) => Err(Problem::refused(
             why,
             "`hale playbook show NAME` lists its parameters",
@@ -97,8 +97,8 @@ fn phase(phase: Phase) -> &'static str {
     }
 }
 
-fn view(shown: DryRun, name: &PlaybookName) -> RunView {
-    let checked = shown.checks.iter().map(|line| PlannedStep {
+fn view(planned_run: DryRun, name: &PlaybookName) -> RunView {
+    let checked = planned_run.checks.iter().map(|line| PlannedStep {
         phase: "pre_check".into(),
         name: line.step.clone(),
         kind: line.kind.clone(),
@@ -107,7 +107,7 @@ fn view(shown: DryRun, name: &PlaybookName) -> RunView {
             _ => format!("FAILS now: {}", line.message),
         },
     });
-    let planned = shown.steps.iter().map(|step| {
+    let planned = planned_run.steps.iter().map(|step| {
         let mut does = step
             .query
             .iter()
@@ -127,8 +127,8 @@ fn view(shown: DryRun, name: &PlaybookName) -> RunView {
     });
     RunView {
         steps: checked.chain(planned).collect(),
-        plan: shown.plan,
-        plan_digest: shown.plan_digest,
+        plan: planned_run.plan,
+        plan_digest: planned_run.plan_digest,
         dry_run: true,
         execution: None,
         approval: None,

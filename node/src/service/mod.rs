@@ -13,13 +13,13 @@ pub(crate) mod peer_baselines;
 mod playbooks;
 mod views;
 
-pub(crate) use cluster::alone;
+pub(crate) use cluster::standalone_error;
 
 use crate::cluster::Shared;
 use crate::config::Config;
-use crate::library::Current;
+use crate::library::SharedLibrary;
 use crate::pipeline::Slots;
-use crate::pipeline::cache::{End, Memory};
+use crate::pipeline::cache::{Cache, CachedOutcome};
 use crate::support::now;
 use hale_api::{
     AnswerRequest, BaselineQuery, Consistency, EntryPage, EntryQuery, ExcludeRequest, Excluded,
@@ -40,15 +40,15 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub(crate) const ASK: Duration = Duration::from_secs(5);
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// A node is not ready after this many collection intervals without a collection cycle.
-const LATE_ROUNDS: u32 = 5;
+const MAX_MISSED_CYCLES: u32 = 5;
 /// A node is not ready after this long without contact with the Raft leader.
-const SILENT_LEDGER: Duration = Duration::from_secs(10);
+const MAX_LEDGER_AGE: Duration = Duration::from_secs(10);
 /// Number of audit entries scanned for one filtered page.
-const PAGE_SCAN: u64 = 2048;
+const MAX_SCAN_ENTRIES: u64 = 2048;
 /// Number of pages searched for the audit entry of a freeze.
-const FREEZE_PAGES: u32 = 16;
+const MAX_FREEZE_SCAN_PAGES: u32 = 16;
 
 /// The state from which requests are served.
 pub(crate) struct NodeState {
@@ -57,24 +57,24 @@ pub(crate) struct NodeState {
     pub(crate) key: Keypair,
     pub(crate) consensus: Arc<Consensus>,
     /// The cluster ID.
-    pub(crate) number: u64,
+    pub(crate) cluster_id: u64,
     /// `None` on a standalone node.
     pub(crate) cluster: Option<Arc<Shared>>,
     /// The address of the HTTP API.
     pub(crate) http: Option<SocketAddr>,
     pub(crate) chain: Arc<SegmentChain>,
     pub(crate) slots: Slots,
-    pub(crate) library: Current,
-    pub(crate) memory: Arc<Memory>,
+    pub(crate) library: SharedLibrary,
+    pub(crate) cache: Arc<Cache>,
     pub(crate) feed: Feed,
     pub(crate) started_at: Timestamp,
     pub(crate) started: Instant,
     pub(crate) store_bytes: Box<dyn Fn() -> u64 + Send + Sync>,
 }
 
-pub(crate) fn silent(who: &str) -> Problem {
+pub(crate) fn timed_out(component: &str) -> Problem {
     Problem::unavailable(
-        format!("the {who} did not respond in time"),
+        format!("the {component} did not respond in time"),
         "retry, or check `hale status`",
     )
 }
@@ -83,10 +83,10 @@ impl NodeState {
     /// Reads the ledger with the requested consistency.
     pub(crate) async fn ledger<T>(
         &self,
-        fresh: Consistency,
+        consistency: Consistency,
         view: impl FnOnce(&Ledger) -> T,
     ) -> Result<T, Problem> {
-        match fresh {
+        match consistency {
             Consistency::Stale => Ok(self.consensus.read_stale(view)),
             Consistency::Linearizable => self.consensus.read(view).await.map_err(Problem::from),
         }
@@ -103,22 +103,26 @@ impl NodeState {
     }
 
     /// Fails unless forwarding is allowed. A request from another node is never forwarded again.
-    pub(crate) fn may_ask(&self, may: bool, host: &HostName) -> Result<(), Problem> {
-        if may {
+    pub(crate) fn check_forwarding(
+        &self,
+        may_forward: bool,
+        host: &HostName,
+    ) -> Result<(), Problem> {
+        if may_forward {
             return Ok(());
         }
         Err(Problem::not_found("host", host, "hale members"))
     }
 
     /// Returns the audit entries that exist in `range`, from the local log or from the Raft group.
-    pub(crate) async fn chain_entries(&self, range: Range<u64>) -> Result<Vec<Entry>, Problem> {
+    pub(crate) async fn audit_entries(&self, range: Range<u64>) -> Result<Vec<Entry>, Problem> {
         let damaged = |e: String| Problem::new(hale_api::Code::Internal, e, "hale audit verify");
         if self.consensus.is_seated() || self.cluster.is_none() {
             let read: Result<Vec<Entry>, _> = self.segments()?.read(range).collect();
             return read.map_err(|e| damaged(e.to_string()));
         }
-        let told = self.consensus.fetch_entries(range).await;
-        told.map_err(|e| Problem::unavailable(e.to_string(), "hale voters"))
+        let fetched = self.consensus.fetch_entries(range).await;
+        fetched.map_err(|e| Problem::unavailable(e.to_string(), "hale voters"))
     }
 
     pub(crate) fn signed(&self, kind: EntryKind, body: &Value) -> Result<Signed, Problem> {
@@ -138,28 +142,28 @@ impl NodeState {
         }
     }
 
-    pub(crate) async fn known_incidents(&self) -> Result<Vec<Incident>, Problem> {
+    pub(crate) async fn local_incidents(&self) -> Result<Vec<Incident>, Problem> {
         let list = self
             .slots
             .decision
-            .ask(ASK, hale_decision::actor::Message::ListIncidents)
+            .call(CALL_TIMEOUT, hale_decision::actor::Message::ListIncidents)
             .await;
-        list.ok_or_else(|| silent("decision actor"))
+        list.ok_or_else(|| timed_out("decision actor"))
     }
 
-    pub(crate) async fn story(
+    pub(crate) async fn incident_with_decisions(
         &self,
         id: &IncidentId,
     ) -> Result<(Incident, Vec<Decision>), Problem> {
-        let asked = id.clone();
+        let key = id.clone();
         let found = self
             .slots
             .decision
-            .ask(ASK, |reply| {
-                hale_decision::actor::Message::Why(asked, reply)
+            .call(CALL_TIMEOUT, |reply| {
+                hale_decision::actor::Message::Why(key, reply)
             })
             .await;
-        match found.ok_or_else(|| silent("decision actor"))? {
+        match found.ok_or_else(|| timed_out("decision actor"))? {
             Some(why) => Ok((why.incident, why.decisions)),
             None => Err(Problem::not_found(
                 "incident",
@@ -170,14 +174,14 @@ impl NodeState {
     }
 
     pub(crate) fn row(&self, incident: &Incident, decision: Option<&Decision>) -> IncidentRow {
-        let end = self.memory.end(&incident.id);
-        IncidentRow::of(incident, decision, end.map(|e| e.outcome.status))
+        let cached = self.cache.outcome(&incident.id);
+        IncidentRow::of(incident, decision, cached.map(|e| e.outcome.status))
     }
 
     pub(crate) async fn executions(&self) -> Result<Vec<ExecutionView>, Problem> {
         crate::service::views::executions(self)
             .await
-            .ok_or_else(|| silent("executor"))
+            .ok_or_else(|| timed_out("executor"))
     }
 
     pub(crate) fn readiness(&self) -> Readiness {
@@ -200,25 +204,25 @@ impl NodeState {
             .consensus
             .age()
             .unwrap_or_else(|| self.started.elapsed());
-        if metrics.leader.is_some() && age > SILENT_LEDGER {
+        if metrics.leader.is_some() && age > MAX_LEDGER_AGE {
             let seconds = age.as_secs();
             reasons.push(format!(
                 "no contact with the Raft leader for {seconds} s, so leases and audit records \
                  cannot be written; check `hale voters` and `hale members`"
             ));
         }
-        if let Some(trouble) = metrics.trouble {
-            reasons.push(format!("the ledger has stopped: {trouble}"));
+        if let Some(error) = metrics.trouble {
+            reasons.push(format!("the ledger has stopped: {error}"));
         }
         let interval = self.config.telemetry.interval.0;
         // Events arrive every 5 s even when the collection interval is longer.
-        let late = (interval * LATE_ROUNDS).max(Duration::from_secs(10));
-        match self.memory.last_round_at() {
-            None if self.started.elapsed() > late => {
+        let max_age = (interval * MAX_MISSED_CYCLES).max(Duration::from_secs(10));
+        match self.cache.last_cycle_at() {
+            None if self.started.elapsed() > max_age => {
                 reasons.push("the first collection cycle is overdue".into())
             }
             None => reasons.push("the first collection cycle is in progress".into()),
-            Some(at) if now().since(at) > late => {
+            Some(at) if now().since(at) > max_age => {
                 reasons.push(format!(
                     "collection has stalled: the last cycle was at {at}"
                 ));
@@ -245,7 +249,7 @@ impl NodeState {
 
     /// Adds the start time of a freeze from its audit entry, unless that entry is too old to be
     /// found.
-    pub(crate) async fn dated(&self, state: FreezeState) -> FreezeState {
+    pub(crate) async fn with_freeze_time(&self, state: FreezeState) -> FreezeState {
         let Ok(segments) = self.segments() else {
             return state;
         };
@@ -259,9 +263,9 @@ impl NodeState {
         }
     }
 
-    pub(crate) async fn status(&self, fresh: Consistency) -> Result<Status, Problem> {
+    pub(crate) async fn status(&self, consistency: Consistency) -> Result<Status, Problem> {
         let (freeze, maintenance, approvals) = self
-            .ledger(fresh, |l| {
+            .ledger(consistency, |l| {
                 let waiting = l
                     .approvals()
                     .filter(|a| a.state == ApprovalState::Waiting)
@@ -269,15 +273,15 @@ impl NodeState {
                 (Self::freeze_state(l), self.own_windows(l), waiting as u64)
             })
             .await?;
-        let freeze = self.dated(freeze).await;
-        let incidents = self.known_incidents().await.unwrap_or_default();
+        let freeze = self.with_freeze_time(freeze).await;
+        let incidents = self.local_incidents().await.unwrap_or_default();
         let counts = self
             .slots
             .baseline
-            .ask(ASK, hale_baseline::actor::Message::Counts)
+            .call(CALL_TIMEOUT, hale_baseline::actor::Message::Counts)
             .await;
         let readiness = self.readiness();
-        let round = self.memory.last_round();
+        let latest = self.cache.latest_samples();
         Ok(Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             host: self.host.clone(),
@@ -292,14 +296,14 @@ impl NodeState {
             problems: readiness.reasons,
             interval_ms: u64::try_from(self.config.telemetry.interval.0.as_millis())
                 .unwrap_or(u64::MAX),
-            last_round_at: round.at,
+            last_round_at: latest.at,
             series: counts.map_or(0, |c| c.series as u64),
-            samples: round.taken,
-            dropped: round.dropped,
-            incidents_open: open(&incidents) as u64,
+            samples: latest.taken,
+            dropped: latest.dropped,
+            incidents_open: count_open(&incidents) as u64,
             approvals_waiting: approvals,
             executions_running: self.executions().await.unwrap_or_default().len() as u64,
-            playbooks: self.library.now().all().len() as u64,
+            playbooks: self.library.snapshot().all().len() as u64,
             freeze,
             maintenance,
             ledger: self.ledger_status().await,
@@ -307,15 +311,15 @@ impl NodeState {
     }
 
     pub(crate) async fn own_host(&self) -> HostView {
-        let incidents = self.known_incidents().await.unwrap_or_default();
+        let incidents = self.local_incidents().await.unwrap_or_default();
         HostView {
             host: self.host.clone(),
             node: Some(self.key.node_id()),
             environment: self.config.node.environment.clone(),
             tags: self.tags().await,
             state: "alive".into(),
-            last_round_at: self.memory.last_round_at(),
-            incidents_open: Some(open(&incidents) as u64),
+            last_round_at: self.cache.last_cycle_at(),
+            incidents_open: Some(count_open(&incidents) as u64),
         }
     }
 
@@ -324,11 +328,11 @@ impl NodeState {
         let views = self
             .slots
             .baseline
-            .ask(ASK, |reply| {
+            .call(CALL_TIMEOUT, |reply| {
                 hale_baseline::actor::Message::Baselines(all, reply)
             })
             .await
-            .ok_or_else(|| silent("baseline actor"))?;
+            .ok_or_else(|| timed_out("baseline actor"))?;
         let mut readings: Vec<Reading> = views
             .iter()
             .filter(|v| query.wants(&v.series.to_string()))
@@ -344,11 +348,11 @@ impl NodeState {
         let detail = self
             .slots
             .baseline
-            .ask(ASK, |reply| {
+            .call(CALL_TIMEOUT, |reply| {
                 hale_baseline::actor::Message::Detail(key, reply)
             })
             .await
-            .ok_or_else(|| silent("baseline actor"))?;
+            .ok_or_else(|| timed_out("baseline actor"))?;
         detail
             .and_then(|d| crate::service::views::series_of(self.host.clone(), &d))
             .ok_or_else(|| Problem::not_found("series", series, "hale metrics"))
@@ -369,21 +373,23 @@ impl NodeState {
         let what = format!("{filter:?}");
         if request.forget {
             let forget = |reply| hale_baseline::actor::Message::Forget(filter.clone(), reply);
-            let forgotten = self.slots.baseline.ask(ASK, forget).await;
-            let series = forgotten.ok_or_else(|| silent("baseline actor"))?;
+            let forgotten = self.slots.baseline.call(CALL_TIMEOUT, forget).await;
+            let series = forgotten.ok_or_else(|| timed_out("baseline actor"))?;
             tracing::info!(by = request.by, what, series, "reset baselines");
         }
         let count = self
             .slots
             .baseline
-            .ask(ASK, |reply| hale_baseline::actor::Message::Exclude {
-                filter,
-                from,
-                until,
-                reply: Some(reply),
+            .call(CALL_TIMEOUT, |reply| {
+                hale_baseline::actor::Message::Exclude {
+                    filter,
+                    from,
+                    until,
+                    reply: Some(reply),
+                }
             })
             .await
-            .ok_or_else(|| silent("baseline actor"))?;
+            .ok_or_else(|| timed_out("baseline actor"))?;
         tracing::info!(
             by = request.by, reason = request.reason, %from, %until, what, series = count,
             "excluded a period from baselines"
@@ -398,8 +404,8 @@ impl NodeState {
         query: IncidentQuery,
     ) -> Result<Vec<IncidentRow>, Problem> {
         let mut rows = Vec::new();
-        for incident in self.known_incidents().await? {
-            let fits = match query.state {
+        for incident in self.local_incidents().await? {
+            let matches = match query.state {
                 IncidentFilter::Open => incident.state == IncidentState::Open,
                 IncidentFilter::Resolved => incident.state == IncidentState::Resolved,
                 IncidentFilter::All => true,
@@ -407,9 +413,9 @@ impl NodeState {
                 .service
                 .as_ref()
                 .is_none_or(|s| incident.service.as_ref() == Some(s));
-            if fits && rows.len() < query.limit {
+            if matches && rows.len() < query.limit {
                 let decisions = self
-                    .story(&incident.id)
+                    .incident_with_decisions(&incident.id)
                     .await
                     .map(|(_, d)| d)
                     .unwrap_or_default();
@@ -422,11 +428,11 @@ impl NodeState {
     pub(crate) async fn incident(
         &self,
         id: IncidentId,
-        fresh: Consistency,
+        consistency: Consistency,
     ) -> Result<IncidentView, Problem> {
-        let (incident, decisions) = self.story(&id).await?;
+        let (incident, decisions) = self.incident_with_decisions(&id).await?;
         let approval = self
-            .ledger(fresh, |l| {
+            .ledger(consistency, |l| {
                 l.approvals()
                     .filter(|a| a.incident == id)
                     .last()
@@ -438,31 +444,31 @@ impl NodeState {
             .await?
             .into_iter()
             .find(|e| e.incident == id);
-        let end = self.memory.end(&id);
+        let cached = self.cache.outcome(&id);
         Ok(IncidentView {
             incident,
             decision: decisions.last().cloned(),
             execution,
             approval,
-            outcome: end.as_ref().map(|e| e.outcome.clone()),
-            entry: end.map(|e| e.entry),
+            outcome: cached.as_ref().map(|e| e.outcome.clone()),
+            entry: cached.map(|e| e.entry),
         })
     }
 
     pub(crate) async fn why(&self, id: IncidentId) -> Result<Why, Problem> {
-        let (incident, decisions) = self.story(&id).await?;
-        let told = self.feed.after(0, usize::MAX);
-        let story = told
+        let (incident, decisions) = self.incident_with_decisions(&id).await?;
+        let events = self.feed.after(0, usize::MAX);
+        let story = events
             .iter()
-            .filter(|h| h.incident.as_ref() == Some(&id))
-            .map(|h| (**h).clone());
-        let end: Option<End> = self.memory.end(&id);
+            .filter(|event| event.incident.as_ref() == Some(&id))
+            .map(|event| (**event).clone());
+        let cached: Option<CachedOutcome> = self.cache.outcome(&id);
         Ok(Why {
             incident: self.row(&incident, decisions.last()),
             decision: decisions.last().cloned(),
             story: story.collect(),
-            outcome: end.as_ref().map(|e| e.outcome.clone()),
-            entry: end.map(|e| e.entry),
+            outcome: cached.as_ref().map(|e| e.outcome.clone()),
+            entry: cached.map(|e| e.entry),
         })
     }
 
@@ -514,23 +520,23 @@ impl NodeState {
         };
         let limit = query.limit as u64;
         let filtered = query.kind.is_some() || query.incident.is_some();
-        let from = query
-            .from
-            .unwrap_or_else(|| total.saturating_sub(if filtered { PAGE_SCAN } else { limit }));
+        let from = query.from.unwrap_or_else(|| {
+            total.saturating_sub(if filtered { MAX_SCAN_ENTRIES } else { limit })
+        });
         let mut page = EntryPage {
             entries: Vec::new(),
             next: None,
             total,
         };
         let end = if filtered {
-            from.saturating_add(PAGE_SCAN)
+            from.saturating_add(MAX_SCAN_ENTRIES)
         } else {
             from.saturating_add(limit)
         };
         let mut at = from;
-        for entry in self.chain_entries(from..end.min(total)).await? {
+        for entry in self.audit_entries(from..end.min(total)).await? {
             at = entry.index + 1;
-            if fits(&entry, &query) {
+            if matches_query(&entry, &query) {
                 page.entries.push(entry);
             }
             if page.entries.len() as u64 >= limit && query.from.is_some() {
@@ -569,15 +575,15 @@ impl NodeState {
         let state = self
             .ledger(Consistency::Linearizable, Self::freeze_state)
             .await?;
-        Ok(self.dated(state).await)
+        Ok(self.with_freeze_time(state).await)
     }
 }
 
 /// Returns the time of the latest freeze, searching backwards from the end of the audit log.
 fn frozen_since(chain: &Segments) -> Option<Timestamp> {
     let mut end = chain.len();
-    for _ in 0..FREEZE_PAGES {
-        let from = end.saturating_sub(PAGE_SCAN);
+    for _ in 0..MAX_FREEZE_SCAN_PAGES {
+        let from = end.saturating_sub(MAX_SCAN_ENTRIES);
         let freezes = chain
             .read(from..end)
             .flatten()
@@ -591,14 +597,14 @@ fn frozen_since(chain: &Segments) -> Option<Timestamp> {
     None
 }
 
-fn open(incidents: &[Incident]) -> usize {
+fn count_open(incidents: &[Incident]) -> usize {
     incidents
         .iter()
         .filter(|i| i.state == IncidentState::Open)
         .count()
 }
 
-fn fits(entry: &Entry, query: &EntryQuery) -> bool {
+fn matches_query(entry: &Entry, query: &EntryQuery) -> bool {
     let of_incident = |id: &IncidentId| {
         let body: Value = serde_json::from_slice(&entry.body).unwrap_or_default();
         ["incident_id", "incident"]

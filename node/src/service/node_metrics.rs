@@ -4,12 +4,12 @@ use crate::service::NodeState;
 use hale_api::metrics::{Family, Kind, of_samples};
 use std::time::Duration;
 
-const ASK: Duration = Duration::from_secs(2);
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns all metric families except those of the API server.
 pub(crate) async fn families(n: &NodeState) -> Vec<Family> {
-    let round = n.memory.last_round();
-    let samples: Vec<_> = round
+    let latest = n.cache.latest_samples();
+    let samples: Vec<_> = latest
         .samples
         .values()
         .map(|(_, sample)| sample.clone())
@@ -33,23 +33,23 @@ pub(crate) async fn families(n: &NodeState) -> Vec<Family> {
     out.push(c(
         "hale_samples_total",
         "Samples collected since the node started.",
-        round.taken as f64,
+        latest.taken as f64,
     ));
-    own_cost(&mut out);
+    process(&mut out);
     out.push(g(
         "hale_state_bytes",
         "Size of the local store on disk, in bytes.",
         (n.store_bytes)() as f64,
     ));
     telemetry(n, &mut out).await;
-    judgement(n, &mut out).await;
+    decisions(n, &mut out).await;
     ledger(n, &mut out);
     crate::service::cluster_metrics::families(n, &mut out);
     out
 }
 
 /// Adds the process's CPU time and resident memory, as `top` shows them.
-fn own_cost(out: &mut Vec<Family>) {
+fn process(out: &mut Vec<Family>) {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     // Skip past the command name, which may contain spaces. See proc_pid_stat(5).
     let fields: Vec<&str> = stat
@@ -82,7 +82,7 @@ async fn telemetry(n: &NodeState, out: &mut Vec<Family>) {
     let Some(stats) = n
         .slots
         .telemetry
-        .ask(ASK, hale_telemetry::Message::Stats)
+        .call(SCRAPE_TIMEOUT, hale_telemetry::Message::Stats)
         .await
     else {
         return;
@@ -109,11 +109,11 @@ async fn telemetry(n: &NodeState, out: &mut Vec<Family>) {
     out.push(dropped);
 }
 
-async fn judgement(n: &NodeState, out: &mut Vec<Family>) {
+async fn decisions(n: &NodeState, out: &mut Vec<Family>) {
     if let Some(counts) = n
         .slots
         .baseline
-        .ask(ASK, hale_baseline::actor::Message::Counts)
+        .call(SCRAPE_TIMEOUT, hale_baseline::actor::Message::Counts)
         .await
     {
         out.push(Family::gauge(
@@ -130,7 +130,7 @@ async fn judgement(n: &NodeState, out: &mut Vec<Family>) {
     if let Some(incidents) = n
         .slots
         .decision
-        .ask(ASK, hale_decision::actor::Message::ListIncidents)
+        .call(SCRAPE_TIMEOUT, hale_decision::actor::Message::ListIncidents)
         .await
     {
         let open = incidents
@@ -145,7 +145,7 @@ async fn judgement(n: &NodeState, out: &mut Vec<Family>) {
     if let Some(indexed) = n
         .slots
         .decision
-        .ask(ASK, hale_decision::actor::Message::Indexed)
+        .call(SCRAPE_TIMEOUT, hale_decision::actor::Message::Indexed)
         .await
     {
         out.push(Family::gauge(

@@ -8,8 +8,10 @@ use serde_json::json;
 use std::cmp::Reverse;
 
 impl NodeState {
-    pub(crate) async fn notes(&self, fresh: Consistency) -> Result<Vec<Note>, Problem> {
-        let mut notes: Vec<Note> = self.ledger(fresh, |l| l.notes().cloned().collect()).await?;
+    pub(crate) async fn notes(&self, consistency: Consistency) -> Result<Vec<Note>, Problem> {
+        let mut notes: Vec<Note> = self
+            .ledger(consistency, |l| l.notes().cloned().collect())
+            .await?;
         notes.sort_by_key(|n| (n.closed.is_some(), Reverse(n.at)));
         Ok(notes)
     }

@@ -2,8 +2,8 @@
 //! against this host's own samples before it uses them.
 
 use crate::cluster::remote::Request;
-use crate::pipeline::ASK;
-use crate::service::{NodeState, silent};
+use crate::pipeline::CALL_TIMEOUT;
+use crate::service::{NodeState, timed_out};
 use hale_api::{
     Consistency, MAX_STATES, MemberState, MemberView, Problem, StateView, States, StatesRequest,
 };
@@ -15,64 +15,74 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// The tag that identifies peers with the same role.
-const ROLE: &str = "role";
+const ROLE_TAG: &str = "role";
 /// Interval between checks for new series.
-const LOOK: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Fetches baselines for new series for as long as the node runs.
 pub(crate) async fn learn(node: Weak<NodeState>) {
     loop {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let Some(node) = node.upgrade() else { return };
-        if let Err(problem) = ask(&node).await {
+        if let Err(problem) = fetch_from_peers(&node).await {
             tracing::debug!(%problem, "failed to request baselines from peers");
         }
     }
 }
 
-async fn ask(node: &Arc<NodeState>) -> Result<(), Problem> {
-    let sisters = sisters(node).await?;
-    if sisters.is_empty() {
+async fn fetch_from_peers(node: &Arc<NodeState>) -> Result<(), Problem> {
+    let peers = peers(node).await?;
+    if peers.is_empty() {
         return Ok(());
     }
-    let new = node.slots.baseline.ask(ASK, Message::Newcomers).await;
+    let new = node
+        .slots
+        .baseline
+        .call(CALL_TIMEOUT, Message::Newcomers)
+        .await;
     let new = new.unwrap_or_default();
     let mut known: BTreeMap<SeriesKey, Vec<(HostName, Vec<u8>)>> = BTreeMap::new();
-    let mut answered = new.is_empty();
-    for (host, sister) in &sisters {
+    let mut responded = new.is_empty();
+    for (host, peer) in &peers {
         for part in new.chunks(MAX_STATES) {
             let request = StatesRequest {
                 series: part.iter().map(ToString::to_string).collect(),
             };
             let path = format!("/v1/hosts/{host}/baselines/states");
-            let told: States = match node.live(*sister, Request::post(path, &request)?).await {
-                Ok(told) => told,
+            let response: States = match node.call_node(*peer, Request::post(path, &request)?).await
+            {
+                Ok(response) => response,
                 Err(problem) => {
                     tracing::debug!(%host, %problem, "failed to fetch baselines from a peer");
                     break;
                 }
             };
-            answered = true;
-            for state in told.states.into_iter().take(MAX_STATES) {
+            responded = true;
+            for state in response.states.into_iter().take(MAX_STATES) {
                 let series = SeriesKey::parse(&state.series).filter(|s| part.contains(s));
-                if let (Some(series), Some(bytes)) = (series, bytes_of(&state.state)) {
+                if let (Some(series), Some(bytes)) = (series, from_hex(&state.state)) {
                     known.entry(series).or_default().push((host.clone(), bytes));
                 }
             }
         }
     }
-    if !answered {
-        node.slots.baseline.tell(Message::NotAnswered(new));
+    if !responded {
+        node.slots.baseline.send(Message::NotAnswered(new));
     }
     if known.is_empty() {
         return Ok(());
     }
     let known: Vec<Known> = known.into_iter().collect();
-    let ask = |reply| Message::Known(known, reply);
-    let tried = node.slots.baseline.ask(ASK, ask).await.unwrap_or_default();
-    let names: Vec<&str> = sisters.iter().map(|(h, _)| h.as_str()).collect();
+    let message = |reply| Message::Known(known, reply);
+    let candidates = node
+        .slots
+        .baseline
+        .call(CALL_TIMEOUT, message)
+        .await
+        .unwrap_or_default();
+    let names: Vec<&str> = peers.iter().map(|(h, _)| h.as_str()).collect();
     tracing::info!(
-        series = tried,
+        series = candidates,
         sisters = names.join(", "),
         "validating baselines from peers with the same role against this host's samples"
     );
@@ -81,7 +91,7 @@ async fn ask(node: &Arc<NodeState>) -> Result<(), Problem> {
 
 /// Returns live peers with this host's role. Starts after this host in name order and wraps around,
 /// to spread the load.
-async fn sisters(node: &NodeState) -> Result<Vec<(HostName, NodeId)>, Problem> {
+async fn peers(node: &NodeState) -> Result<Vec<(HostName, NodeId)>, Problem> {
     if node.cluster.is_none() {
         return Ok(vec![]);
     }
@@ -89,27 +99,30 @@ async fn sisters(node: &NodeState) -> Result<Vec<(HostName, NodeId)>, Problem> {
     let Some(own) = members.iter().position(|m| m.is_self) else {
         return Ok(vec![]);
     };
-    let Some(role) = members[own].tags.get(ROLE) else {
+    let Some(role) = members[own].tags.get(ROLE_TAG) else {
         return Ok(vec![]);
     };
-    let sister = |m: &&MemberView| {
-        !m.is_self && !m.removed && m.state == MemberState::Alive && m.tags.get(ROLE) == Some(role)
+    let is_peer = |m: &&MemberView| {
+        !m.is_self
+            && !m.removed
+            && m.state == MemberState::Alive
+            && m.tags.get(ROLE_TAG) == Some(role)
     };
     let (before, after) = members.split_at(own);
-    let found = after.iter().chain(before).filter(sister).take(MAX_SISTERS);
+    let found = after.iter().chain(before).filter(is_peer).take(MAX_SISTERS);
     Ok(found.map(|m| (m.host.clone(), m.node)).collect())
 }
 
 /// Returns this host's baselines for a peer.
 pub(crate) async fn states(node: &NodeState, request: StatesRequest) -> Result<States, Problem> {
-    let of = request.series.iter().filter_map(|s| SeriesKey::parse(s));
-    let of: Vec<SeriesKey> = of.take(MAX_STATES).collect();
-    let ask = |reply| Message::States(of, reply);
-    let known = node.slots.baseline.ask(ASK, ask).await;
-    let known = known.ok_or_else(|| silent("baseline actor"))?;
+    let series = request.series.iter().filter_map(|s| SeriesKey::parse(s));
+    let series: Vec<SeriesKey> = series.take(MAX_STATES).collect();
+    let message = |reply| Message::States(series, reply);
+    let known = node.slots.baseline.call(CALL_TIMEOUT, message).await;
+    let known = known.ok_or_else(|| timed_out("baseline actor"))?;
     let view = |(series, bytes): (SeriesKey, Vec<u8>)| StateView {
         series: series.to_string(),
-        state: text_of(&bytes),
+        state: to_hex(&bytes),
     };
     Ok(States {
         states: known.into_iter().map(view).collect(),
@@ -117,11 +130,11 @@ pub(crate) async fn states(node: &NodeState, request: StatesRequest) -> Result<S
 }
 
 /// Encodes bytes as hexadecimal.
-fn text_of(bytes: &[u8]) -> String {
+fn to_hex(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect()
 }
 
-fn bytes_of(text: &str) -> Option<Vec<u8>> {
+fn from_hex(text: &str) -> Option<Vec<u8>> {
     let digits = text.as_bytes();
     let (pairs, []) = digits.as_chunks::<2>() else {
         return None;
@@ -136,11 +149,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_come_back_from_their_text_and_nothing_else_does() {
+    fn hex_round_trips_and_invalid_text_is_rejected() {
         let bytes: Vec<u8> = (0..=255).collect();
-        assert_eq!(bytes_of(&text_of(&bytes)), Some(bytes));
+        assert_eq!(from_hex(&to_hex(&bytes)), Some(bytes));
         for bad in ["0", "0g", "+1", "é0"] {
-            assert_eq!(bytes_of(bad), None, "{bad}");
+            assert_eq!(from_hex(bad), None, "{bad}");
         }
     }
 }

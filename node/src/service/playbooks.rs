@@ -1,7 +1,7 @@
 //! The API's view of playbooks, with their proof, autonomy levels and history.
 
 use super::NodeState;
-use crate::library::Known;
+use crate::library::LoadedPlaybook;
 use crate::pipeline::autonomy::levels::Levels;
 use hale_api::{Consistency, PlaybookRow, PlaybookView, Problem, ServiceLevel};
 use hale_model::ledger::History;
@@ -10,12 +10,15 @@ use hale_playbooks::effects::Effect;
 use hale_playbooks::{Env, Step};
 
 impl NodeState {
-    pub(crate) async fn playbooks(&self, fresh: Consistency) -> Result<Vec<PlaybookRow>, Problem> {
-        self.levels(fresh, |levels| {
+    pub(crate) async fn playbooks(
+        &self,
+        consistency: Consistency,
+    ) -> Result<Vec<PlaybookRow>, Problem> {
+        self.levels(consistency, |levels| {
             levels
                 .library
                 .all()
-                .map(|known| row(levels, known))
+                .map(|loaded| row(levels, loaded))
                 .collect()
         })
         .await
@@ -24,28 +27,28 @@ impl NodeState {
     pub(crate) async fn playbook(
         &self,
         name: &PlaybookName,
-        fresh: Consistency,
+        consistency: Consistency,
     ) -> Result<PlaybookView, Problem> {
-        let found = self.levels(fresh, |levels| {
-            let known = levels.library.get(name)?;
-            Some((row(levels, known), known.clone()))
+        let found = self.levels(consistency, |levels| {
+            let loaded = levels.library.get(name)?;
+            Some((row(levels, loaded), loaded.clone()))
         });
         let unknown = || Problem::not_found("playbook", name, "hale playbook ls");
-        let (row, known) = found.await?.ok_or_else(unknown)?;
+        let (row, loaded) = found.await?.ok_or_else(unknown)?;
         Ok(PlaybookView {
             row,
-            definition: serde_json::to_value(&*known.playbook).unwrap_or_default(),
-            text: known.text.to_string(),
+            definition: serde_json::to_value(&*loaded.playbook).unwrap_or_default(),
+            text: loaded.text.to_string(),
         })
     }
 
     async fn levels<T>(
         &self,
-        fresh: Consistency,
+        consistency: Consistency,
         view: impl FnOnce(Levels<'_>) -> T,
     ) -> Result<T, Problem> {
-        let (config, library) = (&self.config, &*self.library.now());
-        self.ledger(fresh, |ledger| {
+        let (config, library) = (&self.config, &*self.library.snapshot());
+        self.ledger(consistency, |ledger| {
             view(Levels {
                 config,
                 library,
@@ -56,8 +59,8 @@ impl NodeState {
     }
 }
 
-fn row(levels: Levels<'_>, known: &Known) -> PlaybookRow {
-    let p = &known.playbook;
+fn row(levels: Levels<'_>, loaded: &LoadedPlaybook) -> PlaybookRow {
+    let p = &loaded.playbook;
     let mut services = levels.ledger.services_of(&p.name);
     services.retain(|service| levels.history(&p.name, *service) != History::default());
     let lowest = services
@@ -97,11 +100,11 @@ fn row(levels: Levels<'_>, known: &Known) -> PlaybookRow {
         impact: p.effective_impact().as_str().into(),
         unattended,
         steps_needing_approval: held.map(|step| step.name.clone()).collect(),
-        proof: known.proof().as_str().into(),
+        proof: loaded.proof().as_str().into(),
         level: lowest.level,
         level_reason: lowest.reason,
         digest: p.digest,
-        source: known.source.clone(),
+        source: loaded.source.clone(),
         history: levels
             .iter()
             .map(|l| l.history)

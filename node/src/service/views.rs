@@ -1,6 +1,6 @@
 //! Converts the actors' types to API responses.
 
-use crate::pipeline::ASK;
+use crate::pipeline::CALL_TIMEOUT;
 use crate::pipeline::cache::reading_of;
 use crate::service::NodeState;
 use hale_api::{EpisodeView, ExecutionView, ExplanationView, PointView};
@@ -49,12 +49,12 @@ pub(crate) async fn executions(n: &NodeState) -> Option<Vec<ExecutionView>> {
     let running = n
         .slots
         .executor
-        .ask(ASK, hale_executor::actor::Message::Running)
+        .call(CALL_TIMEOUT, hale_executor::actor::Message::Running)
         .await?;
     let view = |r: hale_executor::Running| ExecutionView {
         version: n
             .library
-            .now()
+            .snapshot()
             .get(&r.playbook)
             .map_or_else(String::new, |k| k.playbook.version.clone()),
         id: r.execution,

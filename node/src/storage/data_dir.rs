@@ -12,14 +12,14 @@ use std::time::{Duration, Instant};
 
 /// How long to wait for the lock. If a node is killed while spawning a command, the child holds the
 /// lock between fork and exec, which can take a while on a busy host.
-const LOCK_PATIENCE: Duration = Duration::from_secs(1);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An empty file that every data directory has, except one that 0.5.0 wrote.
 const SAFE_BY_DEFAULT: &str = "safe-by-default";
 
 /// An error in using the data directory.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum IdentityError {
+pub(crate) enum DataDirError {
     #[error("cannot access {path}; choose a directory that you own with --data-dir")]
     Io {
         path: PathBuf,
@@ -38,8 +38,8 @@ pub(crate) enum IdentityError {
     Key(#[source] CryptoError),
 }
 
-pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> IdentityError + '_ {
-    move |source| IdentityError::Io {
+pub(crate) fn io_error(path: &Path) -> impl Fn(io::Error) -> DataDirError + '_ {
+    move |source| DataDirError::Io {
         path: path.to_owned(),
         source,
     }
@@ -54,14 +54,14 @@ pub(crate) struct DataDir {
 
 impl DataDir {
     /// Opens and locks the directory, creating it if needed.
-    pub(crate) fn open(path: &Path) -> Result<Self, IdentityError> {
+    pub(crate) fn open(path: &Path) -> Result<Self, DataDirError> {
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(path)
-            .map_err(at(path))?;
+            .map_err(io_error(path))?;
         // Incidents and log lines are private, so an existing directory is restricted too.
-        fs::set_permissions(path, fs::Permissions::from_mode(0o700)).map_err(at(path))?;
+        fs::set_permissions(path, fs::Permissions::from_mode(0o700)).map_err(io_error(path))?;
         let lock_path = path.join("lock");
         let lock = OpenOptions::new()
             .create(true)
@@ -69,8 +69,8 @@ impl DataDir {
             .write(true)
             .mode(0o600)
             .open(&lock_path)
-            .map_err(at(&lock_path))?;
-        let began = Instant::now();
+            .map_err(io_error(&lock_path))?;
+        let started = Instant::now();
         loop {
             match lock.try_lock() {
                 Ok(()) => {
@@ -81,13 +81,13 @@ impl DataDir {
                     }
                     return Ok(data);
                 }
-                Err(fs::TryLockError::WouldBlock) if began.elapsed() < LOCK_PATIENCE => {
+                Err(fs::TryLockError::WouldBlock) if started.elapsed() < LOCK_TIMEOUT => {
                     std::thread::park_timeout(Duration::from_millis(20));
                 }
                 Err(fs::TryLockError::WouldBlock) => {
-                    return Err(IdentityError::InUse(path.to_owned()));
+                    return Err(DataDirError::InUse(path.to_owned()));
                 }
-                Err(fs::TryLockError::Error(e)) => return Err(at(&lock_path)(e)),
+                Err(fs::TryLockError::Error(e)) => return Err(io_error(&lock_path)(e)),
             }
         }
     }
@@ -98,7 +98,7 @@ impl DataDir {
     }
 
     /// Makes `safe` the directory's default mode.
-    pub(crate) fn adopt_modes(&self) -> Result<(), IdentityError> {
+    pub(crate) fn adopt_modes(&self) -> Result<(), DataDirError> {
         match self.predates_modes() {
             true => write_private(&self.join(SAFE_BY_DEFAULT), b""),
             false => Ok(()),
@@ -111,27 +111,27 @@ impl DataDir {
     }
 
     /// Returns the node's key, generating it on the first start.
-    pub(crate) fn key(&self) -> Result<Keypair, IdentityError> {
+    pub(crate) fn key(&self) -> Result<Keypair, DataDirError> {
         let path = self.join("node.key");
         match fs::read(&path) {
             Ok(bytes) => <[u8; 32]>::try_from(bytes)
                 .map(|seed| Keypair::from_seed(&seed))
-                .map_err(|_| IdentityError::BadKey(path)),
+                .map_err(|_| DataDirError::BadKey(path)),
             Err(e) if e.kind() == io::ErrorKind::NotFound => {
-                let key = Keypair::generate().map_err(IdentityError::Key)?;
+                let key = Keypair::generate().map_err(DataDirError::Key)?;
                 write_private(&path, &key.seed())?;
                 Ok(key)
             }
-            Err(e) => Err(at(&path)(e)),
+            Err(e) => Err(io_error(&path)(e)),
         }
     }
 
     /// Returns the API's bearer token, generating it on the first start.
-    pub(crate) fn token(&self) -> Result<String, IdentityError> {
+    pub(crate) fn token(&self) -> Result<String, DataDirError> {
         let path = self.join("api.token");
         match fs::read_to_string(&path) {
             Ok(text) if text.trim().len() >= 32 => Ok(text.trim().to_owned()),
-            Ok(_) => Err(IdentityError::Io {
+            Ok(_) => Err(DataDirError::Io {
                 path,
                 source: io::Error::other(
                     "the token is shorter than 32 characters; delete the file to generate a new one",
@@ -144,14 +144,14 @@ impl DataDir {
                 write_private(&path, token.as_bytes())?;
                 Ok(token)
             }
-            Err(e) => Err(at(&path)(e)),
+            Err(e) => Err(io_error(&path)(e)),
         }
     }
 
     /// Writes the API's address and token for the CLI.
-    pub(crate) fn announce(&self, addr: SocketAddr, token: &str) -> Result<(), IdentityError> {
-        let known = serde_json::json!({"addr": addr, "token": token});
-        write_private(&self.join("api.json"), known.to_string().as_bytes())
+    pub(crate) fn write_api_file(&self, addr: SocketAddr, token: &str) -> Result<(), DataDirError> {
+        let contents = serde_json::json!({"addr": addr, "token": token});
+        write_private(&self.join("api.json"), contents.to_string().as_bytes())
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -159,24 +159,24 @@ impl DataDir {
     }
 
     /// Returns the cluster ID, which every frame carries, or `None` if the node has no cluster.
-    pub(crate) fn cluster(&self) -> Result<Option<u64>, IdentityError> {
+    pub(crate) fn cluster(&self) -> Result<Option<u64>, DataDirError> {
         let path = self.join("cluster.id");
         match fs::read_to_string(&path) {
             Ok(text) => u64::from_str_radix(text.trim(), 16)
                 .map(Some)
-                .map_err(|e| at(&path)(io::Error::other(format!("invalid cluster ID: {e}")))),
+                .map_err(|e| io_error(&path)(io::Error::other(format!("invalid cluster ID: {e}")))),
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(e) => Err(at(&path)(e)),
+            Err(e) => Err(io_error(&path)(e)),
         }
     }
 
     /// Stores the ID of the node's cluster.
-    pub(crate) fn set_cluster(&self, id: u64) -> Result<(), IdentityError> {
+    pub(crate) fn set_cluster(&self, id: u64) -> Result<(), DataDirError> {
         write_private(&self.join("cluster.id"), format!("{id:016x}\n").as_bytes())
     }
 
     /// Returns the cluster ID, generating one if there is none.
-    pub(crate) fn found_cluster(&self) -> Result<u64, IdentityError> {
+    pub(crate) fn cluster_or_create(&self) -> Result<u64, DataDirError> {
         if let Some(id) = self.cluster()? {
             return Ok(id);
         }
@@ -189,7 +189,7 @@ impl DataDir {
 
     /// Records that the node has left its cluster. Its copy of the ledger may not show that,
     /// because the other nodes disconnect it as soon as they apply the removal.
-    pub(crate) fn note_that_it_left(&self) -> Result<(), IdentityError> {
+    pub(crate) fn mark_left(&self) -> Result<(), DataDirError> {
         write_private(&self.join("left"), b"")
     }
 
@@ -201,25 +201,25 @@ impl DataDir {
     /// Returns the gossip generation for this start, which exceeds all earlier ones even if the
     /// clock was set back. A stored value so far in the future that peers reject it is ignored,
     /// since they would reject its successor too.
-    pub(crate) fn next_life(&self, now_ms: u64) -> Result<u64, IdentityError> {
+    pub(crate) fn next_generation(&self, now_ms: u64) -> Result<u64, DataDirError> {
         let path = self.join("life");
         let last = fs::read_to_string(&path).ok();
         let last: Option<u64> = last.and_then(|t| t.trim().parse().ok());
-        let is_believed = |life: &u64| *life < hale_membership::latest_life(now_ms);
-        let last = last.filter(is_believed).unwrap_or(0);
-        let life = now_ms.max(last.saturating_add(1));
-        write_private(&path, format!("{life}\n").as_bytes())?;
-        Ok(life)
+        let is_plausible = |generation: &u64| *generation < hale_membership::latest_life(now_ms);
+        let last = last.filter(is_plausible).unwrap_or(0);
+        let generation = now_ms.max(last.saturating_add(1));
+        write_private(&path, format!("{generation}\n").as_bytes())?;
+        Ok(generation)
     }
 }
 
 /// Fills `bytes` from the system's random number generator.
-pub(crate) fn fill_random(bytes: &mut [u8]) -> Result<(), IdentityError> {
-    getrandom::fill(bytes).map_err(|e| IdentityError::Key(CryptoError::NoEntropy(e.to_string())))
+pub(crate) fn fill_random(bytes: &mut [u8]) -> Result<(), DataDirError> {
+    getrandom::fill(bytes).map_err(|e| DataDirError::Key(CryptoError::NoEntropy(e.to_string())))
 }
 
 /// Atomically writes a file that only its owner can read.
-pub(crate) fn write_private(path: &Path, bytes: &[u8]) -> Result<(), IdentityError> {
+pub(crate) fn write_private(path: &Path, bytes: &[u8]) -> Result<(), DataDirError> {
     let new = path.with_extension("new");
     let mut file = OpenOptions::new()
         .create(true)
@@ -227,15 +227,15 @@ pub(crate) fn write_private(path: &Path, bytes: &[u8]) -> Result<(), IdentityErr
         .write(true)
         .mode(0o600)
         .open(&new)
-        .map_err(at(&new))?;
+        .map_err(io_error(&new))?;
     file.write_all(bytes)
         .and_then(|()| file.sync_all())
-        .map_err(at(&new))?;
-    fs::rename(&new, path).map_err(at(path))?;
+        .map_err(io_error(&new))?;
+    fs::rename(&new, path).map_err(io_error(path))?;
     let parent = path.parent().unwrap_or(Path::new("."));
     File::open(parent)
         .and_then(|d| d.sync_all())
-        .map_err(at(parent))
+        .map_err(io_error(parent))
 }
 
 /// Returns the default data directory: `/var/lib/hale` for root, otherwise one under the user's
@@ -256,29 +256,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_keeps_its_key_and_token_and_keeps_others_out() {
+    fn identity_persists_and_the_lock_excludes_a_second_node() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("data");
         let data = DataDir::open(&path).unwrap();
         let (id, token) = (data.key().unwrap().node_id(), data.token().unwrap());
-        assert!(matches!(DataDir::open(&path), Err(IdentityError::InUse(_))));
+        assert!(matches!(DataDir::open(&path), Err(DataDirError::InUse(_))));
         assert_eq!(data.cluster().unwrap(), None);
-        let cluster = data.found_cluster().unwrap();
-        let life = data.next_life(5).unwrap();
+        let cluster = data.cluster_or_create().unwrap();
+        let generation = data.next_generation(5).unwrap();
         drop(data);
         let data = DataDir::open(&path).unwrap();
         assert_eq!(
             (data.key().unwrap().node_id(), data.token().unwrap()),
             (id, token)
         );
-        assert_eq!(data.found_cluster().unwrap(), cluster);
+        assert_eq!(data.cluster_or_create().unwrap(), cluster);
         assert!(!data.has_left());
-        data.note_that_it_left().unwrap();
+        data.mark_left().unwrap();
         assert!(data.has_left());
-        assert!(data.next_life(3).unwrap() > life);
+        assert!(data.next_generation(3).unwrap() > generation);
         fs::write(path.join("life"), format!("{}\n", u64::MAX)).unwrap();
         assert_eq!(
-            data.next_life(9).unwrap(),
+            data.next_generation(9).unwrap(),
             9,
             "peers would reject the stored value"
         );
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_that_a_dying_process_still_holds_is_waited_for() {
+    fn open_waits_for_the_lock_of_an_exiting_process() {
         let dir = tempfile::tempdir().unwrap();
         let held = DataDir::open(dir.path()).unwrap();
         let later = std::thread::spawn({
@@ -305,6 +305,6 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let data = DataDir::open(dir.path()).unwrap();
         fs::write(data.join("node.key"), b"short").unwrap();
-        assert!(matches!(data.key(), Err(IdentityError::BadKey(_))));
+        assert!(matches!(data.key(), Err(DataDirError::BadKey(_))));
     }
 }

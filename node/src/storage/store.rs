@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 /// How long to wait for the previous owner to release the file lock.
-const LET_GO: Duration = Duration::from_secs(3);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A partition of the local store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,12 +88,12 @@ const WITNESS_BYTES: usize = 16;
 
 /// The number of writes to a partition and its number of rows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Count {
+struct Counters {
     writes: u64,
     rows: u64,
 }
 
-impl Count {
+impl Counters {
     fn bytes(self) -> Vec<u8> {
         [self.writes.to_be_bytes(), self.rows.to_be_bytes()].concat()
     }
@@ -113,19 +113,19 @@ impl Count {
 pub(crate) struct HostStore {
     path: Arc<Path>,
     /// `None` after an I/O error, until the store is reopened.
-    opened: Arc<RwLock<Option<Opened>>>,
+    database: Arc<RwLock<Option<Database>>>,
 }
 
 /// After a failed write, the store is reopened only if this many bytes are free.
-const ROOM: u64 = 4 << 20;
+const MIN_FREE_BYTES: u64 = 4 << 20;
 
 impl HostStore {
     /// Opens the store in `path`, creating it if needed.
     pub(crate) fn open(path: &Path) -> Result<Self, StoreError> {
-        let opened = Opened::open(path)?;
+        let database = Database::open(path)?;
         Ok(Self {
             path: path.into(),
-            opened: Arc::new(RwLock::new(Some(opened))),
+            database: Arc::new(RwLock::new(Some(database))),
         })
     }
 
@@ -136,49 +136,52 @@ impl HostStore {
         changes: impl IntoIterator<Item = (Vec<u8>, Option<Vec<u8>>)>,
     ) -> Result<(), StoreError> {
         let changes: Changes = changes.into_iter().collect();
-        let tried = self.with(|opened| opened.write(part, &changes));
-        match tried {
-            Some(Err(StoreError::Write { source, .. })) if self.has_room() => {
+        let result = self.with(|database| database.write(part, &changes));
+        match result {
+            Some(Err(StoreError::Write { source, .. })) if self.has_free_space() => {
                 tracing::error!(path = %self.path.display(), why = %source,
                     "failed to write to the local store; reopening it");
             }
-            Some(tried) => return tried,
+            Some(result) => return result,
             None => {}
         }
-        self.open_again()?;
-        let again = self.with(|opened| opened.write(part, &changes));
+        self.reopen()?;
+        let retried = self.with(|database| database.write(part, &changes));
         // `None` means that another thread has closed the store again.
-        again.unwrap_or_else(|| Err(self.closed()))
+        retried.unwrap_or_else(|| Err(self.closed()))
     }
 
     /// Returns all rows of a partition in key order.
     pub(crate) fn scan(&self, part: Part) -> Result<Vec<Row>, StoreError> {
-        self.with(|opened| opened.scan(part))
+        self.with(|database| database.scan(part))
             .unwrap_or_else(|| Err(self.closed()))
     }
 
     /// Returns the size on disk in bytes.
     pub(crate) fn size(&self) -> u64 {
-        self.with(|opened| opened.db.size_on_disk().unwrap_or(0))
+        self.with(|database| database.db.size_on_disk().unwrap_or(0))
             .unwrap_or(0)
     }
 
-    fn with<T>(&self, f: impl FnOnce(&Opened) -> T) -> Option<T> {
-        let opened = self.opened.read().unwrap_or_else(PoisonError::into_inner);
-        opened.as_ref().map(f)
+    fn with<T>(&self, f: impl FnOnce(&Database) -> T) -> Option<T> {
+        let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
+        database.as_ref().map(f)
     }
 
     /// Closes the store if it is open, then reopens it from disk.
-    fn open_again(&self) -> Result<(), StoreError> {
-        let mut opened = self.opened.write().unwrap_or_else(PoisonError::into_inner);
+    fn reopen(&self) -> Result<(), StoreError> {
+        let mut database = self
+            .database
+            .write()
+            .unwrap_or_else(PoisonError::into_inner);
         // On drop, sled may assert that its pending writes succeeded.
-        let old = std::panic::AssertUnwindSafe(opened.take());
+        let old = std::panic::AssertUnwindSafe(database.take());
         let _ = std::panic::catch_unwind(|| drop(old));
-        write_again(&self.path).map_err(|source| StoreError::Open {
+        rewrite_files(&self.path).map_err(|source| StoreError::Open {
             path: self.path.to_path_buf(),
             source,
         })?;
-        *opened = Some(Opened::open(&self.path)?);
+        *database = Some(Database::open(&self.path)?);
         tracing::info!(path = %self.path.display(), "reopened the local store");
         Ok(())
     }
@@ -190,14 +193,14 @@ impl HostStore {
         }
     }
 
-    fn has_room(&self) -> bool {
+    fn has_free_space(&self) -> bool {
         let found = rustix::fs::statvfs(&*self.path);
-        found.is_ok_and(|f| f.f_bavail * f.f_frsize >= ROOM)
+        found.is_ok_and(|f| f.f_bavail * f.f_frsize >= MIN_FREE_BYTES)
     }
 }
 
 /// Writes the format marker of a new store, atomically and durably.
-fn mark(dir: &Path, marker: &Path) -> std::io::Result<()> {
+fn write_marker(dir: &Path, marker: &Path) -> std::io::Result<()> {
     let new = dir.with_extension("new");
     fs::write(&new, FORMAT)?;
     File::open(&new)?.sync_all()?;
@@ -207,7 +210,7 @@ fn mark(dir: &Path, marker: &Path) -> std::io::Result<()> {
 
 /// Replaces every file of a directory with a synced copy. After a failed sync the kernel marks the
 /// pages clean, so it may return bytes that it will never write to disk.
-fn write_again(dir: &Path) -> std::io::Result<()> {
+fn rewrite_files(dir: &Path) -> std::io::Result<()> {
     let new = dir.with_extension("new");
     for file in fs::read_dir(dir)? {
         let file = file?;
@@ -222,17 +225,18 @@ fn write_again(dir: &Path) -> std::io::Result<()> {
 
 /// Opens sled, waiting for an exiting process or for sled's own threads to release the lock.
 fn open_sled(path: &Path) -> Result<sled::Db, sled::Error> {
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
-        let opened = sled::Config::new()
+        let database = sled::Config::new()
             .path(path)
             .cache_capacity(8 << 20)
             .flush_every_ms(None)
             .mode(sled::Mode::LowSpace)
             .open();
-        match opened {
+        match database {
             Err(sled::Error::Io(e))
-                if e.to_string().contains("could not acquire lock") && begun.elapsed() < LET_GO =>
+                if e.to_string().contains("could not acquire lock")
+                    && started.elapsed() < LOCK_TIMEOUT =>
             {
                 std::thread::park_timeout(Duration::from_millis(20));
             }
@@ -244,15 +248,15 @@ fn open_sled(path: &Path) -> Result<sled::Db, sled::Error> {
 /// The new value of each key; `None` removes the key.
 type Changes = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
-struct Opened {
+struct Database {
     path: PathBuf,
     db: sled::Db,
     trees: Vec<sled::Tree>,
-    counts: Vec<Mutex<Count>>,
+    counts: Vec<Mutex<Counters>>,
     witness: File,
 }
 
-impl Opened {
+impl Database {
     fn open(path: &Path) -> Result<Self, StoreError> {
         let io = |source| StoreError::Open {
             path: path.to_owned(),
@@ -267,7 +271,7 @@ impl Opened {
         match fs::read_to_string(&marker) {
             Ok(text) if text.trim() == FORMAT => {}
             // An empty marker is left by a power loss during creation.
-            Ok(text) if text.is_empty() => mark(path, &marker).map_err(io)?,
+            Ok(text) if text.is_empty() => write_marker(path, &marker).map_err(io)?,
             Ok(text) => {
                 let found = text.trim().chars().take(40).collect();
                 return Err(StoreError::Newer {
@@ -276,12 +280,12 @@ impl Opened {
                 });
             }
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
-                mark(path, &marker).map_err(io)?;
+                write_marker(path, &marker).map_err(io)?;
             }
             Err(e) => return Err(io(e)),
         }
         // sled panics on some kinds of corruption. Report that as damage instead of crashing.
-        let opened = std::panic::catch_unwind(|| {
+        let database = std::panic::catch_unwind(|| {
             let db = open_sled(path)?;
             let trees = Part::ALL
                 .iter()
@@ -289,7 +293,7 @@ impl Opened {
                 .collect::<Result<_, _>>()?;
             Ok::<_, sled::Error>((db, trees))
         });
-        let (db, trees) = match opened {
+        let (db, trees) = match database {
             Ok(Ok(parts)) => parts,
             Ok(Err(sled::Error::Io(e))) => return Err(io(e)),
             Ok(Err(e)) => return Err(damaged(e.to_string())),
@@ -310,12 +314,12 @@ impl Opened {
             witness,
         };
         for part in Part::ALL {
-            *store.count(part) = store.checked(part)?;
+            *store.count(part) = store.verify(part)?;
         }
         Ok(store)
     }
 
-    fn count(&self, part: Part) -> MutexGuard<'_, Count> {
+    fn count(&self, part: Part) -> MutexGuard<'_, Counters> {
         // The value is replaced in one assignment, so it is valid even after a panic.
         self.counts[part as usize]
             .lock()
@@ -323,7 +327,7 @@ impl Opened {
     }
 
     /// Checks a partition's rows against its counters, and the counters against the witness file.
-    fn checked(&self, part: Part) -> Result<Count, StoreError> {
+    fn verify(&self, part: Part) -> Result<Counters, StoreError> {
         let name = part.name();
         let damaged = |what: String| StoreError::Damaged {
             path: self.path.clone(),
@@ -331,8 +335,8 @@ impl Opened {
         };
         let rows = self.scan(part)?.len() as u64;
         let count = match self.tree(part).get(COUNT_KEY) {
-            Ok(None) => Count::default(),
-            Ok(Some(bytes)) => Count::read(&self.unsealed(part, &bytes)?)
+            Ok(None) => Counters::default(),
+            Ok(Some(bytes)) => Counters::read(&self.strip_checksum(part, &bytes)?)
                 .ok_or_else(|| damaged(format!("the counters of `{name}` are malformed")))?,
             Err(e) => return Err(damaged(e.to_string())),
         };
@@ -354,17 +358,17 @@ impl Opened {
 
     /// Returns the number of durable writes to a partition that the witness file records.
     fn witnessed(&self, part: Part) -> Result<u64, StoreError> {
-        let mut seen = [0; WITNESS_BYTES];
+        let mut slot = [0; WITNESS_BYTES];
         let at = (part as usize * WITNESS_BYTES) as u64;
-        let found = self.witness.read_exact_at(&mut seen, at);
-        let (writes, sum) = seen.split_at(WITNESS_BYTES - CHECKSUM_BYTES);
+        let found = self.witness.read_exact_at(&mut slot, at);
+        let (writes, sum) = slot.split_at(WITNESS_BYTES - CHECKSUM_BYTES);
         match found {
             Err(e) if e.kind() == std::io::ErrorKind::UnexpectedEof => Ok(0),
             Err(source) => Err(StoreError::Open {
                 path: self.path.clone(),
                 source,
             }),
-            Ok(()) if seen == [0; WITNESS_BYTES] => Ok(0),
+            Ok(()) if slot == [0; WITNESS_BYTES] => Ok(0),
             Ok(()) if sum == &Digest::of(writes).as_bytes()[..CHECKSUM_BYTES] => {
                 Ok(u64::from_be_bytes(writes.try_into().unwrap_or_default()))
             }
@@ -388,30 +392,30 @@ impl Opened {
 
     fn write(&self, part: Part, changes: &Changes) -> Result<(), StoreError> {
         let tree = self.tree(part);
-        let mut held = self.count(part);
-        let mut count = *held;
+        let mut current = self.count(part);
+        let mut count = *current;
         let mut batch = sled::Batch::default();
         for (key, value) in changes {
-            let was_there = tree.contains_key(key).map_err(|e| self.write_error(e))?;
-            count.rows = count.rows - u64::from(was_there) + u64::from(value.is_some());
+            let existed = tree.contains_key(key).map_err(|e| self.write_error(e))?;
+            count.rows = count.rows - u64::from(existed) + u64::from(value.is_some());
             match value {
-                Some(value) => batch.insert(key.as_slice(), sealed(value)),
+                Some(value) => batch.insert(key.as_slice(), with_checksum(value)),
                 None => batch.remove(key.as_slice()),
             }
         }
         count.writes += 1;
-        batch.insert(COUNT_KEY, sealed(&count.bytes()));
+        batch.insert(COUNT_KEY, with_checksum(&count.bytes()));
         tree.apply_batch(batch).map_err(|e| self.write_error(e))?;
-        *held = count;
+        *current = count;
         tree.flush().map_err(|e| self.write_error(e))?;
         // sled's flush only starts write-back (sync_file_range); this waits for the disk.
         File::open(self.path.join("db"))
             .and_then(|f| f.sync_data())
             .map_err(|e| self.write_error(e))?;
         // The witness must never be ahead of the data. If it lags, it can only miss a loss.
-        let seen = count.writes.to_be_bytes();
-        let mut witness = seen.to_vec();
-        witness.extend_from_slice(&Digest::of(&seen).as_bytes()[..CHECKSUM_BYTES]);
+        let writes = count.writes.to_be_bytes();
+        let mut witness = writes.to_vec();
+        witness.extend_from_slice(&Digest::of(&writes).as_bytes()[..CHECKSUM_BYTES]);
         let at = (part as usize * WITNESS_BYTES) as u64;
         self.witness
             .write_all_at(&witness, at)
@@ -420,28 +424,28 @@ impl Opened {
 
     fn scan(&self, part: Part) -> Result<Vec<Row>, StoreError> {
         let all = self.tree(part).iter();
-        let is_own = |row: &sled::Result<(sled::IVec, _)>| {
+        let is_counter = |row: &sled::Result<(sled::IVec, _)>| {
             row.as_ref().is_ok_and(|(key, _)| key == COUNT_KEY)
         };
-        all.filter(|row| !is_own(row))
+        all.filter(|row| !is_counter(row))
             .map(|row| {
                 let (key, value) = row.map_err(|e| StoreError::Damaged {
                     path: self.path.clone(),
                     what: e.to_string(),
                 })?;
-                Ok((key.to_vec(), self.unsealed(part, &value)?))
+                Ok((key.to_vec(), self.strip_checksum(part, &value)?))
             })
             .collect()
     }
 
-    fn unsealed(&self, part: Part, bytes: &[u8]) -> Result<Vec<u8>, StoreError> {
+    fn strip_checksum(&self, part: Part, bytes: &[u8]) -> Result<Vec<u8>, StoreError> {
         let damaged = || StoreError::Damaged {
             path: self.path.clone(),
             what: format!("checksum mismatch in a value of `{}`", part.name()),
         };
         let (sum, value) = bytes.split_at_checked(CHECKSUM_BYTES).ok_or_else(damaged)?;
-        let right = Digest::of(value).as_bytes()[..CHECKSUM_BYTES] == *sum;
-        if right {
+        let is_valid = Digest::of(value).as_bytes()[..CHECKSUM_BYTES] == *sum;
+        if is_valid {
             Ok(value.to_vec())
         } else {
             Err(damaged())
@@ -449,7 +453,7 @@ impl Opened {
     }
 }
 
-fn sealed(value: &[u8]) -> Vec<u8> {
+fn with_checksum(value: &[u8]) -> Vec<u8> {
     let mut out = Digest::of(value).as_bytes()[..CHECKSUM_BYTES].to_vec();
     out.extend_from_slice(value);
     out
@@ -460,7 +464,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_written_is_there_after_a_restart() {
+    fn writes_survive_a_restart() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("state");
         let store = HostStore::open(&path).unwrap();
@@ -483,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_lost_its_rows_is_not_taken_for_an_empty_one() {
+    fn lost_rows_are_reported_as_damage() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("state");
         let store = HostStore::open(&path).unwrap();
@@ -499,9 +503,9 @@ mod tests {
         let used: Vec<usize> = (0..db.len()).filter(|n| db[*n] != 0).collect();
         let mut refused = 0;
         for part in 0..20 {
-            let mut wrong = db.clone();
-            wrong[used[used.len() * part / 20]] ^= 0x5a;
-            fs::write(path.join("db"), &wrong).unwrap();
+            let mut corrupted = db.clone();
+            corrupted[used[used.len() * part / 20]] ^= 0x5a;
+            fs::write(path.join("db"), &corrupted).unwrap();
             match HostStore::open(&path) {
                 // The flipped byte belonged to an overwritten row.
                 Ok(store) => assert_eq!(store.scan(Part::Journal).unwrap(), rows, "part {part}"),
@@ -515,7 +519,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_was_closed_by_its_disk_is_opened_by_the_next_write() {
+    fn the_next_write_reopens_a_closed_store() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("state");
         let store = HostStore::open(&path).unwrap();
@@ -523,24 +527,24 @@ mod tests {
         for n in 0..9 {
             store.write(Part::Journal, row(n)).unwrap();
         }
-        drop(store.opened.write().unwrap().take());
+        drop(store.database.write().unwrap().take());
         assert!(store.scan(Part::Journal).is_err());
         store.clone().write(Part::Journal, row(9)).unwrap();
         assert_eq!(store.scan(Part::Journal).unwrap().len(), 10);
         drop(store);
-        let again = HostStore::open(&path).unwrap();
-        assert_eq!(again.scan(Part::Journal).unwrap().len(), 10);
+        let retried = HostStore::open(&path).unwrap();
+        assert_eq!(retried.scan(Part::Journal).unwrap().len(), 10);
     }
 
     #[test]
-    fn a_damaged_value_is_refused_with_what_to_do() {
+    fn a_damaged_value_is_reported_with_the_fix() {
         let dir = tempfile::tempdir().unwrap();
         let store = HostStore::open(dir.path()).unwrap();
-        let spoil = |opened: &Opened| {
-            let tree = opened.tree(Part::Incidents);
+        let corrupt = |database: &Database| {
+            let tree = database.tree(Part::Incidents);
             tree.insert(b"k", b"no checksum here").unwrap();
         };
-        store.with(spoil).unwrap();
+        store.with(corrupt).unwrap();
         let error = store.scan(Part::Incidents).unwrap_err().to_string();
         assert!(
             error.contains("damaged") && error.contains("mv "),
@@ -549,7 +553,7 @@ mod tests {
     }
 
     #[test]
-    fn a_power_loss_while_it_was_founded_is_no_newer_format() {
+    fn an_empty_format_marker_is_rewritten() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("state");
         fs::create_dir(&path).unwrap();
@@ -560,7 +564,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_format_is_not_touched() {
+    fn a_newer_format_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("FORMAT"), "hale host state 9").unwrap();
         assert!(matches!(

@@ -21,7 +21,7 @@ pub(crate) fn start(level: &str, format: LogFormat) {
     // ractor_cluster warns whenever a session ends, which is normal too.
     let filter = EnvFilter::try_from_env("HALE_LOG").unwrap_or_else(|_| {
         EnvFilter::new(format!(
-            "{level},openraft=off,sled=warn,raft_log=warn,ractor=warn,ractor_cluster=error"
+            "{level},openraft=off,sled=warn,ractor=warn,ractor_cluster=error"
         ))
     });
     let out = tracing_subscriber::fmt()

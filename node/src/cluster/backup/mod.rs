@@ -37,11 +37,11 @@ const ENTRY: u8 = 3;
 const END: u8 = 9;
 const END_BYTES: usize = 32 + 64;
 /// Maximum payload of a frame: one audit entry.
-const MAX_PAYLOAD: usize = MAX_BODY_BYTES + HEADER_BYTES;
+const MAX_PAYLOAD_BYTES: usize = MAX_BODY_BYTES + HEADER_BYTES;
 /// Size of a chunk of the ledger state.
-const STATE_PIECE: usize = 256 << 10;
+const STATE_CHUNK_BYTES: usize = 256 << 10;
 /// Maximum size of the ledger state, the same as for a Raft snapshot.
-const MAX_STATE: u64 = 64 << 20;
+const MAX_STATE_BYTES: u64 = 64 << 20;
 
 /// The metadata of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,7 +85,7 @@ pub(crate) enum BackupError {
     )]
     Newer(u8),
     #[error("the backup is truncated at byte {0}; use another copy")]
-    CutShort(u64),
+    Truncated(u64),
     #[error("the backup is damaged at byte {at}: {what}; use another copy")]
     Damaged { at: u64, what: String },
     #[error("the backup does not match its signed digest; use another copy")]
@@ -114,7 +114,7 @@ pub(crate) enum WriteError {
     #[error("cannot encode the backup header")]
     Header(#[source] serde_json::Error),
     #[error("the client stopped reading the backup")]
-    Gone,
+    Disconnected,
 }
 
 impl From<ChainError> for BackupError {

@@ -2,8 +2,8 @@
 //! matches the audit log.
 
 use super::{
-    BackupError, END, END_BYTES, ENTRY, HEADER, Header, MAGIC, MAX_PAYLOAD, MAX_STATE, STATE,
-    VERSION, signed_bytes,
+    BackupError, END, END_BYTES, ENTRY, HEADER, Header, MAGIC, MAX_PAYLOAD_BYTES, MAX_STATE_BYTES,
+    STATE, VERSION, signed_bytes,
 };
 use hale_audit::verify::{Report, Trust, Verifier};
 use hale_consensus::{Copy, Ledger};
@@ -47,7 +47,7 @@ pub(crate) fn read(
         hasher: Hasher::default(),
         at: 0,
     };
-    let header = source.head()?;
+    let header = source.header()?;
     let mut state = vec![];
     let mut verifier = Verifier::new(Trust::FirstEnrolment);
     loop {
@@ -60,7 +60,7 @@ pub(crate) fn read(
         match kind {
             STATE if verifier.entries() == 0 => {
                 state.extend_from_slice(&payload);
-                if state.len() as u64 > header.state_bytes.min(MAX_STATE) {
+                if state.len() as u64 > header.state_bytes.min(MAX_STATE_BYTES) {
                     return Err(damaged("the ledger state is longer than declared"));
                 }
             }
@@ -74,9 +74,9 @@ pub(crate) fn read(
             }
             END if payload.len() == END_BYTES => {
                 let digest = before.finish();
-                ended(&header, &digest, &payload)?;
-                source.is_over()?;
-                return whole(header, state, verifier.finish(), digest, source.at);
+                verify_signature(&header, &digest, &payload)?;
+                source.expect_eof()?;
+                return verify_contents(header, state, verifier.finish(), digest, source.at);
             }
             _ => return Err(damaged("unexpected frame")),
         }
@@ -90,42 +90,42 @@ fn first_fault(report: &Report) -> String {
     fault.map(ToString::to_string).unwrap_or_default()
 }
 
-fn ended(header: &Header, digest: &Digest, end: &[u8]) -> Result<(), BackupError> {
-    let (said, signature) = end.split_at(32);
-    if said != digest.as_bytes() {
+fn verify_signature(header: &Header, digest: &Digest, end: &[u8]) -> Result<(), BackupError> {
+    let (claimed, signature) = end.split_at(32);
+    if claimed != digest.as_bytes() {
         return Err(BackupError::Digest);
     }
     let signature = <[u8; 64]>::try_from(signature).map_err(|_| BackupError::Signature)?;
     let signature = Signature::from_bytes(signature);
-    let holds = header.node.verify(&signed_bytes(digest), &signature);
-    holds.map_err(|_| BackupError::Signature)
+    let verified = header.node.verify(&signed_bytes(digest), &signature);
+    verified.map_err(|_| BackupError::Signature)
 }
 
-fn whole(
+fn verify_contents(
     header: Header,
     state: Vec<u8>,
     report: Report,
     digest: Digest,
     bytes: u64,
 ) -> Result<Backup, BackupError> {
-    let differs = |what: &str| Err(BackupError::Mismatch(what.into()));
+    let mismatch = |what: &str| Err(BackupError::Mismatch(what.into()));
     if !report.is_sound() {
         return Err(BackupError::Chain(first_fault(&report)));
     }
     if state.len() as u64 != header.state_bytes {
-        return differs("the state's length differs from the header");
+        return mismatch("the state's length differs from the header");
     }
     if (report.entries, report.tip) != (header.entries, header.tip) {
-        return differs("the audit log's head differs from the header");
+        return mismatch("the audit log's head differs from the header");
     }
     let ledger = Ledger::decode(&state).map_err(BackupError::State)?;
     let tip = ledger.tip();
     if (report.entries, report.tip) != (tip.entries, tip.hash) {
-        return differs("the audit log's head differs from the state");
+        return mismatch("the audit log's head differs from the state");
     }
     let roster: BTreeSet<NodeId> = ledger.roster().map(|(n, _)| *n).collect();
     if roster != report.roster {
-        return differs("the member lists differ");
+        return mismatch("the member lists differ");
     }
     if !roster.contains(&header.node) {
         return Err(BackupError::Signature);
@@ -155,7 +155,7 @@ impl<R: Read> Source<R> {
     fn fill(&mut self, bytes: &mut [u8]) -> Result<(), BackupError> {
         let read = self.input.read_exact(bytes);
         read.map_err(|e| match e.kind() {
-            std::io::ErrorKind::UnexpectedEof => BackupError::CutShort(self.at),
+            std::io::ErrorKind::UnexpectedEof => BackupError::Truncated(self.at),
             _ => BackupError::Io(e),
         })?;
         self.hasher.update(bytes);
@@ -163,11 +163,11 @@ impl<R: Read> Source<R> {
         Ok(())
     }
 
-    fn head(&mut self) -> Result<Header, BackupError> {
+    fn header(&mut self) -> Result<Header, BackupError> {
         let mut magic = [0; MAGIC.len()];
         match self.fill(&mut magic) {
             Ok(()) if magic == MAGIC => {}
-            Ok(()) | Err(BackupError::CutShort(_)) => return Err(BackupError::NotABackup),
+            Ok(()) | Err(BackupError::Truncated(_)) => return Err(BackupError::NotABackup),
             Err(e) => return Err(e),
         }
         let mut version = [0];
@@ -190,7 +190,7 @@ impl<R: Read> Source<R> {
         self.fill(&mut head)?;
         let [kind, len @ ..] = head;
         let len = u32::from_be_bytes(len) as usize;
-        if len > MAX_PAYLOAD {
+        if len > MAX_PAYLOAD_BYTES {
             let what = format!("a frame of {len} bytes exceeds the limit");
             return Err(BackupError::Damaged { at, what });
         }
@@ -199,10 +199,10 @@ impl<R: Read> Source<R> {
         Ok((kind, payload))
     }
 
-    fn is_over(&mut self) -> Result<(), BackupError> {
+    fn expect_eof(&mut self) -> Result<(), BackupError> {
         let at = self.at;
         match self.fill(&mut [0]) {
-            Err(BackupError::CutShort(_)) => Ok(()),
+            Err(BackupError::Truncated(_)) => Ok(()),
             Ok(()) => Err(BackupError::Damaged {
                 at,
                 what: "unexpected data after the end marker".into(),

@@ -2,7 +2,7 @@
 
 use super::{Backup, BackupError, read};
 use crate::cluster::address_book::Settings;
-use crate::storage::data_dir::{DataDir, IdentityError, at, write_private};
+use crate::storage::data_dir::{DataDir, DataDirError, io_error, write_private};
 use hale_audit::archive::Options;
 use hale_consensus::recovery::{self, Recovered, RecoveryError, Restoring};
 use hale_consensus::{ChainStore, SegmentChain};
@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 /// Audit entries are written in batches of this many bytes.
-const BATCH: usize = 1 << 20;
+const BATCH_BYTES: usize = 1 << 20;
 
 /// An error in restoring a backup.
 #[derive(Debug, thiserror::Error)]
@@ -35,7 +35,7 @@ pub(crate) enum RestoreError {
     #[error("the key belongs to host {0}; omit --host or --key-file")]
     OtherHost(HostName),
     #[error(transparent)]
-    Identity(#[from] IdentityError),
+    DataDir(#[from] DataDirError),
     #[error("cannot write the audit log to {path}")]
     Chain {
         path: PathBuf,
@@ -48,17 +48,20 @@ pub(crate) enum RestoreError {
 
 /// Reads and verifies a backup file.
 pub(crate) fn open(path: &Path) -> Result<Backup, RestoreError> {
-    reading(path, |_| Ok(()))
+    read_file(path, |_| Ok(()))
 }
 
-fn reading(path: &Path, take: impl FnMut(Entry) -> io::Result<()>) -> Result<Backup, RestoreError> {
-    let unusable = |source| RestoreError::Backup {
+fn read_file(
+    path: &Path,
+    take: impl FnMut(Entry) -> io::Result<()>,
+) -> Result<Backup, RestoreError> {
+    let invalid = |source| RestoreError::Backup {
         path: path.to_owned(),
         source,
     };
-    let file = File::open(path).map_err(|e| unusable(BackupError::Io(e)))?;
+    let file = File::open(path).map_err(|e| invalid(BackupError::Io(e)))?;
     let backup = read(BufReader::with_capacity(1 << 20, file), take);
-    backup.map_err(unusable)
+    backup.map_err(invalid)
 }
 
 /// The identity of the restored node.
@@ -80,9 +83,9 @@ impl NewNode {
         backup: &Backup,
         host: Option<&HostName>,
     ) -> Result<Self, RestoreError> {
-        let bytes = fs::read(path).map_err(at(path))?;
+        let bytes = fs::read(path).map_err(io_error(path))?;
         let seed = <[u8; 32]>::try_from(bytes);
-        let seed = seed.map_err(|_| IdentityError::BadKey(path.to_owned()))?;
+        let seed = seed.map_err(|_| DataDirError::BadKey(path.to_owned()))?;
         let key = Keypair::from_seed(&seed);
         let node = key.node_id();
         let found = backup.ledger.roster().find(|(n, _)| **n == node);
@@ -113,7 +116,7 @@ pub(crate) fn is_free(dir: &Path) -> Result<(), RestoreError> {
             Some(_) => Err(RestoreError::NotEmpty(dir.to_owned())),
         },
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(e) => Err(at(dir)(e).into()),
+        Err(e) => Err(io_error(dir)(e).into()),
     }
 }
 
@@ -130,16 +133,16 @@ pub(crate) fn restore(
 ) -> Result<Recovered, RestoreError> {
     is_free(dir)?;
     let data = DataDir::open(dir)?;
-    let made = fill(file, &data, node, (settings, advertise), now);
-    if made.is_err() {
-        empty(dir);
+    let result = populate(file, &data, node, (settings, advertise), now);
+    if result.is_err() {
+        remove_contents(dir);
     }
-    made
+    result
 }
 
 /// Populates the directory. The cluster ID is written last, because it marks the directory as
 /// complete.
-fn fill(
+fn populate(
     file: &Path,
     data: &DataDir,
     node: NewNode,
@@ -157,10 +160,10 @@ fn fill(
     };
     let chain = SegmentChain::open(&path, Options::default()).map_err(failed)?;
     let (mut batch, mut bytes) = (vec![], 0);
-    let backup = reading(file, |entry| {
+    let backup = read_file(file, |entry| {
         bytes += entry.body.len();
         batch.push(entry);
-        if bytes < BATCH {
+        if bytes < BATCH_BYTES {
             return Ok(());
         }
         bytes = 0;
@@ -168,11 +171,11 @@ fn fill(
     })?;
     chain.append(&batch).map_err(failed)?;
     chain.sync().map_err(failed)?;
-    let unusable = |source| RestoreError::Backup {
+    let invalid = |source| RestoreError::Backup {
         path: file.to_owned(),
         source,
     };
-    let cluster = backup.cluster().map_err(unusable)?;
+    let cluster = backup.cluster().map_err(invalid)?;
     let done = recovery::restore(
         Restoring {
             dir: &data.join("ledger"),
@@ -193,14 +196,14 @@ fn fill(
 }
 
 /// Removes the contents but not the directory, which may be a mount point.
-fn empty(dir: &Path) {
+fn remove_contents(dir: &Path) {
     for found in fs::read_dir(dir).into_iter().flatten().flatten() {
         let path = found.path();
-        let gone = match path.is_dir() {
+        let removed = match path.is_dir() {
             true => fs::remove_dir_all(&path),
             false => fs::remove_file(&path),
         };
-        if let Err(error) = gone {
+        if let Err(error) = removed {
             tracing::warn!(path = %path.display(), %error, "failed to clean up after an incomplete restore");
         }
     }

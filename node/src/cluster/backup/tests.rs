@@ -44,8 +44,8 @@ pub(crate) async fn backup(dir: &Path) -> Vec<u8> {
 
 fn written(copy: &hale_consensus::Copy, chain: &Segments) -> Vec<u8> {
     let mut out = vec![];
-    let take = |piece: Vec<u8>| {
-        out.extend(piece);
+    let take = |chunk: Vec<u8>| {
+        out.extend(chunk);
         true
     };
     let at = Timestamp::from_millis(1_000);
@@ -58,7 +58,7 @@ fn check(bytes: &[u8]) -> Result<Backup, BackupError> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_is_read_as_it_was_written_and_any_other_byte_is_found() {
+async fn a_backup_round_trips_and_any_changed_byte_is_detected() {
     let dir = tempfile::tempdir().unwrap();
     let bytes = backup(dir.path()).await;
     let mut entries = vec![];
@@ -88,7 +88,7 @@ async fn a_backup_is_read_as_it_was_written_and_any_other_byte_is_found() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_state_or_another_maker_is_found() {
+async fn a_foreign_signer_or_a_lagging_audit_log_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let (consensus, chain) = node(dir.path(), 0).await;
     consensus.found().await.unwrap();
@@ -96,8 +96,8 @@ async fn another_state_or_another_maker_is_found() {
     let segments = chain.segments().unwrap();
     // A valid signature by a node that is not a member.
     let mut out = vec![];
-    let take = |piece: Vec<u8>| {
-        out.extend(piece);
+    let take = |chunk: Vec<u8>| {
+        out.extend(chunk);
         true
     };
     let at = Timestamp::from_millis(1_000);
@@ -113,13 +113,13 @@ async fn another_state_or_another_maker_is_found() {
     let behind = write(&ahead, &empty, 7, (&key(0), &host(0)), at, |_| true);
     assert!(matches!(behind, Err(WriteError::Behind { .. })));
     let gone = write(&copy, &segments, 7, (&key(0), &host(0)), at, |_| false);
-    assert!(matches!(gone, Err(WriteError::Gone)));
+    assert!(matches!(gone, Err(WriteError::Disconnected)));
     drop(segments);
     consensus.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_becomes_a_node_in_an_empty_directory_or_nothing() {
+async fn restore_needs_an_empty_directory_and_cleans_up_on_failure() {
     use super::restore::{NewNode, RestoreError, open, restore};
     let dir = tempfile::tempdir().unwrap();
     let bytes = backup(dir.path()).await;
@@ -164,6 +164,6 @@ async fn a_backup_becomes_a_node_in_an_empty_directory_or_nothing() {
     consensus.stop().await;
 
     std::fs::write(&seed, key(9).seed()).unwrap();
-    let stranger = NewNode::with_key_of(&seed, &found, None);
-    assert!(matches!(stranger, Err(RestoreError::NotAMember { .. })));
+    let non_member = NewNode::with_key_of(&seed, &found, None);
+    assert!(matches!(non_member, Err(RestoreError::NotAMember { .. })));
 }

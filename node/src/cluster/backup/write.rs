@@ -1,13 +1,13 @@
 //! Writes a backup in chunks, at the pace of its consumer.
 
 use super::signed_bytes;
-use super::{END, ENTRY, HEADER, Header, MAGIC, STATE, STATE_PIECE, VERSION, WriteError};
+use super::{END, ENTRY, HEADER, Header, MAGIC, STATE, STATE_CHUNK_BYTES, VERSION, WriteError};
 use hale_audit::archive::Segments;
 use hale_consensus::Copy;
 use hale_model::{Hasher, HostName, Keypair, Timestamp};
 
 /// Output is buffered up to this size.
-const PIECE: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// Writes a backup of `copy` and of the audit log up to its head, passing each chunk to `take`.
 ///
@@ -41,35 +41,35 @@ pub(crate) fn write(
         tip: tip.hash,
     };
     let header = serde_json::to_vec(&header).map_err(WriteError::Header)?;
-    let mut pieces = Pieces {
+    let mut writer = ChunkWriter {
         hasher: Hasher::default(),
-        waiting: Vec::with_capacity(PIECE * 2),
+        buffer: Vec::with_capacity(CHUNK_BYTES * 2),
         take,
     };
-    pieces.put(&MAGIC)?;
-    pieces.put(&[VERSION])?;
-    pieces.frame(HEADER, &header)?;
-    for piece in copy.state.chunks(STATE_PIECE) {
-        pieces.frame(STATE, piece)?;
+    writer.put(&MAGIC)?;
+    writer.put(&[VERSION])?;
+    writer.frame(HEADER, &header)?;
+    for chunk in copy.state.chunks(STATE_CHUNK_BYTES) {
+        writer.frame(STATE, chunk)?;
     }
     for entry in chain.read(0..tip.entries) {
-        pieces.frame(ENTRY, &entry?.to_bytes())?;
+        writer.frame(ENTRY, &entry?.to_bytes())?;
     }
-    pieces.end(key)
+    writer.end(key)
 }
 
-struct Pieces<F> {
+struct ChunkWriter<F> {
     hasher: Hasher,
-    waiting: Vec<u8>,
+    buffer: Vec<u8>,
     take: F,
 }
 
-impl<F: FnMut(Vec<u8>) -> bool> Pieces<F> {
+impl<F: FnMut(Vec<u8>) -> bool> ChunkWriter<F> {
     fn put(&mut self, bytes: &[u8]) -> Result<(), WriteError> {
         self.hasher.update(bytes);
-        self.waiting.extend_from_slice(bytes);
-        if self.waiting.len() >= PIECE {
-            return self.hand_on();
+        self.buffer.extend_from_slice(bytes);
+        if self.buffer.len() >= CHUNK_BYTES {
+            return self.flush();
         }
         Ok(())
     }
@@ -85,15 +85,15 @@ impl<F: FnMut(Vec<u8>) -> bool> Pieces<F> {
         let signature = key.sign(&signed_bytes(&digest));
         let end = [&digest.as_bytes()[..], signature.as_bytes()].concat();
         self.frame(END, &end)?;
-        self.hand_on()
+        self.flush()
     }
 
-    fn hand_on(&mut self) -> Result<(), WriteError> {
+    fn flush(&mut self) -> Result<(), WriteError> {
         // A transport frame holds 16 MiB, enough for a full buffer plus one entry.
-        let piece = std::mem::replace(&mut self.waiting, Vec::with_capacity(PIECE * 2));
-        if piece.is_empty() || (self.take)(piece) {
+        let chunk = std::mem::replace(&mut self.buffer, Vec::with_capacity(CHUNK_BYTES * 2));
+        if chunk.is_empty() || (self.take)(chunk) {
             return Ok(());
         }
-        Err(WriteError::Gone)
+        Err(WriteError::Disconnected)
     }
 }

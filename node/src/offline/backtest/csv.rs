@@ -2,12 +2,12 @@
 //! unless `series.json` specifies the host.
 
 use super::{BacktestError, Recorded};
-use crate::offline::recorded::{self, Descriptions};
+use crate::offline::recorded::{self, MetadataFile};
 use std::fs;
 use std::path::Path;
 
 pub(super) fn read(dir: &Path) -> Result<Vec<Recorded>, BacktestError> {
-    let described = Descriptions::read(dir)?;
+    let metadata = MetadataFile::read(dir)?;
     let own = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
     let own = own
         .file_name()
@@ -15,8 +15,8 @@ pub(super) fn read(dir: &Path) -> Result<Vec<Recorded>, BacktestError> {
     let mut all = vec![];
     for name in recorded::files(dir)? {
         let path = dir.join(&name);
-        let text = fs::read_to_string(&path).map_err(recorded::at(&path))?;
-        let known = described.of(&name);
+        let text = fs::read_to_string(&path).map_err(recorded::io_error(&path))?;
+        let known = metadata.of(&name);
         let mut rows = vec![];
         for row in recorded::rows(&path, &text) {
             let row = row?;

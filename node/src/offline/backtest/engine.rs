@@ -1,6 +1,6 @@
 //! Replays a host's history as the collection cycles that its node would have seen.
 
-use super::report::{Alert, Host, Outcome, Report, Told};
+use super::report::{Alert, Host, IncidentSummary, Outcome, Report};
 use super::{BacktestError, Recorded, Settings};
 use hale_baseline::{HostBaselines, SeriesFilter};
 use hale_decision::catalogue::Entry;
@@ -18,9 +18,9 @@ use std::time::Duration;
 /// Within this time, a series alerts again only at a higher severity.
 const COOLDOWN: Duration = hale_baseline::replay::COOLDOWN;
 /// Minimum and maximum length of a collection cycle.
-const ROUND_MS: (i64, i64) = (1000, 300_000);
+const CYCLE_MS: (i64, i64) = (1000, 300_000);
 /// Maximum number of decisions for an incident that keeps changing.
-const MOST_DECISIONS: usize = 8;
+const MAX_DECISIONS: usize = 8;
 const DAY_S: f64 = 86_400.0;
 
 pub(super) fn run(
@@ -39,15 +39,15 @@ pub(super) fn run(
     bar.set_position(0);
     let mut report = Report::default();
     for (host, series) in hosts {
-        of_host(&host, series, settings, &replay, bar, &mut report)?;
+        run_host(&host, series, settings, &replay, bar, &mut report)?;
     }
     report.finish();
     Ok(report)
 }
 
 /// Returns the cycle length: the smallest median sampling interval of any series.
-fn round_ms(series: &[Recorded]) -> i64 {
-    let typical = |s: &Recorded| {
+fn cycle_ms(series: &[Recorded]) -> i64 {
+    let median_step = |s: &Recorded| {
         let mut steps: Vec<i64> = s
             .rows
             .windows(2)
@@ -56,39 +56,39 @@ fn round_ms(series: &[Recorded]) -> i64 {
         steps.sort_unstable();
         steps.get(steps.len() / 2).copied()
     };
-    let finest = series.iter().filter_map(typical).min();
-    finest.unwrap_or(ROUND_MS.1).clamp(ROUND_MS.0, ROUND_MS.1)
+    let finest = series.iter().filter_map(median_step).min();
+    finest.unwrap_or(CYCLE_MS.1).clamp(CYCLE_MS.0, CYCLE_MS.1)
 }
 
 /// One sample of one series, with its collection cycle.
 struct Step {
-    round: i64,
+    cycle: i64,
     at: Timestamp,
     series: u32,
     value: f64,
 }
 
 fn steps(series: &[Recorded]) -> Vec<Step> {
-    let round = round_ms(series);
+    let cycle = cycle_ms(series);
     let mut steps: Vec<Step> = vec![];
     for (n, s) in series.iter().enumerate() {
         steps.extend(s.rows.iter().map(|(at, value)| Step {
-            round: at.as_millis().div_euclid(round),
+            cycle: at.as_millis().div_euclid(cycle),
             at: *at,
             series: n as u32,
             value: *value,
         }));
     }
-    steps.sort_by_key(|s| (s.round, s.series, s.at));
+    steps.sort_by_key(|s| (s.cycle, s.series, s.at));
     // Keep only the last sample of a series in each cycle.
     steps.reverse();
-    steps.dedup_by_key(|s| (s.round, s.series));
+    steps.dedup_by_key(|s| (s.cycle, s.series));
     steps.reverse();
     steps
 }
 
 /// Converts text to a host name, replacing invalid characters with dashes.
-fn name_of(host: &str) -> Result<HostName, BacktestError> {
+fn host_name(host: &str) -> Result<HostName, BacktestError> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:@/".contains(c);
     let name: String = host
         .chars()
@@ -96,10 +96,10 @@ fn name_of(host: &str) -> Result<HostName, BacktestError> {
         .take(255)
         .collect();
     name.parse()
-        .map_err(|_| BacktestError::Nothing(host.to_owned()))
+        .map_err(|_| BacktestError::NoSeries(host.to_owned()))
 }
 
-fn of_host(
+fn run_host(
     host: &str,
     series: Vec<Recorded>,
     settings: &Settings,
@@ -107,14 +107,14 @@ fn of_host(
     bar: &ProgressBar,
     report: &mut Report,
 ) -> Result<(), BacktestError> {
-    let name = name_of(host)?;
+    let name = host_name(host)?;
     let steps = steps(&series);
     let Some((first, last)) = steps.first().zip(steps.last()) else {
         return Ok(());
     };
     let learn = Duration::from_secs_f64(settings.learn_days.clamp(0.0, 1e5) * DAY_S);
     let counted_from = first.at.plus(learn);
-    report.seen(Host {
+    report.add_host(Host {
         host: host.to_owned(),
         series: series.len(),
         samples: steps.len(),
@@ -131,20 +131,20 @@ fn of_host(
     let mut run = Run {
         baselines: HostBaselines::new(config)?,
         correlator: Correlator::new(settings.correlation.clone()),
-        told: BTreeMap::new(),
-        deciding: BTreeMap::new(),
+        last_alerts: BTreeMap::new(),
+        open_incidents: BTreeMap::new(),
         counted_from,
         settings,
         replay,
         report,
     };
-    for round in steps.chunk_by(|a, b| a.round == b.round) {
-        let samples = round.iter().map(|step| Sample {
+    for cycle in steps.chunk_by(|a, b| a.cycle == b.cycle) {
+        let samples = cycle.iter().map(|step| Sample {
             value: step.value,
             ..series[step.series as usize].sample.clone()
         });
-        let at = round.iter().map(|s| s.at).max().unwrap_or(last.at);
-        run.round(Batch {
+        let at = cycle.iter().map(|s| s.at).max().unwrap_or(last.at);
+        run.cycle(Batch {
             host: name.clone(),
             at,
             samples: samples.collect(),
@@ -154,9 +154,9 @@ fn of_host(
             }),
             dropped: 0,
         });
-        bar.inc(round.len() as u64);
+        bar.inc(cycle.len() as u64);
     }
-    run.end();
+    run.finish();
     Ok(())
 }
 
@@ -165,9 +165,9 @@ struct Run<'a> {
     baselines: HostBaselines,
     correlator: Correlator,
     /// The time and severity of each series' last alert.
-    told: BTreeMap<SeriesKey, (Timestamp, Severity)>,
+    last_alerts: BTreeMap<SeriesKey, (Timestamp, Severity)>,
     /// The decisions for each open incident.
-    deciding: BTreeMap<IncidentId, (Incident, Vec<Decision>)>,
+    open_incidents: BTreeMap<IncidentId, (Incident, Vec<Decision>)>,
     counted_from: Timestamp,
     settings: &'a Settings,
     replay: &'a Replay,
@@ -175,7 +175,7 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    fn round(&mut self, batch: Batch) {
+    fn cycle(&mut self, batch: Batch) {
         let observed = self.baselines.observe(batch);
         self.alerts(&observed);
         for change in self.correlator.on(observed.at, &observed) {
@@ -189,16 +189,17 @@ impl Run<'_> {
     fn alerts(&mut self, observed: &Observed) {
         for anomaly in &observed.anomalies {
             let series = &anomaly.reading.series;
-            let before = self.told.get(series);
-            let is_news = before
+            let before = self.last_alerts.get(series);
+            let is_new = before
                 .is_none_or(|(t, s)| observed.at.since(*t) >= COOLDOWN || *s < anomaly.severity);
             // A continuing anomaly extends the cooldown.
             let severity = match before {
-                Some((_, s)) if !is_news => (*s).max(anomaly.severity),
+                Some((_, s)) if !is_new => (*s).max(anomaly.severity),
                 _ => anomaly.severity,
             };
-            self.told.insert(series.clone(), (observed.at, severity));
-            if is_news {
+            self.last_alerts
+                .insert(series.clone(), (observed.at, severity));
+            if is_new {
                 self.report.alert(Alert {
                     at: observed.at,
                     host: observed.host.to_string(),
@@ -216,10 +217,10 @@ impl Run<'_> {
 
     fn decide(&mut self, incident: Incident) {
         let known = self
-            .deciding
+            .open_incidents
             .entry(incident.id.clone())
             .or_insert_with(|| (incident.clone(), vec![]));
-        if known.1.len() < MOST_DECISIONS {
+        if known.1.len() < MAX_DECISIONS {
             let mut decision = self.replay.decision(&incident, &self.settings.policy);
             decision.at = incident.updated_at;
             known.1.push(decision);
@@ -237,20 +238,21 @@ impl Run<'_> {
             self.baselines
                 .exclude(&filter, incident.opened_at, incident.updated_at);
         }
-        let decisions = self.deciding.remove(&incident.id).map(|(_, d)| d);
-        self.tell(&incident, &decisions.unwrap_or_default());
+        let decisions = self.open_incidents.remove(&incident.id).map(|(_, d)| d);
+        self.report_incident(&incident, &decisions.unwrap_or_default());
     }
 
     /// Reports the incidents that are still open when the history ends.
-    fn end(mut self) {
-        let open: Vec<(Incident, Vec<Decision>)> =
-            std::mem::take(&mut self.deciding).into_values().collect();
+    fn finish(mut self) {
+        let open: Vec<(Incident, Vec<Decision>)> = std::mem::take(&mut self.open_incidents)
+            .into_values()
+            .collect();
         for (incident, decisions) in open {
-            self.tell(&incident, &decisions);
+            self.report_incident(&incident, &decisions);
         }
     }
 
-    fn tell(&mut self, incident: &Incident, decisions: &[Decision]) {
+    fn report_incident(&mut self, incident: &Incident, decisions: &[Decision]) {
         // The node would have acted on the first decision with the highest route.
         let rank = |d: &Decision| match d.route {
             Route::Execute => 2,
@@ -268,7 +270,7 @@ impl Run<'_> {
             Some(Route::Ask) => Outcome::Asked,
             Some(Route::Escalate) | None => Outcome::Escalated,
         };
-        self.report.incident(Told {
+        self.report.incident(IncidentSummary {
             opened_at: incident.opened_at,
             resolved_at: incident.resolved_at,
             host: incident.host.to_string(),

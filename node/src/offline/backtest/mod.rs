@@ -27,7 +27,7 @@ pub(crate) enum BacktestError {
         why: String,
     },
     #[error("no series found in {0}; a backtest needs at least one")]
-    Nothing(String),
+    NoSeries(String),
     #[error("cannot query {url}: {why}")]
     Server { url: String, why: String },
     #[error(transparent)]
@@ -90,10 +90,10 @@ pub(crate) async fn run(
     let (name, series) = match source {
         Source::Csv(dir) => (dir.display().to_string(), csv::read(dir)?),
         Source::Otlp(file) => (file.display().to_string(), otlp::read(file)?),
-        Source::Prometheus(asked) => (asked.url.clone(), prometheus::read(asked, bar).await?),
+        Source::Prometheus(range) => (range.url.clone(), prometheus::read(range, bar).await?),
     };
     if series.iter().all(|s| s.rows.is_empty()) {
-        return Err(BacktestError::Nothing(name));
+        return Err(BacktestError::NoSeries(name));
     }
     engine::run(series, &settings, entries, bar)
 }

@@ -2,7 +2,7 @@
 //! per line or one per file. Reads gauges and sums, and ignores histograms.
 
 use super::{BacktestError, Recorded};
-use crate::offline::recorded::at;
+use crate::offline::recorded::io_error;
 use hale_model::{Sample, SeriesKey, SeriesKind, Timestamp};
 use serde::Deserialize;
 use serde_json::Value;
@@ -85,12 +85,12 @@ fn attributes(of: &[Attribute]) -> BTreeMap<String, String> {
 }
 
 pub(super) fn read(path: &Path) -> Result<Vec<Recorded>, BacktestError> {
-    let whole = fs::read_to_string(path).map_err(at(path))?;
-    parse(path, &whole)
+    let contents = fs::read_to_string(path).map_err(io_error(path))?;
+    parse(path, &contents)
 }
 
-pub(super) fn parse(path: &Path, whole: &str) -> Result<Vec<Recorded>, BacktestError> {
-    let wrong = |line: usize, e: &serde_json::Error| BacktestError::Line {
+pub(super) fn parse(path: &Path, contents: &str) -> Result<Vec<Recorded>, BacktestError> {
+    let parse_error = |line: usize, e: &serde_json::Error| BacktestError::Line {
         path: path.to_owned(),
         line,
         why: format!(
@@ -98,32 +98,34 @@ pub(super) fn parse(path: &Path, whole: &str) -> Result<Vec<Recorded>, BacktestE
         ),
     };
     let mut all = BTreeMap::new();
-    let first = whole.lines().find(|l| !l.trim().is_empty());
+    let first = contents.lines().find(|l| !l.trim().is_empty());
     let is_by_line = first.is_some_and(|l| serde_json::from_str::<Value>(l).is_ok());
     if is_by_line {
-        for (i, line) in whole.lines().enumerate() {
+        for (i, line) in contents.lines().enumerate() {
             if !line.trim().is_empty() {
-                let request = serde_json::from_str(line).map_err(|e| wrong(i + 1, &e))?;
-                take(request, &mut all);
+                let request = serde_json::from_str(line).map_err(|e| parse_error(i + 1, &e))?;
+                add_series(request, &mut all);
             }
         }
     } else {
-        let request = serde_json::from_str(whole).map_err(|e| wrong(e.line(), &e))?;
-        take(request, &mut all);
+        let request = serde_json::from_str(contents).map_err(|e| parse_error(e.line(), &e))?;
+        add_series(request, &mut all);
     }
     Ok(all.into_values().map(Recorded::sorted).collect())
 }
 
-type All = BTreeMap<(String, SeriesKey), Recorded>;
+type SeriesMap = BTreeMap<(String, SeriesKey), Recorded>;
 
-fn take(request: Request, all: &mut All) {
+fn add_series(request: Request, all: &mut SeriesMap) {
     for resource in request.resource_metrics {
-        let about = attributes(&resource.resource.attributes);
+        let resource_attributes = attributes(&resource.resource.attributes);
         let host = ["host.name", "service.instance.id"]
             .iter()
-            .find_map(|k| about.get(*k).cloned())
+            .find_map(|k| resource_attributes.get(*k).cloned())
             .unwrap_or_else(|| "host".to_owned());
-        let service = about.get("service.name").and_then(|s| s.parse().ok());
+        let service = resource_attributes
+            .get("service.name")
+            .and_then(|s| s.parse().ok());
         let metrics = resource.scope_metrics.into_iter().flat_map(|s| s.metrics);
         for metric in metrics {
             let (points, is_counter) = match (metric.gauge, metric.sum) {
@@ -140,7 +142,7 @@ fn take(request: Request, all: &mut All) {
                 let mut labels = attributes(&point.attributes);
                 // These attributes distinguish resources on the same host.
                 for name in ["service.name", "service.instance.id"] {
-                    if let Some(value) = about.get(name) {
+                    if let Some(value) = resource_attributes.get(name) {
                         labels
                             .entry(name.to_owned())
                             .or_insert_with(|| value.clone());
@@ -202,12 +204,12 @@ mod tests {
         fs::write(&lines, format!("{line}\n\n{line}\n")).unwrap();
         for file in [one, lines] {
             let all = read(&file).unwrap();
-            let told: Vec<_> = all
+            let summary: Vec<_> = all
                 .iter()
                 .map(|r| (r.sample.series.to_string(), r.sample.kind, r.rows.len()))
                 .collect();
             assert_eq!(
-                told,
+                summary,
                 [
                     (
                         "http.server.requests{code=\"200\",service.name=\"shop\"}".into(),
@@ -227,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_request_is_named_with_its_line() {
+    fn an_invalid_request_is_reported_with_its_line() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("bad.jsonl");
         fs::write(&file, "{}\n{\"resourceMetrics\": 3}\n").unwrap();

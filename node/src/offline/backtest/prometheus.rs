@@ -22,15 +22,15 @@ pub(crate) struct Asked {
 }
 
 /// Number of points per series in one request.
-const AT_ONCE: i64 = 10_000;
+const POINTS_PER_REQUEST: i64 = 10_000;
 /// Timeout for one request.
-const PATIENCE: Duration = Duration::from_secs(120);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// Maximum size of one response, and maximum number of values in all responses.
-const MOST_BYTES: usize = 512 << 20;
-const MOST_VALUES: usize = 50_000_000;
+const MAX_RESPONSE_BYTES: usize = 512 << 20;
+const MAX_VALUES: usize = 50_000_000;
 
 #[derive(Debug, Deserialize)]
-struct Answer {
+struct Response {
     status: String,
     #[serde(default)]
     error: String,
@@ -52,28 +52,28 @@ struct Series {
     values: Vec<(f64, String)>,
 }
 
-pub(super) async fn read(asked: &Asked, bar: &ProgressBar) -> Result<Vec<Recorded>, BacktestError> {
+pub(super) async fn read(range: &Asked, bar: &ProgressBar) -> Result<Vec<Recorded>, BacktestError> {
     let failed = |why: String| BacktestError::Server {
-        url: asked.url.clone(),
+        url: range.url.clone(),
         why,
     };
     let client = reqwest::Client::builder()
-        .timeout(PATIENCE)
+        .timeout(REQUEST_TIMEOUT)
         .build()
         .map_err(|e| failed(e.to_string()))?;
-    let step_ms = (asked.step.as_millis() as i64).max(1000);
-    let (first, last) = (asked.from.as_millis(), asked.until.as_millis());
-    let pieces = (last.saturating_sub(first) / step_ms / AT_ONCE + 1).max(1);
-    bar.set_length(pieces.unsigned_abs() * asked.queries.len() as u64);
+    let step_ms = (range.step.as_millis() as i64).max(1000);
+    let (first, last) = (range.from.as_millis(), range.until.as_millis());
+    let chunks = (last.saturating_sub(first) / step_ms / POINTS_PER_REQUEST + 1).max(1);
+    bar.set_length(chunks.unsigned_abs() * range.queries.len() as u64);
     if first > last {
         return Err(failed("--from is later than --until; swap them".into()));
     }
     let mut all: BTreeMap<(String, SeriesKey), Recorded> = BTreeMap::new();
     let mut values = 0;
-    for query in &asked.queries {
+    for query in &range.queries {
         let mut from = first;
         while from <= last {
-            let until = last.min(from.saturating_add(step_ms * (AT_ONCE - 1)));
+            let until = last.min(from.saturating_add(step_ms * (POINTS_PER_REQUEST - 1)));
             let seconds = |ms: i64| format!("{}.{:03}", ms / 1000, ms % 1000);
             let form = [
                 ("query", query.clone()),
@@ -81,12 +81,14 @@ pub(super) async fn read(asked: &Asked, bar: &ProgressBar) -> Result<Vec<Recorde
                 ("end", seconds(until)),
                 ("step", seconds(step_ms)),
             ];
-            let answer = ask(&client, &asked.url, &form).await.map_err(failed)?;
-            for series in answer {
+            let matrix = query_range(&client, &range.url, &form)
+                .await
+                .map_err(failed)?;
+            for series in matrix {
                 values += series.values.len();
-                take(series, query, &mut all);
+                add_series(series, query, &mut all);
             }
-            if values > MOST_VALUES {
+            if values > MAX_VALUES {
                 return Err(failed(
                     "the result exceeds 50 million values; query fewer series, a shorter range \
                      or a larger --step"
@@ -100,23 +102,24 @@ pub(super) async fn read(asked: &Asked, bar: &ProgressBar) -> Result<Vec<Recorde
     Ok(all.into_values().map(Recorded::sorted).collect())
 }
 
-async fn ask(
+async fn query_range(
     client: &reqwest::Client,
     url: &str,
     form: &[(&str, String)],
 ) -> Result<Vec<Series>, String> {
     let path = format!("{}/api/v1/query_range", url.trim_end_matches('/'));
-    let mut whole = reqwest::Url::parse(&path).map_err(|e| format!("invalid URL {path}: {e}"))?;
-    whole.query_pairs_mut().extend_pairs(form);
+    let mut request_url =
+        reqwest::Url::parse(&path).map_err(|e| format!("invalid URL {path}: {e}"))?;
+    request_url.query_pairs_mut().extend_pairs(form);
     let mut response = client
-        .get(whole)
+        .get(request_url)
         .send()
         .await
         .map_err(|e| with_causes(&e))?;
     let mut body = Vec::new();
-    while let Some(piece) = response.chunk().await.map_err(|e| with_causes(&e))? {
-        body.extend_from_slice(&piece);
-        if body.len() > MOST_BYTES {
+    while let Some(chunk) = response.chunk().await.map_err(|e| with_causes(&e))? {
+        body.extend_from_slice(&chunk);
+        if body.len() > MAX_RESPONSE_BYTES {
             return Err("a response exceeds 512 MiB; select fewer series with --query".into());
         }
     }
@@ -124,16 +127,16 @@ async fn ask(
 }
 
 fn parse(body: &[u8]) -> Result<Vec<Series>, String> {
-    let answer: Answer = serde_json::from_slice(body).map_err(|e| {
+    let response: Response = serde_json::from_slice(body).map_err(|e| {
         let start = String::from_utf8_lossy(&body[..body.len().min(80)]).into_owned();
         format!("not a Prometheus range API response: {e}; it starts with `{start}`")
     })?;
-    match answer.data {
-        Some(data) if answer.status == "success" && data.kind == "matrix" => Ok(data.result),
-        Some(data) if answer.status == "success" => {
+    match response.data {
+        Some(data) if response.status == "success" && data.kind == "matrix" => Ok(data.result),
+        Some(data) if response.status == "success" => {
             Err(format!("expected a matrix result, got a {}", data.kind))
         }
-        _ => Err(format!("the server returned an error: {}", answer.error)),
+        _ => Err(format!("the server returned an error: {}", response.error)),
     }
 }
 
@@ -142,12 +145,12 @@ fn parse(body: &[u8]) -> Result<Vec<Series>, String> {
 pub(super) fn fuzzed(body: &[u8]) -> Vec<Recorded> {
     let mut all = BTreeMap::new();
     for series in parse(body).into_iter().flatten() {
-        take(series, "up", &mut all);
+        add_series(series, "up", &mut all);
     }
     all.into_values().map(Recorded::sorted).collect()
 }
 
-fn take(series: Series, query: &str, all: &mut BTreeMap<(String, SeriesKey), Recorded>) {
+fn add_series(series: Series, query: &str, all: &mut BTreeMap<(String, SeriesKey), Recorded>) {
     let mut labels = series.metric;
     let metric = labels
         .remove("__name__")
@@ -181,7 +184,7 @@ fn take(series: Series, query: &str, all: &mut BTreeMap<(String, SeriesKey), Rec
         });
     let rows = series.values.into_iter().filter_map(|(t, x)| {
         let value: f64 = x.parse().ok()?;
-        let at = crate::offline::recorded::of_seconds(t)?;
+        let at = crate::offline::recorded::from_epoch_seconds(t)?;
         value.is_finite().then_some((at, value))
     });
     recorded.rows.extend(rows);
@@ -192,22 +195,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_becomes_series_of_hosts() {
+    fn a_response_is_split_into_series_by_host() {
         let body = r#"{"status":"success","data":{"resultType":"matrix","result":[
             {"metric":{"__name__":"node_load1","instance":"db-01:9100","job":"node"},
              "values":[[1770000000,"0.5"],[1770000030.5,"NaN"],[1770000060,"0.7"]]},
             {"metric":{},"values":[[1770000000,"3"]]}]}}"#;
-        let answer: Answer = serde_json::from_str(body).unwrap();
+        let response: Response = serde_json::from_str(body).unwrap();
         let mut all = BTreeMap::new();
-        for series in answer.data.unwrap().result {
-            take(series, "sum(rate(x[5m]))", &mut all);
+        for series in response.data.unwrap().result {
+            add_series(series, "sum(rate(x[5m]))", &mut all);
         }
-        let told: Vec<_> = all
+        let summary: Vec<_> = all
             .values()
             .map(|r| (r.host.as_str(), r.sample.series.to_string(), r.rows.len()))
             .collect();
         assert_eq!(
-            told,
+            summary,
             [
                 (
                     "db-01",

@@ -52,7 +52,7 @@ impl Outcome {
 
 /// An incident that would have been opened.
 #[derive(Debug, Clone, Serialize)]
-pub(crate) struct Told {
+pub(crate) struct IncidentSummary {
     pub(crate) opened_at: Timestamp,
     /// `None` if it was still open when the history ended.
     pub(crate) resolved_at: Option<Timestamp>,
@@ -101,14 +101,14 @@ pub(crate) struct Counts {
 pub(crate) struct Report {
     pub(crate) hosts: Vec<Host>,
     pub(crate) counts: Counts,
-    pub(crate) incidents: Vec<Told>,
+    pub(crate) incidents: Vec<IncidentSummary>,
     pub(crate) alerts: Vec<Alert>,
 }
 
 const WEEK_MS: f64 = 7.0 * 86_400_000.0;
 
 impl Report {
-    pub(super) fn seen(&mut self, host: Host) {
+    pub(super) fn add_host(&mut self, host: Host) {
         self.hosts.push(host);
     }
 
@@ -116,8 +116,8 @@ impl Report {
         self.alerts.push(alert);
     }
 
-    pub(super) fn incident(&mut self, told: Told) {
-        self.incidents.push(told);
+    pub(super) fn incident(&mut self, incident: IncidentSummary) {
+        self.incidents.push(incident);
     }
 
     pub(super) fn finish(&mut self) {
@@ -132,16 +132,16 @@ impl Report {
         }
         let mut minutes = 0.0;
         let mut interruptions = 0;
-        for told in self.incidents.iter().filter(|i| !i.learning) {
-            let of = c.incidents.entry(told.outcome.as_str().into());
-            *of.or_default() += 1;
-            minutes += told.outcome.minutes();
-            interruptions += usize::from(told.outcome != Outcome::Acted);
+        for incident in self.incidents.iter().filter(|i| !i.learning) {
+            let count = c.incidents.entry(incident.outcome.as_str().into());
+            *count.or_default() += 1;
+            minutes += incident.outcome.minutes();
+            interruptions += usize::from(incident.outcome != Outcome::Acted);
         }
-        let each = |n: f64, weeks: f64| if weeks > 0.0 { n / weeks } else { 0.0 };
+        let per_week = |n: f64, weeks: f64| if weeks > 0.0 { n / weeks } else { 0.0 };
         let alerts: usize = c.alerts.values().sum();
-        c.alerts_per_series_week = each(alerts as f64, c.series_weeks);
-        c.interruptions_per_host_week = each(interruptions as f64, host_weeks);
-        c.minutes_per_host_week = each(minutes, host_weeks);
+        c.alerts_per_series_week = per_week(alerts as f64, c.series_weeks);
+        c.interruptions_per_host_week = per_week(interruptions as f64, host_weeks);
+        c.minutes_per_host_week = per_week(minutes, host_weeks);
     }
 }

@@ -3,7 +3,7 @@
 use crate::config::embeddings::{EmbeddingsConfig, EmbeddingsError};
 use crate::config::{Config, ConfigError};
 use crate::library::Library;
-use crate::offline::recorded::{RecordedError, at};
+use crate::offline::recorded::{RecordedError, io_error};
 use hale_decision::actor::{BATCH, Endpoint};
 use hale_decision::external::{Cosines, Unusable, Vectors};
 use hale_decision::query::Query;
@@ -35,7 +35,7 @@ pub(crate) struct DecisionReplayArgs {
 }
 
 /// Number of incidents that pass the first stage before any of them enters the second.
-const AT_ONCE: usize = 256;
+const BATCH_INCIDENTS: usize = 256;
 
 /// An error in replaying incidents.
 #[derive(Debug, thiserror::Error)]
@@ -57,15 +57,15 @@ pub(crate) enum DecisionsError {
 
 /// The number of replayed incidents and their latencies.
 #[derive(Debug, Default)]
-struct Decided {
+struct Timings {
     incidents: usize,
     /// In microseconds: the first stage of every incident, and both stages where the second ran.
-    glances: Vec<u64>,
+    first_stage: Vec<u64>,
     both: Vec<u64>,
 }
 
 /// An embeddings endpoint with the playbooks' vectors.
-struct Other {
+struct ExternalModel {
     endpoint: Endpoint,
     vectors: Vectors,
 }
@@ -75,7 +75,7 @@ pub(crate) async fn command(
     args: &DecisionReplayArgs,
     json: bool,
 ) -> Result<ExitCode, DecisionsError> {
-    let read = |path: &Path| fs::read_to_string(path).map_err(at(path));
+    let read = |path: &Path| fs::read_to_string(path).map_err(io_error(path));
     let config = args.config.as_deref().map(Config::read).transpose()?;
     let config = config.unwrap_or_default();
     let entries = match &args.playbooks {
@@ -84,19 +84,19 @@ pub(crate) async fn command(
     };
     let incidents = replay::incidents(&read(&args.incidents)?)?;
     let (replay, bar) = (Replay::new(entries)?, super::bar(json));
-    let other = match &config.decision.embeddings {
-        Some(embeddings) => Some(Other::of(embeddings, replay.ranker(), &bar).await?),
+    let external = match &config.decision.embeddings {
+        Some(embeddings) => Some(ExternalModel::connect(embeddings, replay.ranker(), &bar).await?),
         None => None,
     };
-    let (lines, decided) = decide(&replay, other.as_ref(), &incidents, &bar).await?;
+    let (lines, timings) = decide(&replay, external.as_ref(), &incidents, &bar).await?;
     bar.finish_and_clear();
-    fs::write(&args.output, lines).map_err(at(&args.output))?;
-    tell(decided, &args.output, json);
+    fs::write(&args.output, lines).map_err(io_error(&args.output))?;
+    print_summary(timings, &args.output, json);
     Ok(ExitCode::SUCCESS)
 }
 
-impl Other {
-    async fn of(
+impl ExternalModel {
+    async fn connect(
         config: &EmbeddingsConfig,
         ranker: &Ranker,
         bar: &ProgressBar,
@@ -105,54 +105,54 @@ impl Other {
         let missing = vectors.missing(ranker);
         bar.inc_length(missing.len() as u64);
         for texts in missing.chunks(BATCH) {
-            let answer = (endpoint.embed)(texts.to_vec()).await;
-            vectors.insert(texts.to_vec(), answer.map_err(DecisionsError::Endpoint)?)?;
+            let response = (endpoint.embed)(texts.to_vec()).await;
+            vectors.insert(texts.to_vec(), response.map_err(DecisionsError::Endpoint)?)?;
             bar.inc(texts.len() as u64);
         }
         Ok(Self { endpoint, vectors })
     }
 
     async fn cosines(&self, ranker: &Ranker, query: &Query) -> Result<Cosines, DecisionsError> {
-        let answer = (self.endpoint.embed)(vec![ranker.text_to_embed(query)]).await;
-        let answer = answer.map_err(DecisionsError::Endpoint)?;
-        Ok(self.vectors.cosines(ranker, answer)?)
+        let response = (self.endpoint.embed)(vec![ranker.text_to_embed(query)]).await;
+        let response = response.map_err(DecisionsError::Endpoint)?;
+        Ok(self.vectors.cosines(ranker, response)?)
     }
 }
 
 /// Ranks each incident and returns one output line per incident.
 async fn decide(
     replay: &Replay,
-    other: Option<&Other>,
+    external: Option<&ExternalModel>,
     incidents: &[IncidentLine],
     bar: &ProgressBar,
-) -> Result<(String, Decided), DecisionsError> {
+) -> Result<(String, Timings), DecisionsError> {
     bar.inc_length(incidents.len() as u64);
     let mut out = String::new();
-    let mut decided = Decided {
+    let mut timings = Timings {
         incidents: incidents.len(),
-        ..Decided::default()
+        ..Timings::default()
     };
-    for some in incidents.chunks(AT_ONCE) {
+    for batch in incidents.chunks(BATCH_INCIDENTS) {
         // Run the first stage for the whole batch first: the embedding model evicts the CPU caches
         // and would slow it down.
         let timed = |incident| {
-            let began = Instant::now();
-            (replay.glance(incident), micros(began))
+            let started = Instant::now();
+            (replay.glance(incident), micros(started))
         };
-        let glances: Vec<_> = some.iter().map(timed).collect();
-        for (incident, (glance, first)) in some.iter().zip(glances) {
-            let began = Instant::now();
-            let ranked = match other.filter(|_| glance.is_none()) {
-                Some(other) => {
-                    let cosines = other.cosines(replay.ranker(), &incident.into()).await?;
+        let first_stage: Vec<_> = batch.iter().map(timed).collect();
+        for (incident, (glance, first)) in batch.iter().zip(first_stage) {
+            let started = Instant::now();
+            let ranked = match external.filter(|_| glance.is_none()) {
+                Some(external) => {
+                    let cosines = external.cosines(replay.ranker(), &incident.into()).await?;
                     replay.decide_by(incident, &cosines)
                 }
                 None => replay.decide_after(incident, glance),
             };
-            let both = first + micros(began);
-            decided.glances.push(first);
+            let both = first + micros(started);
+            timings.first_stage.push(first);
             if ranked.stage == Stage::Embedding {
-                decided.both.push(both);
+                timings.both.push(both);
             }
             let mut line = serde_json::to_value(&ranked).unwrap_or_default();
             line["glance_us"] = first.into();
@@ -161,7 +161,7 @@ async fn decide(
             bar.inc(1);
         }
     }
-    Ok((out, decided))
+    Ok((out, timings))
 }
 
 fn micros(since: Instant) -> u64 {
@@ -174,12 +174,12 @@ fn median(mut times: Vec<u64>) -> Option<u64> {
     times.get(times.len() / 2).copied()
 }
 
-fn tell(decided: Decided, output: &Path, json: bool) {
-    let at_a_glance = decided.incidents - decided.both.len();
-    let [glance, both] = [decided.glances, decided.both].map(median);
+fn print_summary(timings: Timings, output: &Path, json: bool) {
+    let first_stage_only = timings.incidents - timings.both.len();
+    let [glance, both] = [timings.first_stage, timings.both].map(median);
     let line = if json {
         serde_json::json!({
-            "incidents": decided.incidents, "output": output, "at_a_glance": at_a_glance,
+            "incidents": timings.incidents, "output": output, "at_a_glance": first_stage_only,
             "median_glance_us": glance, "median_both_us": both,
         })
         .to_string()
@@ -190,9 +190,9 @@ fn tell(decided: Decided, output: &Path, json: bool) {
             None => "-".into(),
         };
         format!(
-            "{} incidents replayed into {}\n{at_a_glance} were decided by the first stage; \
+            "{} incidents replayed into {}\n{first_stage_only} were decided by the first stage; \
              median latency {} for the first stage, {} with the embedding model",
-            decided.incidents,
+            timings.incidents,
             output.display(),
             took(glance),
             took(both)

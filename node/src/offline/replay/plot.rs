@@ -14,7 +14,7 @@ const COLUMNS: usize = 1100;
 
 /// One point of the plot.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Drawn {
+pub(super) struct Point {
     pub(super) at: Timestamp,
     pub(super) value: f64,
     pub(super) normal: Option<Normal>,
@@ -29,7 +29,7 @@ struct Column {
 }
 
 /// Renders the plot.
-pub(super) fn svg(name: &str, rows: &[Drawn]) -> String {
+pub(super) fn svg(name: &str, rows: &[Point]) -> String {
     let finite = || rows.iter().filter(|r| r.value.is_finite());
     let Some((first, last)) = finite()
         .map(|r| r.at)
@@ -46,10 +46,10 @@ pub(super) fn svg(name: &str, rows: &[Drawn]) -> String {
     let part = |at: Timestamp| (at.as_millis() - first.as_millis()) as f64 / length;
     let columns = columns(finite(), part);
     let known = || columns.iter().flatten();
-    let least = known().fold(f64::MAX, |a, c| a.min(c.value.0));
-    let most = known().fold(f64::MIN, |a, c| a.max(c.value.1));
-    let room = 0.05 * (most - least).max(1e-9 * most.abs().max(1.0));
-    let (bottom, top) = (least - room, most + room);
+    let min = known().fold(f64::MAX, |a, c| a.min(c.value.0));
+    let max = known().fold(f64::MIN, |a, c| a.max(c.value.1));
+    let margin = 0.05 * (max - min).max(1e-9 * max.abs().max(1.0));
+    let (bottom, top) = (min - margin, max + margin);
     let x = |part: f64| LEFT + part * (WIDTH - LEFT - 10.0);
     let y = |v: f64| {
         let v = v.clamp(bottom, top);
@@ -146,7 +146,7 @@ pub(super) fn svg(name: &str, rows: &[Drawn]) -> String {
 }
 
 fn columns<'a>(
-    rows: impl Iterator<Item = &'a Drawn>,
+    rows: impl Iterator<Item = &'a Point>,
     part: impl Fn(Timestamp) -> f64,
 ) -> Vec<Option<Column>> {
     let mut columns: Vec<Option<Column>> = vec![None; COLUMNS];
@@ -176,8 +176,8 @@ fn escaped(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn row(s: i64, value: f64, alert: Option<Severity>) -> Drawn {
-        Drawn {
+    fn row(s: i64, value: f64, alert: Option<Severity>) -> Point {
+        Point {
             at: Timestamp::from_secs(s),
             value,
             normal: Some(Normal {
@@ -190,8 +190,8 @@ mod tests {
     }
 
     #[test]
-    fn each_alert_is_a_mark_and_a_name_is_only_text() {
-        let mut rows: Vec<Drawn> = (0..5000).map(|s| row(s, (s % 3) as f64, None)).collect();
+    fn each_alert_is_marked_and_the_name_is_escaped() {
+        let mut rows: Vec<Point> = (0..5000).map(|s| row(s, (s % 3) as f64, None)).collect();
         rows[4000] = row(4000, 9.0, Some(Severity::Critical));
         rows[10].value = f64::NAN;
         let svg = svg("<a> & b.csv", &rows);
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_and_one_row_can_be_drawn() {
+    fn empty_and_single_row_series_are_plotted() {
         for rows in [
             vec![],
             vec![row(1, f64::NAN, None)],

@@ -28,7 +28,7 @@ impl Levels<'_> {
         playbook: &PlaybookName,
         service: Option<&ServiceName>,
     ) -> History {
-        match self.is_of_another_text(playbook) {
+        match self.is_other_revision(playbook) {
             true => History::default(),
             false => self
                 .ledger
@@ -37,10 +37,10 @@ impl Levels<'_> {
     }
 
     /// Returns whether the ledger tracks a different revision of the playbook than this node has.
-    pub(crate) fn is_of_another_text(&self, playbook: &PlaybookName) -> bool {
-        let here = self.library.get(playbook).map(|k| k.playbook.digest);
-        let counted = self.ledger.edition(playbook);
-        counted.is_some() && here.is_some() && counted != here
+    pub(crate) fn is_other_revision(&self, playbook: &PlaybookName) -> bool {
+        let local = self.library.get(playbook).map(|k| k.playbook.digest);
+        let tracked = self.ledger.edition(playbook);
+        tracked.is_some() && local.is_some() && tracked != local
     }
 
     /// Returns the level, and the policy with its thresholds and the reason for the level.
@@ -82,7 +82,7 @@ impl Levels<'_> {
     pub(crate) fn permit(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> Permit {
         let (decision, place) = (&self.config.decision, self.place(playbook, service));
         let is_ruled = autonomy::ruled(&decision.rules, &place).level == Some(Level::Auto);
-        let names_it = |rule: &Rule| {
+        let names_playbook = |rule: &Rule| {
             rule.fits(&place)
                 && rule.playbook.as_deref() == Some(playbook.as_str())
                 && rule.level == Some(Level::Auto)
@@ -91,7 +91,7 @@ impl Levels<'_> {
             mode: decision.mode(),
             // A `change` playbook reaches the guards unattended only with the level to run.
             may_change: decision.mode() == NodeMode::Auto || is_ruled || self.is_change(playbook),
-            may_reverse: is_ruled && decision.rules.iter().any(names_it),
+            may_reverse: is_ruled && decision.rules.iter().any(names_playbook),
         }
     }
 
@@ -118,7 +118,7 @@ impl Levels<'_> {
         playbook: &PlaybookName,
         service: Option<&ServiceName>,
     ) -> (Level, String) {
-        let (level, why) = self.in_force(playbook, service);
+        let (level, why) = self.effective(playbook, service);
         if level < Level::Auto
             || self.config.decision.mode() == NodeMode::Auto
             || !self.is_change(playbook)
@@ -136,8 +136,8 @@ impl Levels<'_> {
     /// Returns the promotions and demotions that a playbook's history justifies but that are not
     /// signed yet.
     pub(crate) fn unsigned(&self, playbook: &PlaybookName, at: Timestamp) -> Vec<LevelChange> {
-        let here = self.library.get(playbook).map(|k| k.playbook.digest);
-        let Some(digest) = here.filter(|_| here == self.ledger.edition(playbook)) else {
+        let local = self.library.get(playbook).map(|k| k.playbook.digest);
+        let Some(digest) = local.filter(|_| local == self.ledger.edition(playbook)) else {
             return vec![];
         };
         let change = |service: Option<&ServiceName>| {
@@ -162,7 +162,7 @@ impl Levels<'_> {
         services.into_iter().filter_map(change).collect()
     }
 
-    fn in_force(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> (Level, String) {
+    fn effective(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> (Level, String) {
         let (earned, why) = self.earned(playbook, self.history(playbook, service));
         let signed = self.signed(playbook, service);
         if signed < earned && self.ledger.rules() >= RULES_WITH_LEVELS {

@@ -4,11 +4,11 @@
 //! A node reports only after a local event, never because the ledger differs from its own view.
 //! Otherwise two nodes with different playbooks or policies would keep overwriting each other.
 
-use super::shadow::Seen;
+use super::shadow::Evidence;
 use crate::pipeline::autonomy::levels::Levels;
-use crate::pipeline::ledger_events::TELL_AGAIN;
-use crate::pipeline::reload::Replaced;
-use crate::pipeline::{ASK, Line};
+use crate::pipeline::ledger_events::REPORT_RETRY_DELAY;
+use crate::pipeline::reload::ChangedAt;
+use crate::pipeline::{CALL_TIMEOUT, Context};
 use crate::support::now;
 use hale_consensus::Ledger;
 use hale_consensus::ledger::{RULES_WITH_EDITIONS, RULES_WITH_LEVELS, RULES_WITH_SAFETY};
@@ -23,28 +23,31 @@ use tokio::sync::Notify;
 
 /// Updates that have not been reported yet, by playbook. At start-up this is every playbook.
 #[derive(Debug, Default)]
-pub(in crate::pipeline) struct Untold {
-    texts: Mutex<BTreeMap<PlaybookName, Digest>>,
+pub(in crate::pipeline) struct PendingUpdates {
+    digests: Mutex<BTreeMap<PlaybookName, Digest>>,
     evidence: Mutex<BTreeSet<PlaybookName>>,
-    more: Notify,
+    changed: Notify,
 }
 
-impl Untold {
+impl PendingUpdates {
     /// Queues digests that the ledger may not have.
-    pub(in crate::pipeline) fn texts(&self, texts: BTreeMap<PlaybookName, Digest>) {
-        lock(&self.texts).extend(texts);
+    pub(in crate::pipeline) fn add_digests(&self, digests: BTreeMap<PlaybookName, Digest>) {
+        lock(&self.digests).extend(digests);
         self.wake();
     }
 
     /// Queues playbooks whose level may have changed.
-    pub(in crate::pipeline) fn evidence(&self, playbooks: impl IntoIterator<Item = PlaybookName>) {
+    pub(in crate::pipeline) fn add_evidence(
+        &self,
+        playbooks: impl IntoIterator<Item = PlaybookName>,
+    ) {
         lock(&self.evidence).extend(playbooks);
         self.wake();
     }
 
     /// Wakes the reporting task, for example after an upgrade lets the ledger accept new commands.
     pub(in crate::pipeline) fn wake(&self) {
-        self.more.notify_one();
+        self.changed.notify_one();
     }
 }
 
@@ -52,11 +55,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Line {
+impl Context {
     /// Calls `view` with the levels according to the local copy of the ledger.
     pub(in crate::pipeline) fn levels<T>(&self, view: impl FnOnce(Levels<'_>) -> T) -> T {
-        let (config, library) = (&self.parts.config, &*self.parts.library.now());
-        self.parts.consensus.read_stale(|ledger| {
+        let (config, library) = (&self.deps.config, &*self.deps.library.snapshot());
+        self.deps.consensus.read_stale(|ledger| {
             view(Levels {
                 config,
                 library,
@@ -66,16 +69,16 @@ impl Line {
     }
 
     /// Lowers a decision's route if the playbook has changed or been demoted since it was made.
-    pub(in crate::pipeline) fn hold_to_level(
+    pub(in crate::pipeline) fn limit_to_level(
         &self,
         incident: &Incident,
         decision: &mut Decision,
-        replaced: &Replaced,
+        changed_at: &ChangedAt,
     ) {
         if let Some(chosen) = decision.chosen() {
             let (_, mut policy) =
                 self.levels(|l| l.of(&chosen.playbook, incident.service.as_ref()));
-            let is_newer = replaced
+            let is_newer = changed_at
                 .get(&chosen.playbook)
                 .is_some_and(|at| *at > incident.opened_at);
             if is_newer && policy.max_route > Route::Ask {
@@ -87,36 +90,36 @@ impl Line {
     }
 
     /// Reports pending updates for as long as the node runs.
-    pub(in crate::pipeline) async fn keep_levels(self: Arc<Self>) {
+    pub(in crate::pipeline) async fn report_pending_forever(self: Arc<Self>) {
         loop {
-            self.untold.more.notified().await;
-            while let Err(e) = self.tell_untold().await {
+            self.pending.changed.notified().await;
+            while let Err(e) = self.report_pending().await {
                 tracing::debug!("failed to report autonomy updates; retrying: {e}");
-                tokio::time::sleep(TELL_AGAIN).await;
+                tokio::time::sleep(REPORT_RETRY_DELAY).await;
             }
         }
     }
 
-    async fn tell_untold(&self) -> Result<(), LedgerError> {
-        let rules = self.parts.consensus.read(Ledger::rules).await?;
+    async fn report_pending(&self) -> Result<(), LedgerError> {
+        let rules = self.deps.consensus.read(Ledger::rules).await?;
         if rules >= RULES_WITH_EDITIONS {
-            self.tell_texts().await?;
+            self.report_digests().await?;
         }
         if rules >= RULES_WITH_LEVELS {
-            self.tell_environment().await?;
-            let playbooks = std::mem::take(&mut *lock(&self.untold.evidence));
+            self.report_environment().await?;
+            let playbooks = std::mem::take(&mut *lock(&self.pending.evidence));
             let signed = self.sign_levels(&playbooks).await;
-            signed.inspect_err(|_| self.untold.evidence(playbooks))?;
+            signed.inspect_err(|_| self.pending.add_evidence(playbooks))?;
         }
         Ok(())
     }
 
-    async fn tell_environment(&self) -> Result<(), LedgerError> {
-        let node = self.parts.key.node_id();
-        let environment = self.parts.config.node.environment.clone();
+    async fn report_environment(&self) -> Result<(), LedgerError> {
+        let node = self.deps.key.node_id();
+        let environment = self.deps.config.node.environment.clone();
         let is_known = |l: &Ledger| l.environment(&node) == Some(&environment);
-        if !self.parts.consensus.read_stale(is_known) {
-            self.tell(
+        if !self.deps.consensus.read_stale(is_known) {
+            self.submit(
                 "this node's environment",
                 Command::Environment { node, environment },
             )
@@ -126,19 +129,19 @@ impl Line {
     }
 
     /// Reports playbook digests, because an earned level belongs to one revision.
-    async fn tell_texts(&self) -> Result<(), LedgerError> {
-        let texts = lock(&self.untold.texts).clone();
-        let unknown: Vec<_> = self.parts.consensus.read_stale(|l| {
+    async fn report_digests(&self) -> Result<(), LedgerError> {
+        let digests = lock(&self.pending.digests).clone();
+        let unknown: Vec<_> = self.deps.consensus.read_stale(|l| {
             let is_unknown = |(name, digest): &_| l.edition(name) != Some(*digest);
-            texts.clone().into_iter().filter(is_unknown).collect()
+            digests.clone().into_iter().filter(is_unknown).collect()
         });
-        for some in unknown.chunks(MAX_EDITIONS) {
-            let (node, editions) = (self.parts.key.node_id(), some.to_vec());
-            self.tell("the playbook digests", Command::Editions { node, editions })
+        for batch in unknown.chunks(MAX_EDITIONS) {
+            let (node, editions) = (self.deps.key.node_id(), batch.to_vec());
+            self.submit("the playbook digests", Command::Editions { node, editions })
                 .await?;
         }
-        lock(&self.untold.texts).retain(|name, digest| texts.get(name) != Some(digest));
-        lock(&self.untold.evidence).extend(texts.into_keys());
+        lock(&self.pending.digests).retain(|name, digest| digests.get(name) != Some(digest));
+        lock(&self.pending.evidence).extend(digests.into_keys());
         Ok(())
     }
 
@@ -146,13 +149,13 @@ impl Line {
     /// node signs it instead.
     async fn sign_levels(&self, playbooks: &BTreeSet<PlaybookName>) -> Result<(), LedgerError> {
         // Outside the Raft group, the local copy may lack this node's own latest writes.
-        self.parts.consensus.read(|_| ()).await?;
+        self.deps.consensus.read(|_| ()).await?;
         let unsigned = |playbook| self.levels(|levels| levels.unsigned(playbook, now()));
         let changes: Vec<_> = playbooks.iter().flat_map(unsigned).collect();
         for change in changes {
             if let Some(entry) = self.signed(EntryKind::Level, &change)
                 && self
-                    .tell("a level change", Command::SetLevel { entry })
+                    .submit("a level change", Command::SetLevel { entry })
                     .await?
             {
                 let (from, to) = (change.from.as_str(), change.to.as_str());
@@ -170,17 +173,17 @@ impl Line {
         let body = canonical::to_bytes(body);
         let body =
             body.inspect_err(|e| tracing::error!("failed to sign a {} entry: {e}", kind.as_str()));
-        Some(Signed::new(kind, body.ok()?, &self.parts.key))
+        Some(Signed::new(kind, body.ok()?, &self.deps.key))
     }
 
     /// Proposes a command and returns whether it added an audit entry. A rejection is logged and
     /// not retried.
-    pub(in crate::pipeline) async fn tell(
+    pub(in crate::pipeline) async fn submit(
         &self,
         what: &str,
         command: Command,
     ) -> Result<bool, LedgerError> {
-        let answer = self.parts.consensus.propose(command).await?;
+        let answer = self.deps.consensus.propose(command).await?;
         if let Answer::Refused(refusal) = &answer {
             tracing::warn!(%refusal, "the ledger rejected {what}");
         }
@@ -188,20 +191,20 @@ impl Line {
     }
 
     /// Reports incident outcomes to the ledger. A report that fails is not retried or counted.
-    pub(in crate::pipeline) fn tell_seen(self: &Arc<Self>, mut seen: Vec<Seen>) {
+    pub(in crate::pipeline) fn report_evidence(self: &Arc<Self>, mut evidence: Vec<Evidence>) {
         self.levels(|levels| {
             let is_counted = |what| match what {
                 // Earlier rules count a success when its lease is closed.
                 Sighting::Resolved => levels.ledger.rules() >= RULES_WITH_SAFETY,
                 _ => levels.ledger.rules() >= RULES_WITH_EDITIONS,
             };
-            seen.retain(|s| is_counted(s.what) && !levels.is_of_another_text(&s.playbook));
+            evidence.retain(|s| is_counted(s.what) && !levels.is_other_revision(&s.playbook));
         });
-        for Seen {
+        for Evidence {
             playbook,
             service,
             what,
-        } in seen
+        } in evidence
         {
             match what {
                 Sighting::Agreed => {
@@ -213,48 +216,56 @@ impl Line {
                 Sighting::WentAway | Sighting::Resolved => {}
             }
             let command = Command::Seen {
-                node: self.parts.key.node_id(),
+                node: self.deps.key.node_id(),
                 playbook: playbook.clone(),
                 service,
                 what,
             };
-            let line = Arc::clone(self);
+            let context = Arc::clone(self);
             tokio::spawn(async move {
-                if let Err(e) = line.parts.consensus.propose(command).await {
+                if let Err(e) = context.deps.consensus.propose(command).await {
                     tracing::debug!("failed to report an incident's outcome: {e}");
                 }
-                line.untold.evidence([playbook]);
+                context.pending.add_evidence([playbook]);
             });
         }
     }
 
     /// Returns what a report adds to the playbooks' histories.
-    pub(in crate::pipeline) async fn seen_in(&self, report: &ExecutionReport) -> Vec<Seen> {
-        let (mut seen, id) = (self.unrun.finished(report), &report.incident.id);
+    pub(in crate::pipeline) async fn evidence_from(
+        &self,
+        report: &ExecutionReport,
+    ) -> Vec<Evidence> {
+        let (mut evidence, id) = (self.shadow.finished(report), &report.incident.id);
         if self.resolving.finished(report) {
-            let ask = |reply| hale_decision::actor::Message::Incident(id.clone(), reply);
-            let incident = self.slots.decision.ask(ASK, ask).await.flatten();
+            let message = |reply| hale_decision::actor::Message::Incident(id.clone(), reply);
+            let incident = self
+                .slots
+                .decision
+                .call(CALL_TIMEOUT, message)
+                .await
+                .flatten();
             // It may have resolved during the verification.
             let resolved_at = incident.and_then(|i| i.resolved_at);
-            seen.extend(resolved_at.and_then(|at| self.resolving.resolved(id, at)));
+            evidence.extend(resolved_at.and_then(|at| self.resolving.resolved(id, at)));
         }
-        seen
+        evidence
     }
 
     /// Tracks a decision whose playbook may not run unattended.
-    pub(in crate::pipeline) fn note_unrun(&self, incident: &Incident, decision: &Decision) {
+    pub(in crate::pipeline) fn track_shadow(&self, incident: &Incident, decision: &Decision) {
         let chosen = decision
             .chosen()
             .filter(|_| decision.route != Route::Execute);
         let Some(playbook) = chosen.map(|m| m.playbook.clone()) else {
-            return self.unrun.forget(&incident.id);
+            return self.shadow.forget(&incident.id);
         };
         let (level, policy) = self.levels(|l| l.of(&playbook, incident.service.as_ref()));
         // The top candidate of a poor match is no evidence about that playbook.
         if decision.confidence.total < policy.ask {
-            return self.unrun.forget(&incident.id);
+            return self.shadow.forget(&incident.id);
         }
-        self.unrun
+        self.shadow
             .chosen(incident, playbook, level == Level::Shadow);
     }
 }

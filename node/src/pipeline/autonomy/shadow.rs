@@ -12,13 +12,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Maximum number of tracked incidents. The oldest is evicted first.
-const MOST: usize = 256;
+const MAX_TRACKED: usize = 256;
 /// A manual run later than this after an incident opened is not attributed to it.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(24 * 3600);
+const MANUAL_RUN_WINDOW: Duration = Duration::from_secs(24 * 3600);
 
 /// An incident outcome that counts towards a playbook's history.
 #[derive(Debug, Clone, PartialEq)]
-pub(in crate::pipeline) struct Seen {
+pub(in crate::pipeline) struct Evidence {
     pub(in crate::pipeline) playbook: PlaybookName,
     pub(in crate::pipeline) service: Option<ServiceName>,
     pub(in crate::pipeline) what: Sighting,
@@ -31,12 +31,12 @@ struct Chosen {
     is_shadow: bool,
     opened_at: Timestamp,
     /// A run has started, so the incident did not resolve without intervention.
-    has_begun: bool,
+    run_started: bool,
 }
 
 impl Chosen {
-    fn seen(self, what: Sighting) -> Seen {
-        Seen {
+    fn evidence(self, what: Sighting) -> Evidence {
+        Evidence {
             playbook: self.playbook,
             service: self.service,
             what,
@@ -46,9 +46,9 @@ impl Chosen {
 
 /// The chosen playbook of each tracked incident.
 #[derive(Debug, Default)]
-pub(in crate::pipeline) struct Unrun(Mutex<BTreeMap<IncidentId, Chosen>>);
+pub(in crate::pipeline) struct ShadowTracker(Mutex<BTreeMap<IncidentId, Chosen>>);
 
-impl Unrun {
+impl ShadowTracker {
     fn all(&self) -> MutexGuard<'_, BTreeMap<IncidentId, Chosen>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -62,19 +62,19 @@ impl Unrun {
     ) {
         let mut all = self.all();
         let oldest = all.iter().min_by_key(|(_, c)| c.opened_at);
-        if all.len() >= MOST
+        if all.len() >= MAX_TRACKED
             && !all.contains_key(&incident.id)
             && let Some(oldest) = oldest.map(|(id, _)| id.clone())
         {
             all.remove(&oldest);
         }
-        let has_begun = all.get(&incident.id).is_some_and(|c| c.has_begun);
+        let run_started = all.get(&incident.id).is_some_and(|c| c.run_started);
         let chosen = Chosen {
             playbook,
             service: incident.service.clone(),
             is_shadow,
             opened_at: incident.opened_at,
-            has_begun,
+            run_started,
         };
         all.insert(incident.id.clone(), chosen);
     }
@@ -85,27 +85,32 @@ impl Unrun {
     }
 
     /// Records that a run has started for the incident or its service.
-    pub(in crate::pipeline) fn begun(&self, incident: &IncidentId, service: Option<&ServiceName>) {
+    pub(in crate::pipeline) fn run_started(
+        &self,
+        incident: &IncidentId,
+        service: Option<&ServiceName>,
+    ) {
         for (id, chosen) in &mut *self.all() {
-            chosen.has_begun |= id == incident || chosen.service.as_ref() == service;
+            chosen.run_started |= id == incident || chosen.service.as_ref() == service;
         }
     }
 
     /// Returns the evidence from an incident that has resolved.
-    pub(in crate::pipeline) fn resolved(&self, incident: &IncidentId) -> Vec<Seen> {
+    pub(in crate::pipeline) fn resolved(&self, incident: &IncidentId) -> Vec<Evidence> {
         let mut all = self.all();
         match all.get(incident) {
-            Some(c) if !c.has_begun => {}
+            Some(c) if !c.run_started => {}
             _ => return vec![],
         }
-        let gone = all.remove(incident);
-        gone.map(|c| c.seen(Sighting::WentAway))
+        let removed = all.remove(incident);
+        removed
+            .map(|c| c.evidence(Sighting::WentAway))
             .into_iter()
             .collect()
     }
 
     /// Returns the evidence from a finished run.
-    pub(in crate::pipeline) fn finished(&self, report: &ExecutionReport) -> Vec<Seen> {
+    pub(in crate::pipeline) fn finished(&self, report: &ExecutionReport) -> Vec<Evidence> {
         let has_run = report.outcome.status != OutcomeStatus::WouldHaveRun;
         let Some(plan) = report.plan.as_ref().filter(|_| has_run) else {
             return vec![];
@@ -115,7 +120,7 @@ impl Unrun {
         match report.outcome.status {
             // An incident that waited for approval is counted when it resolves.
             OutcomeStatus::SelfResolved if own.is_some() || report.mode == Mode::Autonomous => {
-                vec![Seen {
+                vec![Evidence {
                     playbook: plan.playbook.clone(),
                     service: plan.service.clone(),
                     what: Sighting::WentAway,
@@ -124,29 +129,29 @@ impl Unrun {
             OutcomeStatus::Success => {
                 // A manual run has its own incident, so it is matched by service.
                 let is_manual = matches!(report.mode, Mode::Manual { .. });
-                let is_meant = |c: &Chosen| {
+                let is_related = |c: &Chosen| {
                     is_manual
                         && c.is_shadow
                         && c.service == plan.service
-                        && report.ended_at.since(c.opened_at) < FORGOTTEN_AFTER
+                        && report.ended_at.since(c.opened_at) < MANUAL_RUN_WINDOW
                 };
-                let meant: Vec<IncidentId> = all
+                let related: Vec<IncidentId> = all
                     .iter()
-                    .filter(|(_, c)| is_meant(c))
+                    .filter(|(_, c)| is_related(c))
                     .map(|(id, _)| id.clone())
                     .collect();
-                let meant = meant.iter().filter_map(|id| all.remove(id));
-                let meant: Vec<Chosen> = meant.collect();
+                let related = related.iter().filter_map(|id| all.remove(id));
+                let related: Vec<Chosen> = related.collect();
                 own.into_iter()
                     .filter(|c| c.is_shadow)
-                    .chain(meant)
+                    .chain(related)
                     .map(|c| {
                         let what = if c.playbook == plan.playbook {
                             Sighting::Agreed
                         } else {
                             Sighting::Disagreed
                         };
-                        c.seen(what)
+                        c.evidence(what)
                     })
                     .collect()
             }
@@ -235,60 +240,64 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_acted_on_went_away() {
-        let unrun = Unrun::default();
-        unrun.chosen(&incident(1), name("restart"), false);
-        let seen = unrun.resolved(&incident(1).id);
-        assert_eq!(seen[0].what, Sighting::WentAway);
-        assert!(unrun.resolved(&incident(1).id).is_empty(), "once");
+    fn an_incident_that_resolves_without_a_run_counts_as_gone_away() {
+        let shadow = ShadowTracker::default();
+        shadow.chosen(&incident(1), name("restart"), false);
+        let evidence = shadow.resolved(&incident(1).id);
+        assert_eq!(evidence[0].what, Sighting::WentAway);
+        assert!(shadow.resolved(&incident(1).id).is_empty(), "once");
         // A run has started on the same service.
-        unrun.chosen(&incident(2), name("restart"), false);
-        unrun.begun(&incident(9).id, incident(2).service.as_ref());
-        assert!(unrun.resolved(&incident(2).id).is_empty());
+        shadow.chosen(&incident(2), name("restart"), false);
+        shadow.run_started(&incident(9).id, incident(2).service.as_ref());
+        assert!(shadow.resolved(&incident(2).id).is_empty());
     }
 
     #[test]
     fn a_run_that_found_nothing_to_do_counts_as_gone_away() {
-        let unrun = Unrun::default();
+        let shadow = ShadowTracker::default();
         let report = report(
             incident(1),
             "restart",
             Mode::Autonomous,
             OutcomeStatus::SelfResolved,
         );
-        assert_eq!(unrun.finished(&report)[0].what, Sighting::WentAway);
+        assert_eq!(shadow.finished(&report)[0].what, Sighting::WentAway);
     }
 
     #[test]
-    fn shadow_is_held_against_what_a_human_ran() {
-        let unrun = Unrun::default();
+    fn a_shadow_decision_is_compared_with_the_manual_run() {
+        let shadow = ShadowTracker::default();
         for (shadow, ran, what) in [
             ("restart", "restart", Sighting::Agreed),
             ("reload", "restart", Sighting::Disagreed),
         ] {
-            unrun.chosen(&incident(1), name(shadow), true);
+            shadow.chosen(&incident(1), name(shadow), true);
             let report = report(incident(2), ran, manual(), OutcomeStatus::Success);
-            let seen = unrun.finished(&report);
-            assert_eq!((seen.len(), seen[0].what), (1, what));
-            assert_eq!(seen[0].playbook, name(shadow));
+            let evidence = shadow.finished(&report);
+            assert_eq!((evidence.len(), evidence[0].what), (1, what));
+            assert_eq!(evidence[0].playbook, name(shadow));
         }
         // A failed run is no evidence, and neither is a decision outside shadow mode.
-        unrun.chosen(&incident(1), name("restart"), true);
+        shadow.chosen(&incident(1), name("restart"), true);
         let failed = report(incident(2), "restart", manual(), OutcomeStatus::Failed);
-        assert!(unrun.finished(&failed).is_empty());
-        unrun.chosen(&incident(1), name("restart"), false);
+        assert!(shadow.finished(&failed).is_empty());
+        shadow.chosen(&incident(1), name("restart"), false);
         let asked = report(incident(2), "reload", manual(), OutcomeStatus::Success);
-        assert!(unrun.finished(&asked).is_empty());
+        assert!(shadow.finished(&asked).is_empty());
     }
 
     #[test]
-    fn only_so_many_are_remembered() {
-        let unrun = Unrun::default();
-        for n in 0..(MOST as i64 + 50) {
-            unrun.chosen(&incident(n), name("restart"), false);
+    fn the_oldest_incidents_are_evicted() {
+        let shadow = ShadowTracker::default();
+        for n in 0..(MAX_TRACKED as i64 + 50) {
+            shadow.chosen(&incident(n), name("restart"), false);
         }
-        assert_eq!(unrun.all().len(), MOST);
-        assert!(unrun.resolved(&incident(0).id).is_empty());
-        assert!(!unrun.resolved(&incident(MOST as i64 + 49).id).is_empty());
+        assert_eq!(shadow.all().len(), MAX_TRACKED);
+        assert!(shadow.resolved(&incident(0).id).is_empty());
+        assert!(
+            !shadow
+                .resolved(&incident(MAX_TRACKED as i64 + 49).id)
+                .is_empty()
+        );
     }
 }

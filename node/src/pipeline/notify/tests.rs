@@ -29,8 +29,8 @@ fn approval() -> Approval {
 }
 
 #[test]
-fn a_message_names_the_next_command_and_calls_nobody_by_accident() {
-    let text = text_of_approval(&approval());
+fn a_message_names_the_next_command_and_escapes_mentions() {
+    let text = approval_text(&approval());
     assert!(
         text.contains("`hale approve apr_20260212_112600_00000007`"),
         "{text}"
@@ -43,42 +43,42 @@ fn a_message_names_the_next_command_and_calls_nobody_by_accident() {
 }
 
 #[test]
-fn a_long_message_is_cut_at_a_character() {
-    let text = cut("ä".repeat(MAX_TEXT_CHARS + 10));
+fn a_long_message_is_truncated_at_a_character_boundary() {
+    let text = truncate("ä".repeat(MAX_TEXT_CHARS + 10));
     assert_eq!(text.chars().count(), MAX_TEXT_CHARS + 1);
 }
 
 #[test]
-fn waits_grow_are_jittered_and_have_an_end() {
+fn retry_delays_grow_with_jitter_up_to_the_limit() {
     for attempt in 1..40 {
         let (longest, shortest) = (backoff(attempt, 0), backoff(attempt, u32::MAX));
         assert!(
-            shortest * 2 == longest && longest <= LONGEST_WAIT,
+            shortest * 2 == longest && longest <= MAX_RETRY_DELAY,
             "{attempt}"
         );
         assert!(backoff(attempt + 1, 0) >= longest);
     }
-    assert_eq!(backoff(1, 0), FIRST_WAIT);
+    assert_eq!(backoff(1, 0), INITIAL_RETRY_DELAY);
 }
 
 #[test]
-fn only_what_may_work_later_is_tried_again() {
-    let of = |code| verdict(StatusCode::from_u16(code).unwrap(), None);
-    assert_eq!(of(200), Sent::Done);
+fn only_temporary_failures_are_retried() {
+    let of = |code| classify(StatusCode::from_u16(code).unwrap(), None);
+    assert_eq!(of(200), Delivery::Done);
     assert!(
         [429, 500, 503]
             .iter()
-            .all(|c| matches!(of(*c), Sent::Later { .. }))
+            .all(|c| matches!(of(*c), Delivery::Retry { .. }))
     );
     assert!(
         [400, 403, 404, 410]
             .iter()
-            .all(|c| matches!(of(*c), Sent::Never(_)))
+            .all(|c| matches!(of(*c), Delivery::Rejected(_)))
     );
 }
 
 #[test]
-fn a_url_that_can_not_be_used_is_told_without_its_secret() {
+fn errors_do_not_reveal_the_webhook_url() {
     let with = |url: Option<&str>, env: Option<&str>| {
         let config = NotifyConfig {
             webhook_url: url.map(str::to_owned),
@@ -99,13 +99,13 @@ fn a_url_that_can_not_be_used_is_told_without_its_secret() {
 }
 
 /// Responds to one request with `status` and returns the request body.
-async fn answer(listener: &TcpListener, status: &str) -> String {
+async fn respond(listener: &TcpListener, status: &str) -> String {
     let (mut stream, _) = listener.accept().await.unwrap();
     let mut request = Vec::new();
-    let mut piece = [0; 4096];
+    let mut chunk = [0; 4096];
     while !request.ends_with(b"}") {
-        let n = stream.read(&mut piece).await.unwrap();
-        request.extend_from_slice(&piece[..n]);
+        let n = stream.read(&mut chunk).await.unwrap();
+        request.extend_from_slice(&chunk[..n]);
     }
     let head = format!(
         "HTTP/1.1 {status}\r\ncontent-length: 0\r\nretry-after: 0\r\nconnection: close\r\n\r\n"
@@ -116,7 +116,7 @@ async fn answer(listener: &TcpListener, status: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_webhook_that_stumbles_hears_it_again() {
+async fn a_failed_delivery_is_retried() {
     rustls::crypto::aws_lc_rs::default_provider()
         .install_default()
         .ok();
@@ -127,21 +127,21 @@ async fn a_webhook_that_stumbles_hears_it_again() {
         webhook_url_env: None,
     };
     let notifier = Notifier::start(&config).unwrap();
-    notifier.asked(&approval());
-    let first = answer(&listener, "503 Service Unavailable").await;
-    let second = answer(&listener, "200 OK").await;
+    notifier.approval_requested(&approval());
+    let first = respond(&listener, "503 Service Unavailable").await;
+    let second = respond(&listener, "200 OK").await;
     assert_eq!(first, second);
     let body: serde_json::Value = serde_json::from_str(&second).unwrap();
     assert!(body["text"].as_str().unwrap().contains("Approval required"));
     // A message that is queued at shutdown gets one last attempt.
-    notifier.asked(&approval());
+    notifier.approval_requested(&approval());
     let stopping = tokio::spawn(async move { notifier.stop(Duration::from_secs(5)).await });
-    answer(&listener, "200 OK").await;
+    respond(&listener, "200 OK").await;
     stopping.await.unwrap();
 }
 
 #[tokio::test]
-async fn a_webhook_that_hangs_neither_blocks_nor_grows() {
+async fn a_hung_webhook_neither_blocks_nor_grows_the_queue() {
     rustls::crypto::aws_lc_rs::default_provider()
         .install_default()
         .ok();
@@ -152,10 +152,10 @@ async fn a_webhook_that_hangs_neither_blocks_nor_grows() {
         webhook_url_env: None,
     };
     let notifier = Notifier::start(&config).unwrap();
-    for _ in 0..QUEUE * 2 {
-        notifier.asked(&approval());
+    for _ in 0..QUEUE_CAPACITY * 2 {
+        notifier.approval_requested(&approval());
     }
     let dropped = notifier.0.as_ref().unwrap().dropped.load(Ordering::Relaxed);
-    assert!(dropped as usize >= QUEUE - 1, "{dropped}");
+    assert!(dropped as usize >= QUEUE_CAPACITY - 1, "{dropped}");
     notifier.stop(Duration::from_millis(200)).await;
 }
