@@ -78,13 +78,13 @@ pub const PARSERS: &[Parser] = &[
 
 fn configs() -> Vec<Vec<u8>> {
     let sample = include_str!("../../deploy/hale.toml");
-    let whole: String = sample
+    let uncommented: String = sample
         .lines()
         .map(|l| l.strip_prefix("#! ").unwrap_or(l))
         .filter(|l| !l.starts_with('#') && !l.is_empty())
         .map(|l| l.to_owned() + "\n")
         .collect();
-    vec![whole.into_bytes(), b"[node]\nhost = \"a\"\n".to_vec()]
+    vec![uncommented.into_bytes(), b"[node]\nhost = \"a\"\n".to_vec()]
 }
 
 fn config(bytes: &[u8]) {

@@ -12,7 +12,7 @@ struct Fixture {
 
 fn text(version: &str, parameter: &str) -> String {
     format!(
-        "metadata: {{name: mend, version: '{version}', idempotent: true, description: The health check of the shop fails and it serves nobody any more. Brings the shop back.}}
+        "metadata: {{name: repair, version: '{version}', idempotent: true, description: The health check of the shop fails and it serves nobody any more. Brings the shop back.}}
 parameters:
   {parameter}: {{type: integer, default: 9, description: How many.}}
 steps: [{{name: say, type: command, argv: [echo, '${{params.{parameter}}}']}}]
@@ -27,10 +27,10 @@ impl Fixture {
         let dir = tempfile::tempdir().unwrap();
         let config = PlaybooksConfig {
             directory: Some(dir.path().to_owned()),
-            params: [("mend".into(), [("most".into(), 1.into())].into())].into(),
+            params: [("repair".into(), [("limit".into(), 1.into())].into())].into(),
             ..PlaybooksConfig::default()
         };
-        let first = hale_playbooks::parse("mend.yaml", &text("1.0.0", "most")).unwrap();
+        let first = hale_playbooks::parse("repair.yaml", &text("1.0.0", "limit")).unwrap();
         let library = Library {
             built_in: vec![LoadedPlaybook::new(first, "", BUILT_IN_SOURCE)],
             ..Library::default()
@@ -41,7 +41,7 @@ impl Fixture {
             library,
         };
         fixture.check(
-            |file| fs::write(file, text("2.0.0", "most")),
+            |file| fs::write(file, text("2.0.0", "limit")),
             "2.0.0",
             false,
         );
@@ -55,12 +55,12 @@ impl Fixture {
         version: &str,
         is_reported: bool,
     ) {
-        change(&self.dir.path().join("mend.yaml")).unwrap();
+        change(&self.dir.path().join("repair.yaml")).unwrap();
         assert_ne!(&Listing::of(self.dir.path()), self.library.listing());
         let (library, report) = self.library.reload(&self.config);
-        let mend = &library.playbooks()[0];
-        assert_eq!(mend.version, version);
-        assert_eq!(mend.parameters[0].default, Some(1.into()));
+        let playbook = &library.playbooks()[0];
+        assert_eq!(playbook.version, version);
+        assert_eq!(playbook.parameters[0].default, Some(1.into()));
         assert_eq!(
             report.findings.len() + report.config_errors.len() > 0,
             is_reported
@@ -75,7 +75,7 @@ fn a_broken_file_keeps_the_previous_version_until_it_is_fixed() {
     fixture.check(|file| fs::write(file, "metadata: ["), "2.0.0", true);
     fixture.check(|file| fs::write(file, [0xff]), "2.0.0", true);
     fixture.check(
-        |file| fs::write(file, text("3.0.0", "most")),
+        |file| fs::write(file, text("3.0.0", "limit")),
         "3.0.0",
         false,
     );
@@ -83,11 +83,7 @@ fn a_broken_file_keeps_the_previous_version_until_it_is_fixed() {
 
 #[test]
 fn a_version_that_drops_a_configured_parameter_is_rejected() {
-    Fixture::new().check(
-        |file| fs::write(file, text("3.0.0", "at_most")),
-        "2.0.0",
-        true,
-    );
+    Fixture::new().check(|file| fs::write(file, text("3.0.0", "max")), "2.0.0", true);
 }
 
 #[test]
@@ -104,8 +100,8 @@ fn the_built_in_comes_back_when_the_file_is_removed_and_not_when_the_directory_i
 fn renaming_a_playbook_does_not_drop_its_configured_parameters() {
     let mut fixture = Fixture::new();
     fixture.library.built_in.clear();
-    let renamed = text("2.0.0", "most").replace("name: mend", "name: mned");
-    fs::write(fixture.dir.path().join("mend.yaml"), renamed).unwrap();
+    let renamed = text("2.0.0", "limit").replace("name: repair", "name: repiar");
+    fs::write(fixture.dir.path().join("repair.yaml"), renamed).unwrap();
     let (library, report) = fixture.library.reload(&fixture.config);
     assert_eq!((library.all().len(), report.config_errors.len()), (0, 1));
 }

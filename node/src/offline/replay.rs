@@ -4,7 +4,7 @@
 pub(crate) mod decisions;
 mod plot;
 
-use crate::offline::recorded::{self, MetadataFile, RecordedError, Row, SeriesMetadata, io_error};
+use super::recorded::{self, MetadataFile, RecordedError, Row, SeriesMetadata, io_error};
 use hale_baseline::moment::LocalTime;
 use hale_baseline::replay::{Replay, ReplayRow};
 use hale_baseline::{Profile, Sensitivity};
@@ -128,13 +128,13 @@ pub(crate) fn plot_command(
     let text = fs::read_to_string(file).map_err(io_error(file))?;
     let name = Path::new(file.file_name().unwrap_or_default());
     let metadata = MetadataFile::read(file.parent().unwrap_or(Path::new(".")))?;
-    let whole = File {
+    let input = File {
         path: file,
         name,
         text: &text,
     };
     let mut points = Vec::new();
-    each_row(&whole, &metadata.of(name), options, |written, row| {
+    each_row(&input, &metadata.of(name), options, |written, row| {
         points.push(Point {
             at: written.at,
             value: written.number,

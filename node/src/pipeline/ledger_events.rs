@@ -1,7 +1,8 @@
 //! Handles events from the ledger, and registers this host's services with it.
 
-use super::{ACTION_EXCLUSION_PERIOD, Context, MAX_APPROVAL_NOTIFY_DELAY};
-use crate::pipeline::timeline::Subject;
+use super::Context;
+use super::timeline::Subject;
+use crate::support::now;
 use hale_consensus::News;
 use hale_executor::actor as executor;
 use hale_model::Stage;
@@ -10,6 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::broadcast::error::RecvError;
 
+/// How long a service's series are excluded from learning after a lease is granted.
+const ACTION_EXCLUSION_PERIOD: Duration = Duration::from_secs(120);
+/// Maximum delay before the notification of an approval request.
+const MAX_APPROVAL_NOTIFY_DELAY: Duration = Duration::from_secs(5);
 /// Delay before a failed report to the ledger is retried.
 pub(super) const REPORT_RETRY_DELAY: Duration = Duration::from_secs(5);
 
@@ -77,18 +82,18 @@ impl Context {
             News::Granted(lease) if lease.holder == self.deps.key.node_id() => {
                 let granted = executor::Message::Granted(Box::new(lease.clone()));
                 self.slots.executor.send(granted);
-                let now = crate::support::now();
+                let granted_at = now();
                 if let Some(service) = &lease.service {
                     let filter = hale_baseline::SeriesFilter {
                         series: None,
                         service: Some(service.to_string()),
                     };
-                    let until = now.plus(ACTION_EXCLUSION_PERIOD);
+                    let until = granted_at.plus(ACTION_EXCLUSION_PERIOD);
                     self.slots
                         .baseline
                         .send(hale_baseline::actor::Message::Exclude {
                             filter,
-                            from: now,
+                            from: granted_at,
                             until,
                             reply: None,
                         });
@@ -128,12 +133,9 @@ impl Context {
                     service: None,
                 };
                 let detail = serde_json::json!({"frozen": frozen, "by": by, "reason": reason});
-                self.deps.feed.tell(subject.event(
-                    crate::support::now(),
-                    Stage::Frozen,
-                    text,
-                    detail,
-                ));
+                self.deps
+                    .feed
+                    .tell(subject.event(now(), Stage::Frozen, text, detail));
                 self.slots.executor.send(executor::Message::Frozen(frozen));
             }
             _ => {}
@@ -166,7 +168,7 @@ impl Context {
         let detail = serde_json::json!({"approval": approval.id, "state": approval.state});
         self.deps
             .feed
-            .tell(subject.event(crate::support::now(), Stage::Answered, text, detail));
+            .tell(subject.event(now(), Stage::Answered, text, detail));
     }
 
     /// Notifies of an approval request after a short delay, unless the incident has resolved by

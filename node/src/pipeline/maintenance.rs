@@ -1,7 +1,7 @@
 //! The effect of maintenance windows on this host's decisions.
 
 use super::Context;
-use crate::pipeline::timeline;
+use super::timeline;
 use crate::support::now;
 use hale_decision::actor::Decided;
 use hale_model::ServiceName;

@@ -7,7 +7,7 @@ use super::timeline::human_duration;
 use crate::config::NotifyConfig;
 use hale_model::execution::OutcomeStatus;
 use hale_model::ledger::{Approval, EntryRef, Note};
-use hale_model::record::Record;
+use hale_model::record::{DecisionSummary, Record};
 use hale_model::{HostName, PlaybookName};
 use reqwest::{StatusCode, header};
 use serde_json::json;
@@ -289,10 +289,9 @@ fn approval_text(a: &Approval) -> String {
 
 fn note_text(note: &Note) -> String {
     truncate(format!(
-        "🔁 *Recurring incident* on {}: {}\n{} times in 30 days. {} does not fix the cause and \
+        "{}\n{} times in 30 days. {} does not fix the cause and \
          now requires approval. Next: `hale why {id}`, then `hale note close {id} --cause …`",
-        escaped(note.host.as_str()),
-        escaped(&note.title),
+        headline("🔁 *Recurring incident*", note.host.as_str(), &note.title),
         note.times,
         escaped(note.playbook.as_str()),
         id = note.incident,
@@ -314,11 +313,7 @@ fn record_text(record: &Record, entry: Option<&EntryRef>, ask_at: f64) -> String
         }
     };
     let context = &record.incident_context;
-    let mut text = format!(
-        "{head} on {}: {}\n",
-        escaped(&context.host),
-        escaped(&context.title)
-    );
+    let mut text = headline(head, &context.host, &context.title) + "\n";
     if let Some(playbook) = &record.decision.playbook_selected {
         let version = record
             .decision
@@ -339,23 +334,36 @@ fn record_text(record: &Record, entry: Option<&EntryRef>, ask_at: f64) -> String
             by.unwrap_or_default()
         );
     }
-    let decision = &record.decision;
-    let is_unmatched = decision.playbook_selected.is_none()
-        && o.reason == decision.decision_rationale
-        && decision.confidence < ask_at;
-    text += &match is_unmatched {
-        true => format!(
-            "No playbook matches (best confidence {:.2}).",
-            decision.confidence
-        ),
-        false => escaped(&o.reason),
-    };
+    text += &reason_text(&record.decision, &o.reason, ask_at);
     text += &match entry {
         Some(e) => format!("\nAudit entry {} ({}). ", e.index, e.hash.short()),
         None => "\nThe audit record is not committed yet. ".to_owned(),
     };
     text += &format!("Next: `hale why {}`", record.incident_id);
     truncate(text)
+}
+
+/// Returns the first line of a message: the result, the host and the incident's title.
+fn headline(result: &str, host: &str, title: &str) -> String {
+    match title.contains(&format!("{host}: ")) {
+        true => format!("{result}: {}", escaped(title)),
+        false => format!("{result} on {}: {}", escaped(host), escaped(title)),
+    }
+}
+
+/// Returns the reason for an outcome. The rationale of a poor match is replaced, because it names
+/// a playbook that has nothing to do with the incident.
+fn reason_text(decision: &DecisionSummary, reason: &str, ask_at: f64) -> String {
+    let is_unmatched = decision.playbook_selected.is_none()
+        && reason == decision.decision_rationale
+        && decision.confidence < ask_at;
+    match is_unmatched {
+        true => format!(
+            "No playbook matches (best confidence {:.2}).",
+            decision.confidence
+        ),
+        false => escaped(reason),
+    }
 }
 
 /// Escapes Slack's 3 control characters, so that text from a log cannot inject mentions or links.

@@ -3,6 +3,7 @@
 
 use super::Context;
 use crate::library::{Library, Listing};
+use crate::support::now;
 use hale_model::{PlaybookName, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -75,7 +76,7 @@ impl Context {
         }
         digests.retain(|name, digest| previous.get(name) != Some(digest));
         for (playbook, digest) in &digests {
-            changed_at.insert(playbook.clone(), crate::support::now());
+            changed_at.insert(playbook.clone(), now());
             tracing::info!(%playbook, digest = digest.short(), "playbook loaded");
         }
         self.pending.add_digests(digests);

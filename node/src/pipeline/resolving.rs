@@ -1,4 +1,5 @@
-//! Successful runs that wait for their incident to resolve. Only then do they count towards autonomy.
+//! Successful runs that wait for their incident to resolve. Only then do they count towards
+//! autonomy.
 
 use super::autonomy::shadow::Evidence;
 use hale_model::ledger::Sighting;

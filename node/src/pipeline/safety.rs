@@ -93,8 +93,9 @@ impl Safety {
         }
         let runs = runs.get_or_insert_default();
         // A run in the future was counted before the clock was set back.
-        runs.values_mut().for_each(|began| *began = at.min(*began));
-        runs.retain(|_, began| at.since(*began) < HOUR);
+        runs.values_mut()
+            .for_each(|started| *started = at.min(*started));
+        runs.retain(|_, started| at.since(*started) < HOUR);
         if runs.len() >= limit as usize && !runs.contains_key(&run) {
             return Err(format!(
                 "the circuit breaker has tripped: this host had {} unattended runs in the last hour \
@@ -157,7 +158,8 @@ impl Context {
         report
     }
 
-    /// Proposes a command of the executor, and notifies once if the host share breaker delays a run.
+    /// Proposes a command of the executor, and notifies once if the host share breaker delays a
+    /// run.
     pub(super) async fn propose_for_run(
         self: Arc<Self>,
         command: Command,

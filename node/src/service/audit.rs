@@ -1,11 +1,93 @@
 //! Reads, verifies and exports the audit log.
 
-use hale_api::{ChainProblem, Verification};
+use super::NodeState;
+use hale_api::{ChainProblem, Consistency, EntryPage, EntryQuery, Problem, Verification};
 use hale_audit::archive::Segments;
 use hale_audit::checkpoint::Checkpoint;
 use hale_audit::verify::{Trust, Verifier};
 use hale_audit::{AuditError, export};
-use hale_model::Keypair;
+use hale_consensus::{ChainStore, Ledger};
+use hale_model::chain::Entry;
+use hale_model::{IncidentId, Keypair};
+use serde_json::Value;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// Number of audit entries scanned for one filtered page.
+pub(super) const MAX_SCAN_ENTRIES: u64 = 2048;
+
+impl NodeState {
+    /// Returns the audit log's segments. Hold them for one request only.
+    pub(crate) fn segments(&self) -> Result<Arc<Segments>, Problem> {
+        self.chain.segments().map_err(|e| {
+            Problem::unavailable(
+                format!("cannot read the audit log: {e}"),
+                "retry, or check `hale status`",
+            )
+        })
+    }
+
+    /// Returns the audit entries that exist in `range`, from the local log or from the Raft group.
+    pub(crate) async fn audit_entries(&self, range: Range<u64>) -> Result<Vec<Entry>, Problem> {
+        let damaged = |e: String| Problem::new(hale_api::Code::Internal, e, "hale audit verify");
+        if self.consensus.is_seated() || self.cluster.is_none() {
+            let read: Result<Vec<Entry>, _> = self.segments()?.read(range).collect();
+            return read.map_err(|e| damaged(e.to_string()));
+        }
+        let fetched = self.consensus.fetch_entries(range).await;
+        fetched.map_err(|e| Problem::unavailable(e.to_string(), "hale voters"))
+    }
+
+    pub(crate) async fn entries(&self, query: EntryQuery) -> Result<EntryPage, Problem> {
+        if query.consistency == Consistency::Linearizable {
+            self.consensus.read(|_| ()).await.map_err(Problem::from)?;
+        }
+        let total = match self.consensus.is_seated() || self.cluster.is_none() {
+            true => self.chain.len(),
+            false => self.consensus.read_stale(Ledger::tip).entries,
+        };
+        let limit = query.limit as u64;
+        let filtered = query.kind.is_some() || query.incident.is_some();
+        let from = query.from.unwrap_or_else(|| {
+            total.saturating_sub(if filtered { MAX_SCAN_ENTRIES } else { limit })
+        });
+        let mut page = EntryPage {
+            entries: Vec::new(),
+            next: None,
+            total,
+        };
+        let end = if filtered {
+            from.saturating_add(MAX_SCAN_ENTRIES)
+        } else {
+            from.saturating_add(limit)
+        };
+        let mut at = from;
+        for entry in self.audit_entries(from..end.min(total)).await? {
+            at = entry.index + 1;
+            if matches_query(&entry, &query) {
+                page.entries.push(entry);
+            }
+            if page.entries.len() as u64 >= limit && query.from.is_some() {
+                break;
+            }
+        }
+        // Without `from`, keep the newest entries.
+        let surplus = page.entries.len().saturating_sub(query.limit);
+        page.entries.drain(..surplus);
+        page.next = (at < total).then_some(at);
+        Ok(page)
+    }
+}
+
+fn matches_query(entry: &Entry, query: &EntryQuery) -> bool {
+    let of_incident = |id: &IncidentId| {
+        let body: Value = serde_json::from_slice(&entry.body).unwrap_or_default();
+        ["incident_id", "incident"]
+            .iter()
+            .any(|k| body[k].as_str() == Some(id.as_str()))
+    };
+    query.kind.is_none_or(|k| k == entry.kind) && query.incident.as_ref().is_none_or(of_incident)
+}
 
 /// Verifies every hash link, signature and grant in the audit log.
 ///

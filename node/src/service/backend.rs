@@ -1,9 +1,9 @@
 //! Implements the API's [`Backend`] by delegating to [`NodeState`].
 
+use super::{NodeState, audit, forward, manual_run, node_metrics, peer_baselines, timed_out};
 use crate::cluster::backup;
 use crate::cluster::remote::Request;
-use crate::service::audit;
-use crate::service::{CALL_TIMEOUT, NodeState, timed_out};
+use crate::pipeline::CALL_TIMEOUT;
 use crate::support::now;
 use hale_api::{
     AnswerRequest, Backend, BaselineQuery, BudgetView, ByRequest, CloseNoteRequest, Code,
@@ -114,7 +114,7 @@ impl Backend for NodeBackend {
         boxed(&self.node, move |n| async move {
             if let Some(node) = n.node_of(&host)? {
                 n.check_forwarding(may_forward, &host)?;
-                let series = crate::service::forward::percent_encode(&series.to_string());
+                let series = forward::percent_encode(&series.to_string());
                 let path = format!("/v1/hosts/{host}/series/{series}");
                 return n.call_node(node, Request::get(path)).await;
             }
@@ -130,7 +130,7 @@ impl Backend for NodeBackend {
                 let path = format!("/v1/hosts/{host}/baselines/states");
                 return n.call_node(node, Request::post(path, &request)?).await;
             }
-            crate::service::peer_baselines::states(&n, request).await
+            peer_baselines::states(&n, request).await
         })
     }
 
@@ -223,7 +223,7 @@ impl Backend for NodeBackend {
                 let path = format!("/v1/playbooks/{name}/run");
                 return n.call_node(node, Request::post(path, &request)?).await;
             }
-            crate::service::manual_run::run(&n, name, request).await
+            manual_run::run(&n, name, request).await
         })
     }
 
@@ -471,7 +471,7 @@ impl Backend for NodeBackend {
 
     fn metrics(&self) -> Later<Vec<hale_api::metrics::Family>> {
         let node = Arc::clone(&self.node);
-        Box::pin(async move { crate::service::node_metrics::families(&node).await })
+        Box::pin(async move { node_metrics::families(&node).await })
     }
 
     fn ledger_age(&self) -> Duration {

@@ -1,19 +1,15 @@
-//! Cluster operations: members, voters, leadership, join tokens and budgets.
+//! Cluster operations: members, voters and leadership.
 
 use super::NodeState;
 use crate::cluster::remote::Request;
-use crate::support::now;
+use crate::pipeline::CALL_TIMEOUT;
 use hale_api::{
-    BudgetLimitView, BudgetView, ByRequest, Consistency, CreateTokenRequest, LeaderView,
-    LedgerStatus, MemberName, MemberState, MemberView, NewToken, Problem, RemoveRequest, Seat,
-    SetBudgetRequest, TokenState, TokenView, TransferRequest, VoterView, VotersView, WaitView,
+    Consistency, LeaderView, LedgerStatus, MemberName, MemberState, MemberView, Problem,
+    RemoveRequest, Seat, TransferRequest, VoterView, VotersView,
 };
 use hale_consensus::{Ledger, Metrics};
-use hale_membership::join::JoinToken;
 use hale_membership::{Member, State};
-use hale_model::ledger::{Budget, BudgetLimit, Command, EntryKind, Token, Waiting, WaitsFor};
-use hale_model::{HostName, NodeId, Timestamp, TokenId};
-use serde_json::json;
+use hale_model::{HostName, NodeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -266,165 +262,10 @@ impl NodeState {
         next.map_err(|e| Problem::refused(e.to_string(), "hale voters"))?;
         // Respond as soon as the new leader is known.
         let started = std::time::Instant::now();
-        while self.leader().leader.is_none_or(|l| l == me)
-            && started.elapsed() < super::CALL_TIMEOUT
-        {
+        while self.leader().leader.is_none_or(|l| l == me) && started.elapsed() < CALL_TIMEOUT {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         Ok(self.leader())
-    }
-
-    pub(crate) async fn tokens(&self, consistency: Consistency) -> Result<Vec<TokenView>, Problem> {
-        let mut tokens: Vec<TokenView> = self
-            .ledger(consistency, |l| l.tokens().map(token_view).collect())
-            .await?;
-        tokens.sort_by_key(|t| std::cmp::Reverse(t.expires_at));
-        Ok(tokens)
-    }
-
-    pub(crate) async fn create_token(
-        &self,
-        request: CreateTokenRequest,
-    ) -> Result<NewToken, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
-        let (mut entropy, mut secret) = ([0u8; 5], [0u8; 32]);
-        crate::storage::data_dir::fill_random(&mut entropy)
-            .map_err(|e| Problem::internal(e.to_string()))?;
-        crate::storage::data_dir::fill_random(&mut secret)
-            .map_err(|e| Problem::internal(e.to_string()))?;
-        let id = TokenId::of(entropy);
-        let token = JoinToken::new(id.as_str(), secret);
-        let ttl = Duration::from_secs(request.ttl_seconds);
-        let expires_at = now().plus(ttl);
-        let uses = u32::try_from(request.uses).unwrap_or(u32::MAX);
-        let body = json!({
-            "schema": "hale.token.v1",
-            "token": id,
-            "uses": uses,
-            "by": request.by,
-            "expires_at": expires_at,
-            "at": now(),
-        });
-        let entry = self.signed(EntryKind::Token, &body)?;
-        self.propose(Command::CreateToken {
-            id: id.clone(),
-            verifier: token.verifier(),
-            uses,
-            ttl_ms: request.ttl_seconds.saturating_mul(1000),
-            by: request.by,
-            expires_at_ms: expires_at.as_millis(),
-            entry,
-        })
-        .await?;
-        let created = self
-            .ledger(Consistency::Linearizable, |l| l.token(&id).map(token_view))
-            .await?;
-        let view = created.ok_or_else(|| no_token(&id))?;
-        let text = token.reveal();
-        Ok(NewToken {
-            join: format!("hale join {} --token {text}", cluster.advertised),
-            token: text,
-            view,
-        })
-    }
-
-    pub(crate) async fn revoke_token(
-        &self,
-        id: String,
-        request: ByRequest,
-    ) -> Result<TokenView, Problem> {
-        let id = TokenId::new(id.clone()).map_err(|_| no_token(&id))?;
-        let previous = self
-            .ledger(Consistency::Linearizable, |l| l.token(&id).map(token_view))
-            .await?;
-        let previous = previous.ok_or_else(|| no_token(&id))?;
-        let body = json!({
-            "schema": "hale.token-revoked.v1",
-            "token": id,
-            "by": request.by,
-            "at": now(),
-        });
-        let entry = self.signed(EntryKind::Token, &body)?;
-        let by = request.by;
-        self.propose(Command::RevokeToken { id, by, entry }).await?;
-        Ok(previous)
-    }
-
-    pub(crate) async fn budgets(
-        &self,
-        consistency: Consistency,
-    ) -> Result<Vec<BudgetView>, Problem> {
-        self.ledger(consistency, |l| {
-            l.budgets().map(|b| budget_view(l, b)).collect()
-        })
-        .await
-    }
-
-    pub(crate) async fn set_budget(
-        &self,
-        request: SetBudgetRequest,
-    ) -> Result<BudgetView, Problem> {
-        let to_u32 = |n: u64| u32::try_from(n).unwrap_or(u32::MAX);
-        let budget = Budget {
-            name: request.name.clone(),
-            service: request.service.clone(),
-            limit: match request.limit()? {
-                BudgetLimitView::AtMost(n) => BudgetLimit::AtMost(to_u32(n)),
-                BudgetLimitView::Percent(p) => {
-                    BudgetLimit::Percent(u8::try_from(p).unwrap_or(u8::MAX))
-                }
-                BudgetLimitView::PerHour(n) => BudgetLimit::PerHour(to_u32(n)),
-            },
-        };
-        let body = json!({
-            "schema": "hale.budget.v1",
-            "budget": budget,
-            "by": request.by,
-            "at": now(),
-        });
-        let entry = self.signed(EntryKind::Budget, &body)?;
-        let by = request.by;
-        self.propose(Command::SetBudget { budget, by, entry })
-            .await?;
-        self.budget(&request.name).await
-    }
-
-    pub(crate) async fn remove_budget(
-        &self,
-        name: String,
-        request: ByRequest,
-    ) -> Result<BudgetView, Problem> {
-        let previous = self.budget(&name).await?;
-        let body = json!({
-            "schema": "hale.budget-dropped.v1",
-            "name": name,
-            "by": request.by,
-            "at": now(),
-        });
-        let entry = self.signed(EntryKind::Budget, &body)?;
-        let by = request.by;
-        self.propose(Command::DropBudget { name, by, entry })
-            .await?;
-        Ok(previous)
-    }
-
-    async fn budget(&self, name: &str) -> Result<BudgetView, Problem> {
-        let found = self
-            .ledger(Consistency::Linearizable, |l| {
-                l.budget(name).map(|b| budget_view(l, b))
-            })
-            .await?;
-        found.ok_or_else(|| Problem::not_found("budget", name, "hale budget ls"))
-    }
-
-    pub(crate) async fn waiting(&self, consistency: Consistency) -> Result<Vec<WaitView>, Problem> {
-        self.ledger(consistency, |l| {
-            let numbered = l.waiting().zip(1u64..);
-            numbered
-                .map(|(w, position)| wait_view(w, position))
-                .collect()
-        })
-        .await
     }
 
     /// Returns this node's view of the ledger.
@@ -454,58 +295,9 @@ impl NodeState {
         let tags = self
             .slots
             .telemetry
-            .call(super::CALL_TIMEOUT, hale_telemetry::Message::Tags)
+            .call(CALL_TIMEOUT, hale_telemetry::Message::Tags)
             .await;
         tags.unwrap_or_else(|| self.config.telemetry.tags.clone())
-    }
-}
-
-fn no_token(id: impl std::fmt::Display) -> Problem {
-    Problem::not_found("token", id, "hale token ls")
-}
-
-fn token_view(token: &Token) -> TokenView {
-    let expires_at = Timestamp::from_millis(token.expires_at_ms);
-    TokenView {
-        id: token.id.to_string(),
-        uses: u64::from(token.uses),
-        uses_left: u64::from(token.uses_left),
-        by: token.by.clone(),
-        expires_at,
-        state: match token {
-            _ if !token.live || expires_at <= now() => TokenState::Expired,
-            t if t.uses_left == 0 => TokenState::UsedUp,
-            _ => TokenState::Valid,
-        },
-    }
-}
-
-fn budget_view(ledger: &Ledger, budget: &Budget) -> BudgetView {
-    let (used, allowed) = ledger.usage(budget);
-    BudgetView {
-        name: budget.name.clone(),
-        service: budget.service.clone(),
-        limit: match budget.limit {
-            BudgetLimit::AtMost(n) => BudgetLimitView::AtMost(u64::from(n)),
-            BudgetLimit::Percent(p) => BudgetLimitView::Percent(u64::from(p)),
-            BudgetLimit::PerHour(n) => BudgetLimitView::PerHour(u64::from(n)),
-        },
-        used,
-        allowed,
-    }
-}
-
-fn wait_view(waiting: &Waiting, position: u64) -> WaitView {
-    WaitView {
-        execution: waiting.execution.clone(),
-        scope: waiting.scope.to_string(),
-        holder: waiting.holder,
-        service: waiting.service.clone(),
-        waits_for: match &waiting.waits_for {
-            WaitsFor::Scope => "its turn".into(),
-            WaitsFor::Budgets(names) => format!("budget {}", names.join(", ")),
-        },
-        position,
     }
 }
 

@@ -1,7 +1,7 @@
 //! Cluster metrics: the Raft group, leases, gossip, the transport and node-to-node RPCs.
 
+use super::NodeState;
 use crate::cluster::Shared;
-use crate::service::NodeState;
 use hale_api::metrics::{Family, Kind};
 use hale_membership::State;
 

@@ -1,8 +1,9 @@
 //! Forwards requests to the node of the host concerned, to all nodes, or to the Raft group if this
 //! node does not store the audit log. A request is forwarded at most once.
 
+use super::cluster::standalone_error;
+use super::{NodeState, timed_out};
 use crate::cluster::remote::{Request, Response};
-use crate::service::{NodeState, standalone_error, timed_out};
 use hale_api::{
     Code, ExecutionView, Gathered, HostView, IncidentFilter, IncidentQuery, IncidentRow, Problem,
 };

@@ -1,6 +1,7 @@
 //! Lists, starts and ends maintenance windows.
 
-use super::{NodeState, now};
+use super::NodeState;
+use crate::support::now;
 use hale_api::{ByRequest, Consistency, Problem, StartWindowRequest, StartedWindow};
 use hale_consensus::Ledger;
 use hale_consensus::ledger::RULES_WITH_SAFETY;

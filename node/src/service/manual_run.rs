@@ -1,6 +1,6 @@
 //! Manual runs and dry runs of a playbook.
 
-use crate::service::NodeState;
+use super::NodeState;
 use hale_api::{PlannedStep, Problem, RunRequest, RunView};
 use hale_executor::actor::{DryRun, Manual, ManualAnswer, Message};
 use hale_executor::journal::Phase;

@@ -1,6 +1,6 @@
 //! The node's own metrics: resource usage, collection, decisions and the ledger.
 
-use crate::service::NodeState;
+use super::NodeState;
 use hale_api::metrics::{Family, Kind, of_samples};
 use std::time::Duration;
 
@@ -44,7 +44,7 @@ pub(crate) async fn families(n: &NodeState) -> Vec<Family> {
     telemetry(n, &mut out).await;
     decisions(n, &mut out).await;
     ledger(n, &mut out);
-    crate::service::cluster_metrics::families(n, &mut out);
+    super::cluster_metrics::families(n, &mut out);
     out
 }
 

@@ -1,6 +1,7 @@
 //! Lists and closes root-cause notes.
 
-use super::{NodeState, now};
+use super::NodeState;
+use crate::support::now;
 use hale_api::{CloseNoteRequest, Consistency, Problem};
 use hale_model::ledger::{Closing, Command, EntryKind, Note};
 use hale_model::{IncidentId, redact};

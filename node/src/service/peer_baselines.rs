@@ -1,9 +1,9 @@
 //! Seeds the baselines of new series from peers with the same role. The baseline actor checks them
 //! against this host's own samples before it uses them.
 
+use super::{NodeState, timed_out};
 use crate::cluster::remote::Request;
 use crate::pipeline::CALL_TIMEOUT;
-use crate::service::{NodeState, timed_out};
 use hale_api::{
     Consistency, MAX_STATES, MemberState, MemberView, Problem, StateView, States, StatesRequest,
 };

@@ -1,8 +1,8 @@
 //! Converts the actors' types to API responses.
 
+use super::NodeState;
 use crate::pipeline::CALL_TIMEOUT;
 use crate::pipeline::cache::reading_of;
-use crate::service::NodeState;
 use hale_api::{EpisodeView, ExecutionView, ExplanationView, PointView};
 use hale_baseline::SeriesDetail;
 use hale_executor::journal::Phase;

@@ -112,7 +112,8 @@ impl Levels<'_> {
         known.is_some_and(|k| k.playbook.effective_impact() == Impact::Change)
     }
 
-    /// Below `auto` mode, a change runs unattended only after it has resolved incidents on the service.
+    /// Below `auto` mode, a change runs unattended only after it has resolved incidents on the
+    /// service.
     fn within_safe_mode(
         &self,
         playbook: &PlaybookName,

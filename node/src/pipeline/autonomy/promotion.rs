@@ -4,8 +4,8 @@
 //! A node reports only after a local event, never because the ledger differs from its own view.
 //! Otherwise two nodes with different playbooks or policies would keep overwriting each other.
 
+use super::levels::Levels;
 use super::shadow::Evidence;
-use crate::pipeline::autonomy::levels::Levels;
 use crate::pipeline::ledger_events::REPORT_RETRY_DELAY;
 use crate::pipeline::reload::ChangedAt;
 use crate::pipeline::{CALL_TIMEOUT, Context};

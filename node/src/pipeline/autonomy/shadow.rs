@@ -241,61 +241,61 @@ mod tests {
 
     #[test]
     fn an_incident_that_resolves_without_a_run_counts_as_gone_away() {
-        let shadow = ShadowTracker::default();
-        shadow.chosen(&incident(1), name("restart"), false);
-        let evidence = shadow.resolved(&incident(1).id);
+        let tracker = ShadowTracker::default();
+        tracker.chosen(&incident(1), name("restart"), false);
+        let evidence = tracker.resolved(&incident(1).id);
         assert_eq!(evidence[0].what, Sighting::WentAway);
-        assert!(shadow.resolved(&incident(1).id).is_empty(), "once");
+        assert!(tracker.resolved(&incident(1).id).is_empty(), "once");
         // A run has started on the same service.
-        shadow.chosen(&incident(2), name("restart"), false);
-        shadow.run_started(&incident(9).id, incident(2).service.as_ref());
-        assert!(shadow.resolved(&incident(2).id).is_empty());
+        tracker.chosen(&incident(2), name("restart"), false);
+        tracker.run_started(&incident(9).id, incident(2).service.as_ref());
+        assert!(tracker.resolved(&incident(2).id).is_empty());
     }
 
     #[test]
     fn a_run_that_found_nothing_to_do_counts_as_gone_away() {
-        let shadow = ShadowTracker::default();
+        let tracker = ShadowTracker::default();
         let report = report(
             incident(1),
             "restart",
             Mode::Autonomous,
             OutcomeStatus::SelfResolved,
         );
-        assert_eq!(shadow.finished(&report)[0].what, Sighting::WentAway);
+        assert_eq!(tracker.finished(&report)[0].what, Sighting::WentAway);
     }
 
     #[test]
     fn a_shadow_decision_is_compared_with_the_manual_run() {
-        let shadow = ShadowTracker::default();
-        for (shadow, ran, what) in [
+        let tracker = ShadowTracker::default();
+        for (chosen, ran, what) in [
             ("restart", "restart", Sighting::Agreed),
             ("reload", "restart", Sighting::Disagreed),
         ] {
-            shadow.chosen(&incident(1), name(shadow), true);
+            tracker.chosen(&incident(1), name(chosen), true);
             let report = report(incident(2), ran, manual(), OutcomeStatus::Success);
-            let evidence = shadow.finished(&report);
+            let evidence = tracker.finished(&report);
             assert_eq!((evidence.len(), evidence[0].what), (1, what));
-            assert_eq!(evidence[0].playbook, name(shadow));
+            assert_eq!(evidence[0].playbook, name(chosen));
         }
         // A failed run is no evidence, and neither is a decision outside shadow mode.
-        shadow.chosen(&incident(1), name("restart"), true);
+        tracker.chosen(&incident(1), name("restart"), true);
         let failed = report(incident(2), "restart", manual(), OutcomeStatus::Failed);
-        assert!(shadow.finished(&failed).is_empty());
-        shadow.chosen(&incident(1), name("restart"), false);
-        let asked = report(incident(2), "reload", manual(), OutcomeStatus::Success);
-        assert!(shadow.finished(&asked).is_empty());
+        assert!(tracker.finished(&failed).is_empty());
+        tracker.chosen(&incident(1), name("restart"), false);
+        let not_shadow = report(incident(2), "reload", manual(), OutcomeStatus::Success);
+        assert!(tracker.finished(&not_shadow).is_empty());
     }
 
     #[test]
     fn the_oldest_incidents_are_evicted() {
-        let shadow = ShadowTracker::default();
+        let tracker = ShadowTracker::default();
         for n in 0..(MAX_TRACKED as i64 + 50) {
-            shadow.chosen(&incident(n), name("restart"), false);
+            tracker.chosen(&incident(n), name("restart"), false);
         }
-        assert_eq!(shadow.all().len(), MAX_TRACKED);
-        assert!(shadow.resolved(&incident(0).id).is_empty());
+        assert_eq!(tracker.all().len(), MAX_TRACKED);
+        assert!(tracker.resolved(&incident(0).id).is_empty());
         assert!(
-            !shadow
+            !tracker
                 .resolved(&incident(MAX_TRACKED as i64 + 49).id)
                 .is_empty()
         );

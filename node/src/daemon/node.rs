@@ -1,0 +1,236 @@
+//! Starts and stops the components of a node in order.
+
+use super::NodeError;
+use super::setup::{join_token, ledger_config, open_data_dir, settings};
+use crate::cluster::join::{self, JoinParams};
+use crate::cluster::{BoundPort, Cluster, NodeInfo};
+use crate::config::{Config, ConfigError};
+use crate::library::{Library, SharedLibrary};
+use crate::pipeline::cache::Cache;
+use crate::pipeline::{self, Pipeline};
+use crate::service::backend::NodeBackend;
+use crate::service::{INHERITED_MODE, NodeState, peer_baselines};
+use crate::storage::ballast::Ballast;
+use crate::storage::data_dir::DataDir;
+use crate::storage::store::HostStore;
+use crate::support::now;
+use hale_api::{ApiConfig, Feed, Internal, Token};
+use hale_audit::archive::Options;
+use hale_consensus::{Consensus, NoPeers, PeerTransport, SegmentChain};
+use hale_membership::join::JoinToken;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+
+/// A running node.
+pub(super) struct Node {
+    pipeline: Pipeline,
+    consensus: Arc<Consensus>,
+    cluster: Option<Cluster>,
+    stop_api: watch::Sender<bool>,
+    api: tokio::task::JoinHandle<()>,
+    _ballast: Ballast,
+    pub(super) data: DataDir,
+}
+
+impl Node {
+    pub(super) async fn start(
+        mut config: Config,
+        token: Option<JoinToken>,
+    ) -> Result<Self, NodeError> {
+        let (data, data_dir, key, host) = open_data_dir(&config)?;
+        if data.has_left() {
+            return Err(NodeError::Removed(data_dir));
+        }
+        config.redaction.compile()?.install();
+        config.decision.predates_modes = data.predates_modes() && config.decision.mode.is_none();
+        if config.decision.predates_modes {
+            tracing::warn!("{INHERITED_MODE}");
+        } else if let Err(error) = data.adopt_modes() {
+            tracing::warn!(%error, "failed to store the default mode; removing the mode setting will revert to `auto`");
+        }
+        let ballast = Ballast::start(&data_dir);
+        let api_token = data.token()?;
+        let (library, report) = Library::load(&config.playbooks);
+        if let Some(m) = report.config_errors.first() {
+            let why = format!("{}; {}", m.message, m.instead);
+            return Err(ConfigError::Field {
+                field: m.file.clone(),
+                why,
+            }
+            .into());
+        }
+        for finding in &report.findings {
+            tracing::error!("playbook: {finding}");
+        }
+        // Bind first, so that an address conflict fails before anything else is opened.
+        let token_path = data.join("api.token").to_string_lossy().into_owned();
+        let api = ApiConfig {
+            listen: config.node.listen,
+            token: Token::new(&api_token, token_path),
+        };
+        let server = hale_api::bind(api).await?;
+
+        let mut settings = settings(&config, &data)?;
+        let cluster_id = match data.cluster()? {
+            Some(cluster_id) => cluster_id,
+            None if settings.seeds.is_empty() => data.cluster_or_create()?,
+            None => {
+                let token = join_token(&config, token)?;
+                let params = JoinParams {
+                    data: &data,
+                    key: &key,
+                    host: &host,
+                    settings: settings.clone(),
+                    token: &token,
+                    timeout: config.cluster.join_timeout.0,
+                };
+                join::join(params).await?;
+                settings = self::settings(&config, &data)?;
+                data.cluster_or_create()?
+            }
+        };
+        let port = match settings.bind {
+            Some(_) => Some(BoundPort::open(&data, &key, cluster_id, &settings)?),
+            None => None,
+        };
+        let store = HostStore::open(&data.join("state"))?;
+        let chain = SegmentChain::open(&data.join("chain"), Options::default());
+        let chain = Arc::new(chain.map_err(NodeError::Chain)?);
+        let torn = chain.segments().map_err(NodeError::Chain)?.torn().cloned();
+        if let Some(torn) = torn {
+            tracing::warn!(
+                bytes = torn.bytes,
+                "truncated an incomplete entry at the end of {} and saved a copy in {}; this \
+                 is expected after a crash, otherwise the file was modified",
+                torn.path.display(),
+                torn.kept.display()
+            );
+        }
+        let mut ledger = ledger_config(&config, &data, &key, &host, cluster_id);
+        ledger.zone = settings.zone.clone().unwrap_or_default();
+        let network: Arc<dyn PeerTransport> = match &port {
+            Some(port) => {
+                ledger.addr = port.advertised().to_string();
+                ledger.threads = Some(port.threads());
+                port.network()
+            }
+            None => Arc::new(NoPeers),
+        };
+        let consensus = Arc::new(Consensus::start(ledger, chain.clone(), network).await?);
+        if !consensus.is_founded() {
+            // A node that joined must not create a second cluster with the same ID.
+            if !settings.seeds.is_empty() {
+                return Err(NodeError::LedgerMissing(data_dir));
+            }
+            consensus.found().await?;
+            tracing::info!(node = %key.node_id().short(), "created a single-node cluster");
+        } else if consensus.read_stale(|l| !l.is_enrolled(&key.node_id())) {
+            return Err(NodeError::Removed(data_dir));
+        }
+        let info = NodeInfo {
+            host: host.clone(),
+            zone: settings.zone.clone().unwrap_or_default(),
+            http: Some(server.addr()),
+            tags: config.telemetry.tags.clone(),
+        };
+        let cluster = match port {
+            None => None,
+            Some(port) => {
+                let now_ms = u64::try_from(now().as_millis()).unwrap_or(0);
+                let generation = data.next_generation(now_ms)?;
+                Some(port.run(&key, settings, &info, &consensus, generation)?)
+            }
+        };
+
+        let library = SharedLibrary::new(library);
+        let segments = chain.segments().map_err(NodeError::Chain)?;
+        let cache = Arc::new(Cache::from_audit_log(&segments));
+        drop(segments);
+        let feed = Feed::new();
+        let deps = pipeline::Dependencies {
+            config: config.clone(),
+            host: host.clone(),
+            key: key.clone(),
+            consensus: Arc::clone(&consensus),
+            store: store.clone(),
+            library: library.clone(),
+            cache: Arc::clone(&cache),
+            feed: feed.clone(),
+            log_positions: data.join("log-positions.json"),
+            data_dir: data_dir.clone(),
+        };
+        let pipeline = Pipeline::start(deps).await?;
+        let (stop_api, stopping) = watch::channel(false);
+        let state = Arc::new(NodeState {
+            config,
+            host: host.clone(),
+            key,
+            consensus: Arc::clone(&consensus),
+            cluster_id,
+            cluster: cluster.as_ref().map(|c| Arc::clone(&c.shared)),
+            http: Some(server.addr()),
+            chain,
+            slots: pipeline.slots(),
+            library,
+            cache,
+            feed,
+            started_at: now(),
+            started: Instant::now(),
+            store_bytes: Box::new(move || store.size()),
+        });
+        let addr = server.addr();
+        if let Some(cluster) = &cluster {
+            let backend = Arc::new(NodeBackend::local(&state));
+            let internal = Internal::new(backend, stopping.clone());
+            cluster.serve_api(internal).await?;
+            tokio::spawn(peer_baselines::learn(Arc::downgrade(&state)));
+        }
+        data.write_api_file(addr, &api_token)?;
+        let backend = Arc::new(NodeBackend::forwarding(&state));
+        let api = tokio::spawn(server.serve(backend, stopping));
+        tracing::info!(%host, %addr, data = %data_dir.display(), "node started; check it with `hale status`");
+        Ok(Self {
+            pipeline,
+            consensus,
+            cluster,
+            stop_api,
+            api,
+            _ballast: ballast,
+            data,
+        })
+    }
+
+    /// Returns once this node has left its cluster.
+    pub(super) async fn left(&self) {
+        let Some(cluster) = &self.cluster else {
+            return std::future::pending().await;
+        };
+        let mut left = cluster.shared.left.subscribe();
+        if left.wait_for(|left| *left).await.is_err() {
+            std::future::pending().await
+        }
+    }
+
+    /// Stops accepting API requests, then stops the actors, the cluster port and finally the
+    /// ledger.
+    pub(super) async fn stop(self) {
+        self.stop_api.send_replace(true);
+        self.pipeline.stop().await;
+        if tokio::time::timeout(Duration::from_secs(7), self.api)
+            .await
+            .is_err()
+        {
+            tracing::warn!("timed out stopping the API");
+        }
+        let _threads = match self.cluster {
+            Some(cluster) => Some(cluster.stop().await),
+            None => None,
+        };
+        match Arc::try_unwrap(self.consensus) {
+            Ok(consensus) => consensus.stop().await,
+            // Another task still holds the ledger. Acknowledged writes are already on disk.
+            Err(shared) => drop(shared),
+        }
+    }
+}

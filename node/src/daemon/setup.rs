@@ -1,0 +1,156 @@
+//! Derives a node's settings from the configuration, the command line and the data directory.
+
+use super::NodeError;
+use crate::cluster::address_book::{Settings, own_ip};
+use crate::cluster::join::JoinError;
+use crate::config::{Config, ConfigError};
+use crate::storage::data_dir::{self, DataDir};
+use hale_membership::join::{JoinToken, NotAToken};
+use hale_telemetry::sensors::running;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+/// Command-line options that override the configuration.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct Overrides {
+    pub(crate) config: Option<PathBuf>,
+    pub(crate) data_dir: Option<PathBuf>,
+    pub(crate) listen: Option<SocketAddr>,
+    pub(crate) interval: Option<hale_model::ConfigDuration>,
+    pub(crate) host: Option<String>,
+    pub(crate) mode: Option<hale_model::NodeMode>,
+    pub(crate) bind: Option<SocketAddr>,
+    pub(crate) advertise: Option<SocketAddr>,
+    pub(crate) zone: Option<String>,
+    pub(crate) seeds: Vec<String>,
+}
+
+pub(crate) fn machine_name() -> String {
+    rustix::system::uname()
+        .nodename()
+        .to_string_lossy()
+        .into_owned()
+}
+
+/// Reads the configuration, applies the overrides and fills in what is discovered on the host.
+pub(crate) fn configured(overrides: Overrides) -> Result<Config, NodeError> {
+    let mut config = match &overrides.config {
+        Some(path) => Config::read(path)?,
+        None => Config::default(),
+    };
+    config.node.data_dir = overrides.data_dir.or(config.node.data_dir);
+    if let Some(listen) = overrides.listen {
+        config.node.listen = listen;
+    }
+    if let Some(interval) = overrides.interval {
+        config.telemetry.interval = interval;
+    }
+    config.decision.mode = overrides.mode.or(config.decision.mode);
+    let cluster = &mut config.cluster;
+    cluster.bind = overrides.bind.or(cluster.bind);
+    cluster.advertise = overrides.advertise.or(cluster.advertise);
+    cluster.zone = overrides.zone.or(cluster.zone.take());
+    if !overrides.seeds.is_empty() {
+        cluster.seeds = overrides.seeds;
+    }
+    let machine = match overrides.host {
+        Some(name) => {
+            config.node.host = None;
+            config.telemetry.host = None;
+            name
+        }
+        None => machine_name(),
+    };
+    let mut config = config.settled(&machine)?;
+    if !config.services_here().is_empty() {
+        config.name_units(running::behind_alias);
+        let (units, is_a_unit) = (running::running_units(), running::is_a_unit());
+        config.complete(&units, is_a_unit);
+        config.know_upstreams(&units);
+    }
+    Ok(config)
+}
+
+/// Returns the address to advertise to other nodes. Fails if the port is in use.
+pub(crate) fn advertised(settings: &Settings, bind: SocketAddr) -> Result<SocketAddr, NodeError> {
+    let bind_error = |source| {
+        let source = hale_transport::TransportError::Bind { addr: bind, source };
+        NodeError::Cluster(source.into())
+    };
+    let socket = std::net::UdpSocket::bind(bind).map_err(bind_error)?;
+    let bound = socket.local_addr().map_err(bind_error)?;
+    Ok(match settings.advertise {
+        Some(addr) => addr,
+        None if bound.ip().is_unspecified() => SocketAddr::new(own_ip(None), bound.port()),
+        None => bound,
+    })
+}
+
+/// Locks the data directory and returns it with its path, the node's key and the host name.
+pub(super) fn open_data_dir(
+    config: &Config,
+) -> Result<(DataDir, PathBuf, hale_model::Keypair, hale_model::HostName), NodeError> {
+    let dir = config
+        .node
+        .data_dir
+        .clone()
+        .unwrap_or_else(data_dir::default_data_dir);
+    let data = DataDir::open(&dir)?;
+    let key = data.key()?;
+    let host = config
+        .telemetry
+        .host
+        .clone()
+        .ok_or_else(|| ConfigError::Field {
+            field: "node.host".into(),
+            why: "it is not set".into(),
+        })?;
+    Ok((data, dir, key, host))
+}
+
+/// Returns the cluster settings. The configuration overrides those stored in the data directory.
+pub(super) fn settings(config: &Config, data: &DataDir) -> Result<Settings, NodeError> {
+    let stored = Settings::read(data.path())?;
+    let configured = &config.cluster;
+    Ok(Settings {
+        bind: configured.bind.or(stored.bind),
+        advertise: configured.advertise.or(stored.advertise),
+        seeds: if configured.seeds.is_empty() {
+            stored.seeds
+        } else {
+            configured.seeds.clone()
+        },
+        zone: configured.zone.clone().or(stored.zone),
+    })
+}
+
+pub(super) fn ledger_config(
+    config: &Config,
+    data: &DataDir,
+    key: &hale_model::Keypair,
+    host: &hale_model::HostName,
+    cluster: u64,
+) -> hale_consensus::Config {
+    let mut ledger =
+        hale_consensus::Config::new(data.join("ledger"), key.clone(), cluster, host.clone());
+    ledger.seats.max_voters = config.cluster.voters;
+    ledger
+}
+
+pub(super) fn join_token(
+    config: &Config,
+    given: Option<JoinToken>,
+) -> Result<JoinToken, NodeError> {
+    if let Some(token) = given {
+        return Ok(token);
+    }
+    let Some(path) = &config.cluster.token_file else {
+        return Err(JoinError::NoToken.into());
+    };
+    let invalid = |source: Box<dyn std::error::Error + Send + Sync>| NodeError::Token {
+        path: path.clone(),
+        source,
+    };
+    let text = std::fs::read_to_string(path).map_err(|e| invalid(e.into()))?;
+    text.parse().map_err(|e: NotAToken| invalid(e.into()))
+}

@@ -1,0 +1,221 @@
+//! Passes each actor's output to the next actor, the timeline and the notifier.
+
+use super::Context;
+use super::timeline::{self, Subject};
+use crate::support::now;
+use hale_audit::actor::Recorded;
+use hale_decision::actor::Decided;
+use hale_decision::incident::Change;
+use hale_executor::actor as executor;
+use hale_executor::journal::Finished;
+use hale_executor::run::Progress;
+use hale_model::ledger::EntryRef;
+use hale_model::{Batch, Incident, Observed, OutcomeStatus, Timestamp};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long an actor waits for the next one to accept its output.
+const HANDOFF_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum number of series cached for `/metrics`.
+const MAX_CACHED_SERIES: usize = 10_000;
+
+impl Context {
+    pub(super) async fn on_batch(self: Arc<Self>, batch: Batch) {
+        self.deps.cache.store_samples(&batch, MAX_CACHED_SERIES);
+        self.safety.observe(&batch);
+        let observe = |reply| hale_baseline::actor::Message::Observe(Box::new(batch), reply);
+        if self
+            .slots
+            .baseline
+            .call(HANDOFF_TIMEOUT, observe)
+            .await
+            .is_none()
+        {
+            tracing::warn!("the baseline actor did not accept a collection cycle");
+        }
+    }
+
+    pub(super) async fn on_observed(self: Arc<Self>, observed: Observed) {
+        let observe = |reply| hale_decision::actor::Message::Observe(Box::new(observed), reply);
+        if self
+            .slots
+            .decision
+            .call(HANDOFF_TIMEOUT, observe)
+            .await
+            .is_none()
+        {
+            tracing::warn!("the decision actor did not accept a collection cycle");
+        }
+    }
+
+    pub(super) async fn on_incident_change(self: Arc<Self>, change: Change) {
+        match change {
+            Change::Opened(incident) => {
+                tracing::info!(incident = %incident.id, severity = incident.severity.as_str(), "{}", incident.title);
+                self.deps.feed.tell(timeline::detected(&incident));
+            }
+            Change::Updated(_) => {}
+            Change::Resolved(incident) => {
+                tracing::info!(incident = %incident.id, "incident resolved");
+                self.deps.feed.tell(timeline::resolved(&incident));
+                self.exclude_from_baselines(&incident, incident.opened_at, incident.updated_at);
+                let mut evidence = self.shadow.resolved(&incident.id);
+                evidence.extend(self.resolving.resolved(&incident.id, now()));
+                self.report_evidence(evidence);
+                self.slots
+                    .executor
+                    .send(executor::Message::IncidentResolved(incident.id));
+            }
+        }
+    }
+
+    /// Excludes the period of an incident from the baselines of its anomalous series.
+    fn exclude_from_baselines(&self, incident: &Incident, from: Timestamp, until: Timestamp) {
+        let filters: Vec<hale_baseline::SeriesFilter> = incident
+            .anomalies
+            .iter()
+            .map(|a| hale_baseline::SeriesFilter {
+                series: Some(a.reading.series.metric.clone()),
+                service: a.reading.service.as_ref().map(ToString::to_string),
+            })
+            .collect();
+        for filter in filters {
+            self.slots
+                .baseline
+                .send(hale_baseline::actor::Message::Exclude {
+                    filter,
+                    from,
+                    until,
+                    reply: None,
+                });
+        }
+    }
+
+    pub(super) async fn on_decided(self: Arc<Self>, decided: Decided) {
+        if hale_decision::actor::is_held(&decided.decision) {
+            return self.report_held(&decided);
+        }
+        let Decided {
+            incident,
+            mut decision,
+        } = decided;
+        let changed_at = self.changed_at.lock().await;
+        self.limit_to_level(&incident, &mut decision, &changed_at);
+        for event in timeline::decided(&incident, &decision) {
+            self.deps.feed.tell(event);
+        }
+        tracing::info!(
+            incident = %incident.id,
+            route = decision.route.as_str(),
+            confidence = decision.confidence.total,
+            "{}", decision.rationale
+        );
+        let checks = incident
+            .service
+            .as_ref()
+            .and_then(|s| self.safety.checks(s));
+        if checks.is_some_and(|c| c.failing_at.is_some()) {
+            self.resolving.forget(&incident.id);
+        }
+        self.track_shadow(&incident, &decision);
+        self.open_note(&incident, &decision);
+        let decided =
+            |reply| executor::Message::Decided(Box::new(incident), Box::new(decision), reply);
+        if self
+            .slots
+            .executor
+            .call(HANDOFF_TIMEOUT, decided)
+            .await
+            .is_none()
+        {
+            tracing::error!("the executor did not accept a decision");
+        }
+    }
+
+    pub(super) async fn on_progress(self: Arc<Self>, progress: Progress) {
+        let Progress {
+            at,
+            stage,
+            incident,
+            host,
+            service,
+            text,
+            mut detail,
+            execution,
+        } = progress;
+        if execution.is_some() {
+            self.shadow.run_started(&incident, service.as_ref());
+        }
+        if let (Some(map), Some(execution)) = (detail.as_object_mut(), execution) {
+            map.insert("execution".into(), serde_json::json!(execution));
+        }
+        let subject = Subject {
+            incident: Some(incident),
+            host,
+            service,
+        };
+        self.deps.feed.tell(subject.event(at, stage, text, detail));
+    }
+
+    pub(super) async fn on_finished(self: Arc<Self>, finished: Finished) -> Result<(), String> {
+        let evidence = self.evidence_from(&finished.report).await;
+        let id = finished.report.incident.id.clone();
+        match finished.report.outcome.status {
+            _ if finished.report.continues_as_approval() => {}
+            OutcomeStatus::Success => {
+                let succeeded = hale_decision::actor::Message::Succeeded(id);
+                self.slots.decision.send(succeeded);
+            }
+            OutcomeStatus::Aborted => {
+                let declined = hale_decision::actor::Message::Declined(id);
+                self.slots.decision.send(declined);
+            }
+            OutcomeStatus::Failed | OutcomeStatus::RolledBack => {
+                let ineffective = hale_decision::actor::Message::RanInVain(id);
+                self.slots.decision.send(ineffective);
+            }
+            // All steps ran, verification failed, and there was nothing to roll back.
+            OutcomeStatus::Escalated
+                if !finished.report.verification_log.is_empty()
+                    && finished.report.rollback_log.is_empty() =>
+            {
+                let ineffective = hale_decision::actor::Message::RanInVain(id);
+                self.slots.decision.send(ineffective);
+            }
+            OutcomeStatus::Escalated if finished.report.execution_log.is_empty() => {
+                let gave_up = hale_decision::actor::Message::GaveUp(id);
+                self.slots.decision.send(gave_up);
+            }
+            _ => {}
+        }
+        let report = self.downgrade_for_old_nodes(finished.report);
+        let record = |reply| hale_audit::actor::Message::Record(Box::new(report), reply);
+        match self.slots.audit.call(HANDOFF_TIMEOUT, record).await {
+            Some(Ok(())) => {
+                self.report_evidence(evidence);
+                Ok(())
+            }
+            Some(Err(e)) => Err(e.to_string()),
+            None => Err("the audit actor did not respond".into()),
+        }
+    }
+
+    pub(super) async fn on_recorded(self: Arc<Self>, recorded: Recorded) {
+        let Recorded { record, entry } = recorded;
+        if let Some(entry) = &entry {
+            self.deps
+                .cache
+                .store_outcome(&record, EntryRef::clone(entry));
+            self.deps
+                .feed
+                .tell(timeline::recorded(&record, entry, &self.deps.host));
+        }
+        tracing::info!(
+            incident = %record.incident_id,
+            outcome = record.outcome.status.as_str(),
+            "{}", record.outcome.reason
+        );
+        let ask_at = self.deps.config.decision.ask_at;
+        self.notifier.recorded(&record, entry.as_ref(), ask_at);
+    }
+}

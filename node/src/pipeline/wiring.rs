@@ -1,0 +1,306 @@
+//! Describes each actor for the supervisor and connects its ports to the ledger, the local store
+//! and the other actors.
+
+use super::supervisor::Child;
+use super::{CALL_TIMEOUT, Context, cache, context_port, step_helper};
+use crate::storage::store::{Part, StoreError};
+use hale_audit::actor::{Audit, Outbox, OutboxAnswer};
+use hale_baseline::SeriesView;
+use hale_baseline::actor::BaselineActor;
+use hale_decision::actor::{ConsumersAsked, DecisionActor, DiagnosisAsked, Endpoint, PolicyAsked};
+use hale_executor::actor::{self as executor, Executor};
+use hale_executor::journal::JournalWrite;
+use hale_model::ledger::{Answer, Command, LedgerError};
+use hale_model::{Diagnosis, PlaybookName, Reading, ServiceName};
+use hale_telemetry::{ConsumersQuery, Telemetry};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Timeout for all diagnostic probes of a decision. Each probe also has its own timeout.
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(17);
+
+/// The playbook and service whose history is requested.
+type HistoryRequest = (PlaybookName, Option<ServiceName>);
+
+impl Context {
+    pub(super) fn telemetry(self: &Arc<Self>) -> Child {
+        let context = Arc::clone(self);
+        Child::new(
+            "telemetry",
+            &self.slots.telemetry,
+            || Telemetry,
+            move || hale_telemetry::Arguments {
+                config: context.deps.config.telemetry.clone(),
+                hand_on: context_port(&context, Self::on_batch),
+                log_positions: Some(context.deps.log_positions.clone()),
+            },
+        )
+    }
+
+    pub(super) fn baseline(self: &Arc<Self>) -> Child {
+        let context = Arc::clone(self);
+        Child::new(
+            "baseline",
+            &self.slots.baseline,
+            || BaselineActor,
+            move || hale_baseline::actor::Arguments {
+                config: context.deps.config.baseline.clone(),
+                next: context_port(&context, Self::on_observed),
+                load: context_port(&context, |context, ()| async move {
+                    context.load(Part::Baselines).await
+                }),
+                save: context_port(&context, |context, rows| async move {
+                    context.save(Part::Baselines, rows).await
+                }),
+            },
+        )
+    }
+
+    pub(super) fn decision(self: &Arc<Self>, endpoint: Option<Endpoint>) -> Child {
+        let context = Arc::clone(self);
+        Child::new(
+            "decision",
+            &self.slots.decision,
+            || DecisionActor,
+            move || {
+                let ports = hale_decision::actor::Ports {
+                    decided: context_port(&context, Self::on_decided),
+                    changed: context_port(&context, Self::on_incident_change),
+                    history: context_port(
+                        &context,
+                        |context, request: HistoryRequest| async move {
+                            let (playbook, service) = request;
+                            context.levels(|levels| levels.history(&playbook, service.as_ref()))
+                        },
+                    ),
+                    policy: context_port(&context, |context, request: PolicyAsked| async move {
+                        let service = request.service.as_ref();
+                        let mut policy = context.levels(|l| l.of(&request.playbook, service).1);
+                        let checks = service.and_then(|service| context.safety.checks(service));
+                        policy.checks_pass = checks.is_some_and(|c| c.failing_at.is_none());
+                        policy
+                    }),
+                    maintenance: context_port(&context, Self::covering_window),
+                    diagnose: context_port(&context, Self::diagnose),
+                    consumers: context_port(&context, Self::consumers),
+                    load: context_port(&context, |context, ()| async move {
+                        let rows = context.load(Part::Incidents).await.unwrap_or_default();
+                        rows.into_iter()
+                            .filter_map(|(k, v)| Some((String::from_utf8(k).ok()?, v)))
+                            .collect()
+                    }),
+                    save: context_port(
+                        &context,
+                        |context, incidents: Vec<hale_decision::actor::Kept>| async move {
+                            let rows = incidents
+                                .into_iter()
+                                .map(|(k, v)| (k.into_bytes(), v))
+                                .collect();
+                            if let Err(e) = context.save(Part::Incidents, rows).await {
+                                tracing::error!("failed to save incidents: {e}");
+                            }
+                        },
+                    ),
+                };
+                hale_decision::actor::Arguments {
+                    settings: hale_decision::incident::Settings::default(),
+                    software: context.deps.config.software(),
+                    playbooks: context.deps.library.snapshot().playbooks(),
+                    endpoint: endpoint.clone(),
+                    ports,
+                }
+            },
+        )
+    }
+
+    async fn diagnose(self: Arc<Self>, request: DiagnosisAsked) -> Option<Diagnosis> {
+        let DiagnosisAsked {
+            incident,
+            playbooks,
+            enough,
+        } = request;
+        let incident = Box::new(incident);
+        let message = |reply| executor::Message::Diagnose(incident, playbooks, enough, reply);
+        self.slots.executor.call(DIAGNOSIS_TIMEOUT, message).await
+    }
+
+    async fn consumers(self: Arc<Self>, request: ConsumersAsked) -> Vec<hale_model::Consumer> {
+        let Some(query) = ConsumersQuery::for_series(&request.series, request.service.as_ref())
+        else {
+            return Vec::new();
+        };
+        let message = |reply| hale_telemetry::Message::TopConsumers(query, reply);
+        let mut consumers = self
+            .slots
+            .telemetry
+            .call(CALL_TIMEOUT, message)
+            .await
+            .unwrap_or_default();
+        for consumer in &mut consumers {
+            hale_model::redact::in_place(&mut consumer.name);
+            hale_model::redact::in_place(&mut consumer.text);
+        }
+        consumers
+    }
+
+    pub(super) fn executor(self: &Arc<Self>) -> Child {
+        let context = Arc::clone(self);
+        Child::new(
+            "executor",
+            &self.slots.executor,
+            || Executor,
+            move || {
+                let mut config = context.deps.config.executor.clone();
+                config.protected.push(context.deps.data_dir.clone());
+                config.step_helper = step_helper::command_line();
+                executor::Arguments {
+                    config,
+                    host: context.deps.host.clone(),
+                    environment: context.deps.config.node.environment.clone(),
+                    playbooks: context.deps.library.snapshot().playbooks(),
+                    keypair: context.deps.key.clone(),
+                    ports: context.executor_ports(),
+                }
+            },
+        )
+    }
+
+    fn executor_ports(self: &Arc<Self>) -> executor::Ports {
+        executor::Ports {
+            guards: self.guard_ports(),
+            ledger: context_port(self, Self::propose_for_run),
+            journal: context_port(self, |context, write: JournalWrite| async move {
+                let put = write
+                    .put
+                    .into_iter()
+                    .map(|(k, v)| (k.into_bytes(), Some(v)));
+                let remove = write.remove.into_iter().map(|k| (k.into_bytes(), None));
+                context
+                    .save(Part::Journal, put.chain(remove).collect())
+                    .await
+            }),
+            load_journal: context_port(self, |context, ()| async move {
+                let rows = context.load(Part::Journal).await?;
+                Ok(rows
+                    .into_iter()
+                    .filter_map(|(k, v)| Some((String::from_utf8(k).ok()?, v)))
+                    .collect())
+            }),
+            finished: context_port(self, Self::on_finished),
+            progress: context_port(self, Self::on_progress),
+            leases: context_port(self, |context, ()| async move {
+                let leases = context
+                    .deps
+                    .consensus
+                    .read(|l| l.leases().cloned().collect())
+                    .await;
+                leases.map_err(|e| e.to_string())
+            }),
+            frozen: context_port(self, |context, ()| async move {
+                let frozen = context.deps.consensus.read(|l| l.frozen().is_some()).await;
+                frozen.map_err(|e| e.to_string())
+            }),
+            approvals: context_port(self, |context, ()| async move {
+                let approvals = context
+                    .deps
+                    .consensus
+                    .read(|l| l.approvals().cloned().collect())
+                    .await;
+                approvals.map_err(|e| e.to_string())
+            }),
+            incident: context_port(self, |context, id| async move {
+                let message = |reply| hale_decision::actor::Message::Incident(id, reply);
+                context
+                    .slots
+                    .decision
+                    .call(CALL_TIMEOUT, message)
+                    .await
+                    .flatten()
+            }),
+            readings: context_port(self, Self::readings),
+            secrets: context_port(self, |context, name: String| async move {
+                context.secrets.resolve(&name)
+            }),
+            tags: context_port(self, |context, ()| async move {
+                let tags = context
+                    .slots
+                    .telemetry
+                    .call(CALL_TIMEOUT, hale_telemetry::Message::Tags)
+                    .await;
+                tags.unwrap_or_else(|| context.deps.config.telemetry.tags.clone())
+            }),
+        }
+    }
+
+    async fn readings(self: Arc<Self>, pattern: String) -> Vec<Reading> {
+        let all = hale_baseline::SeriesFilter::default();
+        let message = |reply| hale_baseline::actor::Message::Baselines(all, reply);
+        let views = self
+            .slots
+            .baseline
+            .call(CALL_TIMEOUT, message)
+            .await
+            .unwrap_or_default();
+        let matches = |v: &&SeriesView| hale_executor::actions::series_matches(&pattern, &v.series);
+        views
+            .iter()
+            .filter(matches)
+            .filter_map(cache::reading_of)
+            .collect()
+    }
+
+    pub(super) fn audit(self: &Arc<Self>) -> Child {
+        let context = Arc::clone(self);
+        Child::new(
+            "audit",
+            &self.slots.audit,
+            || Audit,
+            move || hale_audit::actor::Arguments {
+                key: context.deps.key.clone(),
+                ledger: context_port(&context, Self::propose),
+                outbox: context_port(&context, Self::outbox),
+                recorded: context_port(&context, Self::on_recorded),
+                retry: hale_audit::actor::Retry::default(),
+            },
+        )
+    }
+
+    async fn propose(self: Arc<Self>, command: Command) -> Result<Answer, LedgerError> {
+        self.deps.consensus.propose(command).await
+    }
+
+    async fn outbox(self: Arc<Self>, request: Outbox) -> OutboxAnswer {
+        let done = match request {
+            Outbox::Load => return self.load(Part::Outbox).await,
+            Outbox::Put { key, value } => self.save(Part::Outbox, vec![(key, Some(value))]).await,
+            Outbox::Remove { key } => self.save(Part::Outbox, vec![(key, None)]).await,
+        };
+        done.map(|()| Vec::new())
+    }
+
+    async fn load(&self, part: Part) -> Result<Vec<(Vec<u8>, Vec<u8>)>, String> {
+        let store = self.deps.store.clone();
+        blocking(move || store.scan(part)).await
+    }
+
+    async fn save(&self, part: Part, rows: Vec<(Vec<u8>, Option<Vec<u8>>)>) -> Result<(), String> {
+        let store = self.deps.store.clone();
+        blocking(move || store.write(part, rows)).await
+    }
+}
+
+/// Runs a store operation off the async threads.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
+) -> Result<T, String> {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(Ok(value)) => Ok(value),
+        Ok(Err(e)) => {
+            let cause = std::error::Error::source(&e)
+                .map(|s| format!(": {s}"))
+                .unwrap_or_default();
+            Err(format!("{e}{cause}"))
+        }
+        Err(_) => Err("the local store's task was aborted".into()),
+    }
+}

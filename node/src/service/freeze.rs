@@ -1,0 +1,90 @@
+//! Freezes and resumes remediation across the cluster.
+
+use super::NodeState;
+use super::audit::MAX_SCAN_ENTRIES;
+use crate::support::now;
+use hale_api::{Consistency, FreezeRequest, FreezeState, Problem};
+use hale_audit::archive::Segments;
+use hale_consensus::Ledger;
+use hale_model::ledger::{Command, EntryKind};
+use hale_model::{Timestamp, redact};
+use serde_json::{Value, json};
+
+/// Number of pages searched for the audit entry of a freeze.
+const MAX_FREEZE_SCAN_PAGES: u32 = 16;
+
+impl NodeState {
+    pub(crate) async fn freeze(
+        &self,
+        frozen: bool,
+        mut request: FreezeRequest,
+    ) -> Result<FreezeState, Problem> {
+        redact::in_place(&mut request.reason);
+        let body = json!({
+            "schema": "hale.freeze.v1",
+            "frozen": frozen,
+            "by": request.by,
+            "reason": request.reason,
+            "at": now(),
+        });
+        let entry = self.signed(EntryKind::Freeze, &body)?;
+        let FreezeRequest { by, reason } = request;
+        self.propose(Command::Freeze {
+            frozen,
+            by,
+            reason,
+            entry,
+        })
+        .await?;
+        let state = self
+            .ledger(Consistency::Linearizable, Self::freeze_state)
+            .await?;
+        Ok(self.with_freeze_time(state).await)
+    }
+
+    pub(crate) fn freeze_state(ledger: &Ledger) -> FreezeState {
+        match ledger.frozen() {
+            None => FreezeState::default(),
+            Some(f) => FreezeState {
+                frozen: true,
+                by: Some(f.by.clone()),
+                reason: Some(f.reason.clone()),
+                since: None,
+            },
+        }
+    }
+
+    /// Adds the start time of a freeze from its audit entry, unless that entry is too old to be
+    /// found.
+    pub(crate) async fn with_freeze_time(&self, state: FreezeState) -> FreezeState {
+        let Ok(segments) = self.segments() else {
+            return state;
+        };
+        if !state.frozen {
+            return state;
+        }
+        let since = tokio::task::spawn_blocking(move || frozen_since(&segments)).await;
+        FreezeState {
+            since: since.ok().flatten(),
+            ..state
+        }
+    }
+}
+
+/// Returns the time of the latest freeze, searching backwards from the end of the audit log.
+fn frozen_since(chain: &Segments) -> Option<Timestamp> {
+    let mut end = chain.len();
+    for _ in 0..MAX_FREEZE_SCAN_PAGES {
+        let from = end.saturating_sub(MAX_SCAN_ENTRIES);
+        let freezes = chain
+            .read(from..end)
+            .flatten()
+            .filter(|e| e.kind == EntryKind::Freeze);
+        let bodies = freezes.filter_map(|e| serde_json::from_slice::<Value>(&e.body).ok());
+        if let Some(latest) = bodies.filter(|b| b["frozen"] == json!(true)).last() {
+            return latest["at"].as_str()?.parse().ok();
+        }
+        end = from;
+    }
+    None
+}

@@ -1,0 +1,136 @@
+//! The node's status and readiness.
+
+use super::NodeState;
+use crate::pipeline::CALL_TIMEOUT;
+use crate::support::now;
+use hale_api::{Consistency, HostView, Problem, Readiness, Status};
+use hale_model::ledger::ApprovalState;
+use hale_model::{Incident, IncidentState};
+use std::time::Duration;
+
+/// Explains why a node is in `auto` mode although no mode is configured.
+pub(crate) const INHERITED_MODE: &str = "the data directory was written by 0.5.0, so the mode stays \
+    `auto` until `[decision] mode` or `--mode` sets one";
+/// A node is not ready after this many collection intervals without a collection cycle.
+const MAX_MISSED_CYCLES: u32 = 5;
+/// A node is not ready after this long without contact with the Raft leader.
+const MAX_LEDGER_AGE: Duration = Duration::from_secs(10);
+
+impl NodeState {
+    pub(crate) fn readiness(&self) -> Readiness {
+        let mut reasons = Vec::new();
+        let metrics = self.consensus.metrics();
+        let me = self.key.node_id();
+        if self.consensus.read_stale(|l| !l.is_enrolled(&me)) {
+            reasons.push(
+                "this node is no longer a cluster member and cannot act; move its data \
+                 directory away and join as a new node with `hale join`"
+                    .to_owned(),
+            );
+        }
+        if metrics.leader.is_none() {
+            reasons.push(
+                "there is no Raft leader, so leases and audit records cannot be written".to_owned(),
+            );
+        }
+        let age = self
+            .consensus
+            .age()
+            .unwrap_or_else(|| self.started.elapsed());
+        if metrics.leader.is_some() && age > MAX_LEDGER_AGE {
+            let seconds = age.as_secs();
+            reasons.push(format!(
+                "no contact with the Raft leader for {seconds} s, so leases and audit records \
+                 cannot be written; check `hale voters` and `hale members`"
+            ));
+        }
+        if let Some(error) = metrics.trouble {
+            reasons.push(format!("the ledger has stopped: {error}"));
+        }
+        let interval = self.config.telemetry.interval.0;
+        // Events arrive every 5 s even when the collection interval is longer.
+        let max_age = (interval * MAX_MISSED_CYCLES).max(Duration::from_secs(10));
+        match self.cache.last_cycle_at() {
+            None if self.started.elapsed() > max_age => {
+                reasons.push("the first collection cycle is overdue".into())
+            }
+            None => reasons.push("the first collection cycle is in progress".into()),
+            Some(at) if now().since(at) > max_age => {
+                reasons.push(format!(
+                    "collection has stalled: the last cycle was at {at}"
+                ));
+            }
+            Some(_) => {}
+        }
+        Readiness {
+            ready: reasons.is_empty(),
+            reasons,
+        }
+    }
+
+    pub(crate) async fn status(&self, consistency: Consistency) -> Result<Status, Problem> {
+        let (freeze, maintenance, approvals) = self
+            .ledger(consistency, |l| {
+                let waiting = l
+                    .approvals()
+                    .filter(|a| a.state == ApprovalState::Waiting)
+                    .count();
+                (Self::freeze_state(l), self.own_windows(l), waiting as u64)
+            })
+            .await?;
+        let freeze = self.with_freeze_time(freeze).await;
+        let incidents = self.local_incidents().await.unwrap_or_default();
+        let counts = self
+            .slots
+            .baseline
+            .call(CALL_TIMEOUT, hale_baseline::actor::Message::Counts)
+            .await;
+        let readiness = self.readiness();
+        let latest = self.cache.latest_samples();
+        Ok(Status {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            host: self.host.clone(),
+            environment: self.config.node.environment.clone(),
+            mode: self.config.decision.mode(),
+            mode_note: (self.config.decision.predates_modes).then(|| INHERITED_MODE.into()),
+            node: self.key.node_id(),
+            started_at: self.started_at,
+            uptime_seconds: self.started.elapsed().as_secs(),
+            ready: readiness.ready,
+            problems: readiness.reasons,
+            interval_ms: u64::try_from(self.config.telemetry.interval.0.as_millis())
+                .unwrap_or(u64::MAX),
+            last_round_at: latest.at,
+            series: counts.map_or(0, |c| c.series as u64),
+            samples: latest.taken,
+            dropped: latest.dropped,
+            incidents_open: count_open(&incidents) as u64,
+            approvals_waiting: approvals,
+            executions_running: self.executions().await.unwrap_or_default().len() as u64,
+            playbooks: self.library.snapshot().all().len() as u64,
+            freeze,
+            maintenance,
+            ledger: self.ledger_status().await,
+        })
+    }
+
+    pub(crate) async fn own_host(&self) -> HostView {
+        let incidents = self.local_incidents().await.unwrap_or_default();
+        HostView {
+            host: self.host.clone(),
+            node: Some(self.key.node_id()),
+            environment: self.config.node.environment.clone(),
+            tags: self.tags().await,
+            state: "alive".into(),
+            last_round_at: self.cache.last_cycle_at(),
+            incidents_open: Some(count_open(&incidents) as u64),
+        }
+    }
+}
+
+fn count_open(incidents: &[Incident]) -> usize {
+    incidents
+        .iter()
+        .filter(|i| i.state == IncidentState::Open)
+        .count()
+}

@@ -1,0 +1,110 @@
+//! Lists, creates and revokes join tokens.
+
+use super::NodeState;
+use super::cluster::standalone_error;
+use crate::storage::data_dir::fill_random;
+use crate::support::now;
+use hale_api::{
+    ByRequest, Consistency, CreateTokenRequest, NewToken, Problem, TokenState, TokenView,
+};
+use hale_membership::join::JoinToken;
+use hale_model::ledger::{Command, EntryKind, Token};
+use hale_model::{Timestamp, TokenId};
+use serde_json::json;
+use std::time::Duration;
+
+impl NodeState {
+    pub(crate) async fn tokens(&self, consistency: Consistency) -> Result<Vec<TokenView>, Problem> {
+        let mut tokens: Vec<TokenView> = self
+            .ledger(consistency, |l| l.tokens().map(token_view).collect())
+            .await?;
+        tokens.sort_by_key(|t| std::cmp::Reverse(t.expires_at));
+        Ok(tokens)
+    }
+
+    pub(crate) async fn create_token(
+        &self,
+        request: CreateTokenRequest,
+    ) -> Result<NewToken, Problem> {
+        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
+        let (mut entropy, mut secret) = ([0u8; 5], [0u8; 32]);
+        fill_random(&mut entropy).map_err(|e| Problem::internal(e.to_string()))?;
+        fill_random(&mut secret).map_err(|e| Problem::internal(e.to_string()))?;
+        let id = TokenId::of(entropy);
+        let token = JoinToken::new(id.as_str(), secret);
+        let ttl = Duration::from_secs(request.ttl_seconds);
+        let expires_at = now().plus(ttl);
+        let uses = u32::try_from(request.uses).unwrap_or(u32::MAX);
+        let body = json!({
+            "schema": "hale.token.v1",
+            "token": id,
+            "uses": uses,
+            "by": request.by,
+            "expires_at": expires_at,
+            "at": now(),
+        });
+        let entry = self.signed(EntryKind::Token, &body)?;
+        self.propose(Command::CreateToken {
+            id: id.clone(),
+            verifier: token.verifier(),
+            uses,
+            ttl_ms: request.ttl_seconds.saturating_mul(1000),
+            by: request.by,
+            expires_at_ms: expires_at.as_millis(),
+            entry,
+        })
+        .await?;
+        let created = self
+            .ledger(Consistency::Linearizable, |l| l.token(&id).map(token_view))
+            .await?;
+        let view = created.ok_or_else(|| no_token(&id))?;
+        let text = token.reveal();
+        Ok(NewToken {
+            join: format!("hale join {} --token {text}", cluster.advertised),
+            token: text,
+            view,
+        })
+    }
+
+    pub(crate) async fn revoke_token(
+        &self,
+        id: String,
+        request: ByRequest,
+    ) -> Result<TokenView, Problem> {
+        let id = TokenId::new(id.clone()).map_err(|_| no_token(&id))?;
+        let previous = self
+            .ledger(Consistency::Linearizable, |l| l.token(&id).map(token_view))
+            .await?;
+        let previous = previous.ok_or_else(|| no_token(&id))?;
+        let body = json!({
+            "schema": "hale.token-revoked.v1",
+            "token": id,
+            "by": request.by,
+            "at": now(),
+        });
+        let entry = self.signed(EntryKind::Token, &body)?;
+        let by = request.by;
+        self.propose(Command::RevokeToken { id, by, entry }).await?;
+        Ok(previous)
+    }
+}
+
+fn no_token(id: impl std::fmt::Display) -> Problem {
+    Problem::not_found("token", id, "hale token ls")
+}
+
+fn token_view(token: &Token) -> TokenView {
+    let expires_at = Timestamp::from_millis(token.expires_at_ms);
+    TokenView {
+        id: token.id.to_string(),
+        uses: u64::from(token.uses),
+        uses_left: u64::from(token.uses_left),
+        by: token.by.clone(),
+        expires_at,
+        state: match token {
+            _ if !token.live || expires_at <= now() => TokenState::Expired,
+            t if t.uses_left == 0 => TokenState::UsedUp,
+            _ => TokenState::Valid,
+        },
+    }
+}

@@ -1,0 +1,113 @@
+//! Tests of durability and of corruption detection.
+
+use super::*;
+
+#[test]
+fn writes_survive_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("state");
+    let store = HostStore::open(&path).unwrap();
+    store
+        .write(Part::Journal, [(b"a".to_vec(), Some(b"1".to_vec()))])
+        .unwrap();
+    store
+        .write(
+            Part::Journal,
+            [(b"b".to_vec(), Some(b"2".to_vec())), (b"a".to_vec(), None)],
+        )
+        .unwrap();
+    drop(store);
+    let store = HostStore::open(&path).unwrap();
+    assert_eq!(
+        store.scan(Part::Journal).unwrap(),
+        [(b"b".to_vec(), b"2".to_vec())]
+    );
+    assert_eq!(store.scan(Part::Outbox).unwrap(), []);
+}
+
+#[test]
+fn lost_rows_are_reported_as_damage() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("state");
+    let store = HostStore::open(&path).unwrap();
+    for n in 0..40u8 {
+        let row = (vec![b'k', n], Some(vec![n; 2000]));
+        store.write(Part::Journal, [row]).unwrap();
+    }
+    store.write(Part::Journal, [(vec![b'k', 7], None)]).unwrap();
+    drop(store);
+    let rows = HostStore::open(&path).unwrap().scan(Part::Journal).unwrap();
+    assert_eq!(rows.len(), 39);
+    let db = fs::read(path.join("db")).unwrap();
+    let used: Vec<usize> = (0..db.len()).filter(|n| db[*n] != 0).collect();
+    let mut refused = 0;
+    for part in 0..20 {
+        let mut corrupted = db.clone();
+        corrupted[used[used.len() * part / 20]] ^= 0x5a;
+        fs::write(path.join("db"), &corrupted).unwrap();
+        match HostStore::open(&path) {
+            // The flipped byte belonged to an overwritten row.
+            Ok(store) => assert_eq!(store.scan(Part::Journal).unwrap(), rows, "part {part}"),
+            Err(e) => {
+                assert!(e.to_string().contains("damaged"), "{e}");
+                refused += 1;
+            }
+        }
+    }
+    assert!(refused > 10, "only {refused} of 20 were refused");
+}
+
+#[test]
+fn the_next_write_reopens_a_closed_store() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("state");
+    let store = HostStore::open(&path).unwrap();
+    let row = |n: u8| [(vec![n], Some(vec![n; 3000]))];
+    for n in 0..9 {
+        store.write(Part::Journal, row(n)).unwrap();
+    }
+    drop(store.database.write().unwrap().take());
+    assert!(store.scan(Part::Journal).is_err());
+    store.clone().write(Part::Journal, row(9)).unwrap();
+    assert_eq!(store.scan(Part::Journal).unwrap().len(), 10);
+    drop(store);
+    let retried = HostStore::open(&path).unwrap();
+    assert_eq!(retried.scan(Part::Journal).unwrap().len(), 10);
+}
+
+#[test]
+fn a_damaged_value_is_reported_with_the_fix() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = HostStore::open(dir.path()).unwrap();
+    let corrupt = |database: &Database| {
+        let tree = database.tree(Part::Incidents);
+        tree.insert(b"k", b"no checksum here").unwrap();
+    };
+    store.with(corrupt).unwrap();
+    let error = store.scan(Part::Incidents).unwrap_err().to_string();
+    assert!(
+        error.contains("damaged") && error.contains("mv "),
+        "{error}"
+    );
+}
+
+#[test]
+fn an_empty_format_marker_is_rewritten() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("state");
+    fs::create_dir(&path).unwrap();
+    fs::write(path.join("FORMAT"), "").unwrap();
+    drop(HostStore::open(&path).unwrap());
+    assert_eq!(fs::read_to_string(path.join("FORMAT")).unwrap(), FORMAT);
+    HostStore::open(&path).unwrap();
+}
+
+#[test]
+fn a_newer_format_is_rejected() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("FORMAT"), "hale host state 9").unwrap();
+    assert!(matches!(
+        HostStore::open(dir.path()),
+        Err(StoreError::Newer { .. })
+    ));
+}
