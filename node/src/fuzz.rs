@@ -1,5 +1,5 @@
-//! What reads bytes from outside here, to be held against hostile ones: the configuration, backups,
-//! the host's own state, replayed files, histories.
+//! Fuzz targets for this crate's parsers: the configuration, backups, the local store, replay
+//! files, backtest histories and embeddings responses.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -16,7 +16,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
 
-/// All of them.
+/// All fuzz targets of this crate.
 pub const PARSERS: &[Parser] = &[
     Parser {
         name: "config",
@@ -72,19 +72,19 @@ pub const PARSERS: &[Parser] = &[
                     .to_vec(),
             ]
         },
-        feed: embeddings_answer,
+        feed: embeddings_response,
     },
 ];
 
 fn configs() -> Vec<Vec<u8>> {
     let sample = include_str!("../../deploy/hale.toml");
-    let whole: String = sample
+    let uncommented: String = sample
         .lines()
         .map(|l| l.strip_prefix("#! ").unwrap_or(l))
         .filter(|l| !l.starts_with('#') && !l.is_empty())
         .map(|l| l.to_owned() + "\n")
         .collect();
-    vec![whole.into_bytes(), b"[node]\nhost = \"a\"\n".to_vec()]
+    vec![uncommented.into_bytes(), b"[node]\nhost = \"a\"\n".to_vec()]
 }
 
 fn config(bytes: &[u8]) {
@@ -93,14 +93,14 @@ fn config(bytes: &[u8]) {
     }
 }
 
-/// A backup of a cluster of one.
+/// A backup of a single-node cluster.
 static BACKUP: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let dir = tempfile::tempdir().unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(backup::tests::backup(dir.path()))
 });
 
-/// Only what was written is a backup.
+/// Checks that only the unmodified backup is accepted.
 fn read_backup(bytes: &[u8]) {
     let mut entries = 0u64;
     let read = backup::read(bytes, |_| {
@@ -113,7 +113,7 @@ fn read_backup(bytes: &[u8]) {
     }
 }
 
-/// The files of a state by their names, and the rows of its journal.
+/// The files of a store by name, and the rows of its journal.
 type State = (BTreeMap<String, Vec<u8>>, Vec<crate::storage::store::Row>);
 
 static STORE: LazyLock<State> = LazyLock::new(|| {
@@ -134,11 +134,11 @@ static STORE: LazyLock<State> = LazyLock::new(|| {
     (files.collect(), rows)
 });
 
-/// Six bytes a change: which file, whether it is cut there, the place among its bytes that are not
-/// zero, what is changed in it.
-fn host_store(how: &[u8]) {
+/// Corrupts a store and opens it. Each change takes 6 bytes: the file and whether to truncate it
+/// (1), the position among its non-zero bytes (4), and the bits to flip (1).
+fn host_store(changes: &[u8]) {
     let mut files = STORE.0.clone();
-    for change in how.chunks_exact(6) {
+    for change in changes.chunks_exact(6) {
         let place = change[1..5].iter().fold(0, |n, b| n << 8 | usize::from(*b));
         let nth = usize::from(change[0]) / 2 % files.len();
         let Some(bytes) = files.values_mut().nth(nth) else {
@@ -159,7 +159,7 @@ fn host_store(how: &[u8]) {
     }
     match HostStore::open(dir.path()) {
         Ok(store) => {
-            // What was changed held nothing, or what it held is told to be gone.
+            // Either the changed bytes were unused, or the loss is reported.
             let rows = store.scan(Part::Journal).unwrap();
             assert!(rows.len() <= STORE.1.len());
             let row = (b"new".to_vec(), Some(vec![1]));
@@ -177,16 +177,16 @@ fn incidents(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let _ = decisions::catalogue(&text);
     for incident in decisions::incidents(&text).unwrap_or_default() {
-        let answer = REPLAY.decide(&incident);
-        assert!(answer.ranked.iter().all(|(_, c)| (0.0..=1.0).contains(c)));
+        let ranking = REPLAY.decide(&incident);
+        assert!(ranking.ranked.iter().all(|(_, c)| (0.0..=1.0).contains(c)));
     }
 }
 
-fn embeddings_answer(bytes: &[u8]) {
-    if let Ok(answer) = crate::config::embeddings::vectors(bytes) {
-        let is_finite = answer.iter().flatten().all(|v| v.is_finite());
-        let texts = (0..answer.len()).map(|n| n.to_string()).collect();
-        assert!(Vectors::default().insert(texts, answer).is_err() || is_finite);
+fn embeddings_response(bytes: &[u8]) {
+    if let Ok(vectors) = crate::config::embeddings::vectors(bytes) {
+        let is_finite = vectors.iter().flatten().all(|v| v.is_finite());
+        let texts = (0..vectors.len()).map(|n| n.to_string()).collect();
+        assert!(Vectors::default().insert(texts, vectors).is_err() || is_finite);
     }
 }
 
@@ -196,33 +196,33 @@ mod tests {
     use hale_hostile::hold_for;
 
     #[test]
-    fn a_configuration_may_be_anything() {
+    fn the_configuration_parser_survives_arbitrary_input() {
         hold_for(&PARSERS[0], 256);
     }
 
     #[test]
-    fn a_backup_may_be_anything_and_only_what_was_written_is_one() {
+    fn only_an_unmodified_backup_is_accepted() {
         hold_for(&PARSERS[1], 128);
     }
 
     #[test]
-    fn a_state_on_the_disk_may_be_spoilt_anywhere() {
+    fn the_store_survives_corruption_anywhere() {
         hold_for(&PARSERS[2], 24);
     }
 
     #[test]
-    fn what_is_replayed_may_be_anything() {
+    fn the_replay_parsers_survive_arbitrary_input() {
         hold_for(&PARSERS[3], 256);
         hold_for(&PARSERS[5], 48);
     }
 
     #[test]
-    fn an_embeddings_endpoint_may_answer_anything() {
+    fn the_embeddings_parser_survives_arbitrary_input() {
         hold_for(&PARSERS[6], 512);
     }
 
     #[test]
-    fn a_history_that_is_tested_back_may_be_anything() {
+    fn the_backtest_parsers_survive_arbitrary_input() {
         hold_for(&PARSERS[4], 512);
     }
 }

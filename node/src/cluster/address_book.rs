@@ -1,8 +1,7 @@
-//! What a node remembers of its cluster between two starts: how it was told to take part, and where
-//! it last saw the others. The first is settled once, by `hale init` or `hale join`; the second is
-//! a cache that may be wrong.
+//! Cluster data that persists across restarts: the settings written by `hale init` or `hale join`,
+//! and a cache of peer addresses that may be out of date.
 
-use crate::storage::data_dir::{IdentityError, at, write_private};
+use crate::storage::data_dir::{DataDirError, io_error, write_private};
 use hale_model::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -11,48 +10,51 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-/// How a node takes part in its cluster.
+/// A node's cluster settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Settings {
-    /// Where it listens for the others; none if it runs alone.
+    /// The address for cluster traffic; `None` on a standalone node.
     pub(crate) bind: Option<SocketAddr>,
-    /// Where the others reach it, if that is not where it listens.
+    /// The address at which other nodes reach this one, if it differs from `bind`.
     pub(crate) advertise: Option<SocketAddr>,
-    /// Whom it asks when it knows nobody.
+    /// Addresses to contact when no peer is known.
     pub(crate) seeds: Vec<String>,
-    /// Its failure domain.
+    /// The node's failure domain.
     pub(crate) zone: Option<String>,
 }
 
 impl Settings {
     const FILE: &str = "cluster.json";
 
-    /// What was settled in this data directory.
-    pub(crate) fn read(dir: &Path) -> Result<Self, IdentityError> {
+    /// Reads the settings from a data directory.
+    pub(crate) fn read(dir: &Path) -> Result<Self, DataDirError> {
         read(&dir.join(Self::FILE))
     }
 
-    /// Settles it.
-    pub(crate) fn write(&self, dir: &Path) -> Result<(), IdentityError> {
+    /// Writes the settings to a data directory.
+    pub(crate) fn write(&self, dir: &Path) -> Result<(), DataDirError> {
         write(&dir.join(Self::FILE), self)
     }
 }
 
-fn read<T: Default + for<'de> Deserialize<'de>>(path: &Path) -> Result<T, IdentityError> {
+fn read<T: Default + for<'de> Deserialize<'de>>(path: &Path) -> Result<T, DataDirError> {
     match std::fs::read(path) {
-        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|e| at(path)(io::Error::other(e))),
+        Ok(bytes) => {
+            serde_json::from_slice(&bytes).map_err(|e| io_error(path)(io::Error::other(e)))
+        }
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(T::default()),
-        Err(e) => Err(at(path)(e)),
+        Err(e) => Err(io_error(path)(e)),
     }
 }
 
-fn write<T: Serialize>(path: &Path, value: &T) -> Result<(), IdentityError> {
-    let bytes = serde_json::to_vec_pretty(value).map_err(|e| at(path)(io::Error::other(e)))?;
+fn write<T: Serialize>(path: &Path, value: &T) -> Result<(), DataDirError> {
+    let bytes =
+        serde_json::to_vec_pretty(value).map_err(|e| io_error(path)(io::Error::other(e)))?;
     write_private(path, &bytes)
 }
 
-/// Where other nodes were last seen.
+/// The last known addresses of other nodes.
 pub(crate) struct Book {
     path: PathBuf,
     known: Mutex<BTreeMap<NodeId, SocketAddr>>,
@@ -61,12 +63,12 @@ pub(crate) struct Book {
 impl Book {
     const FILE: &str = "peers.json";
 
-    /// Opens what is in the data directory. A book that can't be read is begun anew: the seeds and
-    /// the others' gossip fill it.
+    /// Opens the address book of a data directory. An unreadable one starts empty; seeds and gossip
+    /// refill it.
     pub(crate) fn open(dir: &Path) -> Self {
         let path = dir.join(Self::FILE);
         let known = read(&path).unwrap_or_else(|error| {
-            tracing::warn!(%error, "where the others were is not known any more; the seeds tell");
+            tracing::warn!(%error, "failed to read peer addresses; falling back to the seeds");
             BTreeMap::new()
         });
         Self {
@@ -75,20 +77,20 @@ impl Book {
         }
     }
 
-    /// Where a node was last seen.
+    /// Returns a node's last known address.
     pub(crate) fn addr_of(&self, node: &NodeId) -> Option<SocketAddr> {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.get(node).copied()
     }
 
-    /// All that is known.
+    /// Returns all known addresses.
     pub(crate) fn all(&self) -> Vec<(NodeId, SocketAddr)> {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.iter().map(|(n, a)| (*n, *a)).collect()
     }
 
-    /// Notes where nodes are, and forgets those that `keep` does not want; stored if it changed.
-    pub(crate) fn note(
+    /// Adds addresses, drops the nodes that `keep` rejects, and saves the book if it changed.
+    pub(crate) fn update(
         &self,
         seen: impl IntoIterator<Item = (NodeId, SocketAddr)>,
         keep: impl Fn(&NodeId) -> bool,
@@ -103,16 +105,16 @@ impl Book {
         if let Some(known) = changed
             && let Err(error) = write(&self.path, &known)
         {
-            tracing::warn!(%error, "where the others are could not be stored");
+            tracing::warn!(%error, "failed to save peer addresses");
         }
     }
 }
 
-/// The address under which this host is reached from `towards`, or from anywhere.
+/// Returns this host's source address on the route to `towards`, or on the default route.
 pub(crate) fn own_ip(towards: Option<SocketAddr>) -> IpAddr {
-    // Connecting a UDP socket sends nothing; it asks the routing table. 192.0.2.1 is nobody's
-    // (RFC 5737).
-    let anyone = SocketAddr::from(([192, 0, 2, 1], 9));
+    // Connecting a UDP socket sends nothing; it only consults the routing table. 192.0.2.1 is
+    // reserved for documentation (RFC 5737).
+    let external = SocketAddr::from(([192, 0, 2, 1], 9));
     let routed = |to: SocketAddr| {
         let any: SocketAddr = match to {
             SocketAddr::V4(_) => SocketAddr::from(([0, 0, 0, 0], 0)),
@@ -124,12 +126,12 @@ pub(crate) fn own_ip(towards: Option<SocketAddr>) -> IpAddr {
     };
     towards
         .and_then(routed)
-        .or_else(|| routed(anyone))
+        .or_else(|| routed(external))
         .or_else(local_ip)
         .unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
 }
 
-/// The first address of this host that is not loopback, where no route leads outside.
+/// Returns the lowest non-loopback address, for hosts without a default route.
 fn local_ip() -> Option<IpAddr> {
     let table = std::fs::read_to_string("/proc/net/fib_trie").ok()?;
     let lines: Vec<&str> = table.lines().map(str::trim).collect();
@@ -146,7 +148,7 @@ mod tests {
     use hale_model::Keypair;
 
     #[test]
-    fn a_book_keeps_what_was_seen_and_forgets_who_is_gone() {
+    fn addresses_persist_and_removed_nodes_are_dropped() {
         let dir = tempfile::tempdir().unwrap();
         let (a, b) = (
             Keypair::from_seed(&[1; 32]).node_id(),
@@ -154,8 +156,8 @@ mod tests {
         );
         let addr = SocketAddr::from(([10, 0, 0, 1], 7118));
         let book = Book::open(dir.path());
-        book.note([(a, addr), (b, addr)], |_| true);
-        book.note([], |n| *n != b);
+        book.update([(a, addr), (b, addr)], |_| true);
+        book.update([], |n| *n != b);
         let again = Book::open(dir.path());
         assert_eq!(again.all(), [(a, addr)]);
         std::fs::write(dir.path().join("peers.json"), b"{").unwrap();
@@ -163,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_read_as_they_were_written() {
+    fn settings_round_trip() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(Settings::read(dir.path()).unwrap(), Settings::default());
         let settings = Settings {

@@ -1,8 +1,8 @@
-//! The shell around [`hale_membership::Membership`]: packets and timers in, effects out. One task
-//! owns it; what it sees is written to [`Members`].
+//! The driver of [`hale_membership::Membership`]. One task feeds it packets and timers, performs
+//! its effects and publishes its view to [`Members`].
 
 use super::members::Members;
-use super::raft_transport::Wires;
+use super::raft_transport::PeerNetwork;
 use hale_membership::{Contact, Effect, Event, Membership};
 use hale_model::{NodeId, wire};
 use hale_transport::{Lane, Peer};
@@ -13,144 +13,153 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 /// The first byte of a gossip datagram.
 pub(crate) const PACKET: u8 = 0x01;
-/// A stream that exchanges all that two nodes know.
+/// The frame kind of a full state exchange between two nodes.
 pub(crate) const EXCHANGE: u8 = 0x20;
-/// Events that wait; packets beyond it are dropped, as a network would.
-const QUEUE: usize = 1024;
-/// Packets that wait for a connection: those to nodes that don't answer give up after a while, and
-/// meanwhile must not pile up.
-const DIALS: usize = 64;
-/// Exchanges that peers begin and that are worked on at a time; each may be of some megabytes.
-const EXCHANGES: usize = 2;
-/// How long an exchange may take.
-const EXCHANGE_TIME: Duration = Duration::from_secs(5);
-/// What is known is shown to the rest of the node at most this often while nothing happens to
-/// members.
-const SHOW: Duration = Duration::from_secs(1);
+/// Capacity of the event queue. Packets are dropped when it is full.
+const QUEUE_CAPACITY: usize = 1024;
+/// Maximum number of packets waiting for a connection. Dials to unreachable nodes take a while to
+/// time out and must not accumulate.
+const MAX_DIALS: usize = 64;
+/// Maximum number of concurrent incoming state exchanges. Each can be several megabytes.
+const MAX_EXCHANGES: usize = 2;
+/// Timeout for a state exchange.
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval at which the view is published while the membership does not change.
+const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How many packets may wait for connections.
+/// Returns the semaphore that limits packets waiting for a connection.
 pub(crate) fn dials() -> Arc<Semaphore> {
-    Arc::new(Semaphore::new(DIALS))
+    Arc::new(Semaphore::new(MAX_DIALS))
 }
 
-/// What the driving task is asked.
-pub(crate) enum Ask {
-    /// Something happened.
+/// A message to the driver task.
+pub(crate) enum Message {
     Event(Event),
-    /// A peer tells what it knows and is told what this node does.
+    /// A peer's full state, and the channel for this node's state in response.
     Exchange(Vec<u8>, oneshot::Sender<Vec<u8>>),
 }
 
-/// Where gossip is told what happens. Cloning shares it.
+/// A handle to the driver task.
 #[derive(Clone)]
 pub(crate) struct Gossip {
-    asks: mpsc::Sender<Ask>,
+    messages: mpsc::Sender<Message>,
     exchanges: Arc<Semaphore>,
 }
 
 impl Gossip {
-    pub(crate) fn channel() -> (Self, mpsc::Receiver<Ask>) {
-        let (send, receive) = mpsc::channel(QUEUE);
-        let asks = Self {
-            asks: send,
-            exchanges: Arc::new(Semaphore::new(EXCHANGES)),
+    pub(crate) fn channel() -> (Self, mpsc::Receiver<Message>) {
+        let (send, receive) = mpsc::channel(QUEUE_CAPACITY);
+        let gossip = Self {
+            messages: send,
+            exchanges: Arc::new(Semaphore::new(MAX_EXCHANGES)),
         };
-        (asks, receive)
+        (gossip, receive)
     }
 
-    /// A packet; dropped where too many wait.
+    /// Queues a packet, or drops it if the queue is full.
     pub(crate) fn packet(&self, from: NodeId, bytes: Vec<u8>) {
         let _ = self
-            .asks
-            .try_send(Ask::Event(Event::Packet { from, bytes }));
+            .messages
+            .try_send(Message::Event(Event::Packet { from, bytes }));
     }
 
-    /// Something that must not get lost.
-    pub(crate) async fn tell(&self, event: Event) {
-        // A driver that has ended hears nothing any more, and need not.
-        let _ = self.asks.send(Ask::Event(event)).await;
+    /// Queues an event that must not be dropped.
+    pub(crate) async fn send(&self, event: Event) {
+        // Sending fails only after the driver has stopped, when the event no longer matters.
+        let _ = self.messages.send(Message::Event(event)).await;
     }
 
-    /// What this node knows, for a peer that tells what it does; nothing while others exchange.
+    /// Merges a peer's state and returns this node's, or `None` if too many exchanges are running.
     pub(crate) async fn exchange(&self, theirs: &[u8]) -> Option<Vec<u8>> {
-        let _turn = self.exchanges.try_acquire().ok()?;
-        let (reply, answer) = oneshot::channel();
+        let _permit = self.exchanges.try_acquire().ok()?;
+        let (reply, response) = oneshot::channel();
         let theirs = theirs.to_vec();
-        self.asks.send(Ask::Exchange(theirs, reply)).await.ok()?;
-        answer.await.ok()
+        self.messages
+            .send(Message::Exchange(theirs, reply))
+            .await
+            .ok()?;
+        response.await.ok()
     }
 }
 
-/// What the driver needs beside the membership.
-pub(crate) struct Shell {
-    pub(crate) wires: Wires,
+/// The resources that the driver needs to perform effects.
+pub(crate) struct Driver {
+    pub(crate) network: PeerNetwork,
     pub(crate) members: Arc<Members>,
     pub(crate) cluster: u64,
     pub(crate) gossip: Gossip,
     pub(crate) dials: Arc<Semaphore>,
-    /// A node that is down: its connections are closed.
+    /// Closes the connections to a node that is down.
     pub(crate) forget: Arc<dyn Fn(&NodeId) + Send + Sync>,
 }
 
-/// Drives the membership until its queue is closed.
-pub(crate) async fn run(mut membership: Membership, mut asks: mpsc::Receiver<Ask>, shell: Shell) {
-    let began = Instant::now();
-    let mut shown = Instant::now();
-    shell.members.set(membership.members(), membership.counts());
+/// Runs the membership state machine until its queue closes or the node leaves.
+pub(crate) async fn run(
+    mut membership: Membership,
+    mut messages: mpsc::Receiver<Message>,
+    driver: Driver,
+) {
+    let started = Instant::now();
+    let mut published = Instant::now();
+    driver
+        .members
+        .set(membership.members(), membership.counts());
     loop {
         let wait = membership
             .next_deadline()
-            .map_or(SHOW, |at| at.saturating_sub(began.elapsed()));
-        let asked = tokio::select! {
-            asked = asks.recv() => match asked {
-                Some(asked) => asked,
+            .map_or(PUBLISH_INTERVAL, |at| at.saturating_sub(started.elapsed()));
+        let message = tokio::select! {
+            message = messages.recv() => match message {
+                Some(message) => message,
                 None => return,
             },
-            () = tokio::time::sleep(wait) => Ask::Event(Event::Tick),
+            () = tokio::time::sleep(wait) => Message::Event(Event::Tick),
         };
-        let event = match asked {
-            Ask::Event(event) => event,
-            Ask::Exchange(theirs, reply) => {
-                // Whoever asked may have gone.
+        let event = match message {
+            Message::Event(event) => event,
+            Message::Exchange(theirs, reply) => {
+                // The requester may have disconnected.
                 let _ = reply.send(membership.everything().unwrap_or_default());
                 Event::Everything(theirs)
             }
         };
-        let is_news = !matches!(event, Event::Tick | Event::Packet { .. });
+        let is_change = !matches!(event, Event::Tick | Event::Packet { .. });
         let left = matches!(event, Event::Leave);
-        let mut changed = is_news;
-        let effects = membership.on(began.elapsed(), event);
+        let mut changed = is_change;
+        let effects = membership.on(started.elapsed(), event);
         for effect in effects {
             changed |= !matches!(effect, Effect::Send { .. });
-            shell.perform(effect, &membership);
+            driver.perform(effect, &membership);
         }
-        if changed || shown.elapsed() >= SHOW {
-            shown = Instant::now();
-            shell.members.set(membership.members(), membership.counts());
+        if changed || published.elapsed() >= PUBLISH_INTERVAL {
+            published = Instant::now();
+            driver
+                .members
+                .set(membership.members(), membership.counts());
         }
         if left {
-            // What was said last is on its way: the transport is closed by whoever leaves.
+            // The final packets are queued. The leaving node closes the transport itself.
             return;
         }
     }
 }
 
-impl Shell {
+impl Driver {
     fn perform(&self, effect: Effect, membership: &Membership) {
         match effect {
             Effect::Send { to, bytes } => {
-                let endpoint = self.wires.endpoint.clone();
-                // A packet may get lost.
+                let endpoint = self.network.endpoint.clone();
+                // Gossip tolerates lost packets.
                 if let Some(link) = endpoint.linked(peer(to), Lane::Main) {
                     let _ = link.datagram(PACKET, &bytes);
                     return;
                 }
-                let Ok(turn) = Arc::clone(&self.dials).try_acquire_owned() else {
+                let Ok(permit) = Arc::clone(&self.dials).try_acquire_owned() else {
                     return;
                 };
                 tokio::spawn(async move {
                     let _ = endpoint.datagram(peer(to), PACKET, &bytes).await;
-                    drop(turn);
+                    drop(permit);
                 });
             }
             Effect::Exchange { with } => {
@@ -160,30 +169,27 @@ impl Shell {
                 let Ok(frame) = wire::frame(EXCHANGE, self.cluster, &everything) else {
                     return;
                 };
-                let (endpoint, gossip) = (self.wires.endpoint.clone(), self.gossip.clone());
+                let (endpoint, gossip) = (self.network.endpoint.clone(), self.gossip.clone());
                 tokio::spawn(async move {
-                    let asked = endpoint
-                        .ask(peer(with), Lane::Main, &frame, EXCHANGE_TIME)
+                    let result = endpoint
+                        .ask(peer(with), Lane::Main, &frame, EXCHANGE_TIMEOUT)
                         .await;
-                    if let Ok(answer) = asked
-                        && let Some(theirs) = answer.get(wire::FRAME_HEADER_BYTES..)
+                    if let Ok(response) = result
+                        && let Some(theirs) = response.get(wire::FRAME_HEADER_BYTES..)
                     {
-                        gossip.tell(Event::Everything(theirs.to_vec())).await;
+                        gossip.send(Event::Everything(theirs.to_vec())).await;
                     }
                 });
             }
             Effect::Up(contact) => {
-                tracing::info!(node = %contact.node.short(), addr = %contact.addr, "a member is up");
+                tracing::info!(node = %contact.node.short(), addr = %contact.addr, "member is up");
             }
             Effect::Down(contact) => {
-                tracing::warn!(node = %contact.node.short(), addr = %contact.addr, "a member is down");
+                tracing::warn!(node = %contact.node.short(), addr = %contact.addr, "member is down");
                 (self.forget)(&contact.node);
             }
             Effect::Rejoined { incarnation } => {
-                tracing::info!(
-                    incarnation,
-                    "the others took this node for down; it has said that it lives"
-                );
+                tracing::info!(incarnation, "refuted a report that this node is down");
             }
         }
     }
@@ -196,7 +202,7 @@ fn peer(contact: Contact) -> Peer {
     }
 }
 
-/// A contact where a node is thought to be.
+/// Returns the contact for a node at its presumed address.
 pub(crate) fn contact(node: NodeId, addr: SocketAddr) -> Contact {
     Contact { node, addr }
 }

@@ -1,6 +1,5 @@
-//! This node among others: one QUIC port, gossip over it, strangers let in by it, and the ledger's
-//! words carried by it. It runs on threads of its own, and the ledger's group with it, so that a
-//! busy node still answers heartbeats.
+//! Cluster networking: one QUIC port that carries gossip, joins and Raft. It runs on dedicated
+//! threads together with Raft, so that a busy node still responds to heartbeats.
 
 pub(crate) mod address_book;
 pub(crate) mod backup;
@@ -13,7 +12,7 @@ mod raft_transport;
 pub(crate) mod remote;
 mod serving;
 
-use crate::storage::data_dir::{DataDir, IdentityError};
+use crate::storage::data_dir::{DataDir, DataDirError};
 use address_book::{Book, Settings, own_ip};
 use gossip::Gossip;
 use hale_api::Internal;
@@ -24,7 +23,7 @@ use hale_model::port::port;
 use hale_model::{Digest, HostName, Keypair, NodeId};
 use hale_transport::{Arrivals, Config, Endpoint, Limits, TransportError, Trust};
 use members::Members;
-use raft_transport::Wires;
+use raft_transport::PeerNetwork;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -33,91 +32,85 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{Semaphore, mpsc, watch};
 
-/// Where a node of a cluster listens unless told otherwise.
+/// The default address for cluster traffic.
 pub(crate) const DEFAULT_BIND: SocketAddr =
     SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 7118);
-/// A node that is said to be down has so long to answer on the connections that are open.
-const SILENT: Duration = Duration::from_secs(1);
-/// Strangers that are considered at a time.
-const STRANGERS: usize = 8;
+/// How long a node that gossip reports as down has to respond on its open connections.
+const DOWN_GRACE_PERIOD: Duration = Duration::from_secs(1);
+/// Maximum number of join requests processed concurrently.
+const MAX_CONCURRENT_JOINS: usize = 8;
 
-/// Why this node can't take part.
+/// An error in starting cluster networking.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClusterError {
-    /// The port.
     #[error(transparent)]
     Transport(#[from] TransportError),
-    /// What it says of itself.
     #[error(transparent)]
     Membership(#[from] MembershipError),
-    /// The files.
     #[error(transparent)]
-    Identity(#[from] IdentityError),
-    /// Live questions.
+    DataDir(#[from] DataDirError),
     #[error(transparent)]
     Gateway(#[from] GatewayError),
-    /// The system gives no threads.
-    #[error("the cluster's threads can't be started")]
+    #[error("cannot start the cluster's network threads")]
     Runtime(#[source] std::io::Error),
 }
 
-/// What was refused, for metrics.
+/// Counters of rejected requests, for metrics.
 #[derive(Default)]
-pub(crate) struct Refusals {
+pub(crate) struct Rejections {
     joins: AtomicU64,
     streams: AtomicU64,
 }
 
-impl Refusals {
-    fn rejected_joins(&self) {
+impl Rejections {
+    fn count_join(&self) {
         self.joins.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn unknown_stream(&self) {
+    fn count_stream(&self) {
         self.streams.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Strangers that were not let in, and streams of a kind that is not known.
+    /// Returns the numbers of rejected joins and of rejected streams.
     pub(crate) fn counts(&self) -> (u64, u64) {
         let get = |n: &AtomicU64| n.load(Ordering::Relaxed);
         (get(&self.joins), get(&self.streams))
     }
 }
 
-/// What the parts of it share.
+/// State shared by the cluster's tasks.
 pub(crate) struct Shared {
     pub(crate) key: Keypair,
     pub(crate) host: HostName,
-    /// The cluster's number.
+    /// The cluster ID.
     pub(crate) cluster: u64,
-    /// Where others reach this node.
+    /// The address at which other nodes reach this one.
     pub(crate) advertised: SocketAddr,
     pub(crate) settings: Settings,
     pub(crate) consensus: Arc<Consensus>,
-    pub(crate) wires: Wires,
+    pub(crate) network: PeerNetwork,
     pub(crate) members: Arc<Members>,
     pub(crate) gossip: Gossip,
-    pub(crate) counters: Refusals,
-    strangers: Semaphore,
-    /// The threads for what others ask of this node's API.
-    pub(crate) others: Handle,
-    /// What answers forwarded requests, once there is an API.
+    pub(crate) counters: Rejections,
+    join_slots: Semaphore,
+    /// The runtime that serves API requests from other nodes.
+    pub(crate) api_runtime: Handle,
+    /// Serves forwarded requests. Set once the API has started.
     pub(crate) internal: OnceLock<Internal>,
-    /// Live questions between nodes, as actors' calls.
+    /// Node-to-node RPCs, carried as actor calls.
     pub(crate) gateway: OnceLock<Gateway>,
-    /// Told once this node has left: it is to stop.
+    /// Set when this node has left the cluster and must stop.
     pub(crate) left: watch::Sender<bool>,
 }
 
-/// Threads for the port, gossip and the ledger's group, which speaks through the port. What computes
-/// for long, or answers people, runs elsewhere. However they are let go of, nobody waits for them: a
-/// runtime must not be dropped where waiting is not allowed.
-pub(crate) struct Threads {
+/// The runtime for the port, gossip and Raft. Long computations and the API run elsewhere. Dropping
+/// it does not wait for its threads, because a runtime must not block in an async context.
+pub(crate) struct NetworkRuntime {
     handle: Handle,
     runtime: Option<Runtime>,
 }
 
-impl Threads {
+impl NetworkRuntime {
     fn start() -> Result<Self, ClusterError> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(hale_consensus::threads())
@@ -132,7 +125,7 @@ impl Threads {
     }
 }
 
-impl Drop for Threads {
+impl Drop for NetworkRuntime {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
@@ -140,44 +133,44 @@ impl Drop for Threads {
     }
 }
 
-/// The port is open, and nothing is answered yet.
-pub(crate) struct Opened {
-    threads: Threads,
+/// A bound cluster port that does not serve requests yet.
+pub(crate) struct BoundPort {
+    threads: NetworkRuntime,
     endpoint: Endpoint,
     arrivals: Arrivals,
-    wires: Wires,
+    network: PeerNetwork,
     advertised: SocketAddr,
     cluster: u64,
-    /// The ledger that says who is trusted, once it runs.
+    /// The ledger, which decides which peers are trusted. Set once it has started.
     consensus: Arc<OnceLock<Weak<Consensus>>>,
 }
 
-/// What a node says of itself to all others.
-pub(crate) struct Telling {
+/// The static part of the profile that a node gossips.
+pub(crate) struct NodeInfo {
     pub(crate) host: HostName,
     pub(crate) zone: String,
     pub(crate) http: Option<SocketAddr>,
     pub(crate) tags: BTreeMap<String, String>,
 }
 
-/// A node that takes part. Dropping it is what a crash is.
+/// A running cluster member. Dropping it is equivalent to a crash.
 pub(crate) struct Cluster {
     pub(crate) shared: Arc<Shared>,
-    /// Held for as long as it takes part.
-    threads: Threads,
+    /// Keeps the network threads alive.
+    threads: NetworkRuntime,
 }
 
-impl Opened {
-    /// Opens the port. Nobody is trusted before the ledger runs.
+impl BoundPort {
+    /// Binds the port. No peer is trusted until the ledger has started.
     pub(crate) fn open(
         data: &DataDir,
         key: &Keypair,
         cluster: u64,
         settings: &Settings,
     ) -> Result<Self, ClusterError> {
-        let threads = Threads::start()?;
+        let threads = NetworkRuntime::start()?;
         let consensus: Arc<OnceLock<Weak<Consensus>>> = Arc::default();
-        let asked = Arc::clone(&consensus);
+        let ledger = Arc::clone(&consensus);
         let joins = Arc::clone(&consensus);
         let bind = settings.bind.unwrap_or(DEFAULT_BIND);
         let config = Config {
@@ -185,8 +178,9 @@ impl Opened {
             cluster,
             bind,
             trust: Trust {
-                roster: Arc::new(move |node| is_enrolled(&asked, node)),
-                // Also after the last token ran out, so that who comes with it is told so.
+                roster: Arc::new(move |node| is_enrolled(&ledger, node)),
+                // Accept joins even if all tokens have expired, so that the joining node gets a
+                // clear error.
                 joins: Arc::new(move || {
                     let consensus = joins.get().and_then(Weak::upgrade);
                     consensus.is_some_and(|c| c.read_stale(|l| l.tokens().next().is_some()))
@@ -195,7 +189,7 @@ impl Opened {
             limits: Limits::default(),
         };
         let (endpoint, arrivals) = {
-            let _on = threads.handle.enter();
+            let _guard = threads.handle.enter();
             Endpoint::bind(config)?
         };
         let book = Arc::new(Book::open(data.path()));
@@ -207,7 +201,7 @@ impl Opened {
             None if bound.ip().is_unspecified() => SocketAddr::new(own_ip(towards), bound.port()),
             None => bound,
         };
-        let wires = Wires {
+        let network = PeerNetwork {
             endpoint: endpoint.clone(),
             members: Arc::default(),
             book,
@@ -216,94 +210,94 @@ impl Opened {
             threads,
             endpoint,
             arrivals,
-            wires,
+            network,
             advertised,
             cluster,
             consensus,
         })
     }
 
-    /// How the ledger reaches its peers.
-    pub(crate) fn wires(&self) -> Arc<Wires> {
-        Arc::new(self.wires.clone())
+    /// Returns the transport for Raft.
+    pub(crate) fn network(&self) -> Arc<PeerNetwork> {
+        Arc::new(self.network.clone())
     }
 
-    /// On which threads the ledger's group is to run.
+    /// Returns the runtime for Raft.
     pub(crate) fn threads(&self) -> Handle {
         self.threads.handle.clone()
     }
 
-    /// Where others reach this node.
+    /// Returns the address at which other nodes reach this one.
     pub(crate) fn advertised(&self) -> SocketAddr {
         self.advertised
     }
 
-    /// Begins to answer and to gossip. What others ask of the API runs on the caller's threads.
+    /// Starts gossip and serves peers. Forwarded API requests run on the caller's runtime.
     pub(crate) fn run(
         self,
         key: &Keypair,
         settings: Settings,
-        telling: &Telling,
+        info: &NodeInfo,
         consensus: &Arc<Consensus>,
-        life: u64,
+        generation: u64,
     ) -> Result<Cluster, ClusterError> {
-        // It is set once; nobody is trusted before.
+        // Set only here. No peer is trusted before this point.
         let _ = self.consensus.set(Arc::downgrade(consensus));
-        let asked = Arc::clone(&self.consensus);
+        let ledger = Arc::clone(&self.consensus);
         let membership_settings = hale_membership::Settings {
             key: key.clone(),
             addr: self.advertised,
-            started_ms: life,
-            seed: life ^ key.node_id().raft_id(),
-            admit: Arc::new(move |node| is_enrolled(&asked, node)),
+            started_ms: generation,
+            seed: generation ^ key.node_id().raft_id(),
+            admit: Arc::new(move |node| is_enrolled(&ledger, node)),
             tuning: Tuning::default(),
         };
-        let membership = membership(membership_settings, telling, consensus)?;
-        let (gossip, asks) = Gossip::channel();
-        let members = Arc::clone(&self.wires.members);
+        let membership = membership(membership_settings, info, consensus)?;
+        let (gossip, messages) = Gossip::channel();
+        let members = Arc::clone(&self.network.members);
         let shared = Arc::new(Shared {
             key: key.clone(),
-            host: telling.host.clone(),
+            host: info.host.clone(),
             cluster: self.cluster,
             advertised: self.advertised,
             settings,
             consensus: Arc::clone(consensus),
-            wires: self.wires.clone(),
+            network: self.network.clone(),
             members: Arc::clone(&members),
             gossip: gossip.clone(),
-            counters: Refusals::default(),
-            strangers: Semaphore::new(STRANGERS),
-            others: Handle::current(),
+            counters: Rejections::default(),
+            join_slots: Semaphore::new(MAX_CONCURRENT_JOINS),
+            api_runtime: Handle::current(),
             internal: OnceLock::new(),
             gateway: OnceLock::new(),
             left: watch::Sender::new(false),
         });
-        let (endpoint, down) = (self.endpoint.clone(), Arc::downgrade(&shared));
-        let shell = gossip::Shell {
-            wires: self.wires,
+        let (endpoint, weak) = (self.endpoint.clone(), Arc::downgrade(&shared));
+        let driver = gossip::Driver {
+            network: self.network,
             members,
             cluster: self.cluster,
             gossip,
             dials: gossip::dials(),
             forget: Arc::new(move |node| {
-                let (endpoint, down, node) = (endpoint.clone(), down.clone(), *node);
-                // Gossip is a hint: it can be wrong, and a member can lie. What the ledger's group
-                // says must not be cut off by it.
+                let (endpoint, weak, node) = (endpoint.clone(), weak.clone(), *node);
+                // Gossip can be wrong and a member can lie, so it must not cut a working Raft
+                // connection.
                 tokio::spawn(async move {
-                    let is_gone = endpoint.forget(&node, SILENT).await;
-                    let shared = down.upgrade().filter(|_| is_gone);
+                    let is_gone = endpoint.forget(&node, DOWN_GRACE_PERIOD).await;
+                    let shared = weak.upgrade().filter(|_| is_gone);
                     if let Some(gateway) = shared.as_ref().and_then(|s| s.gateway.get()) {
                         gateway.forget(&node);
                     }
                 });
             }),
         };
-        let on = &self.threads.handle;
-        on.spawn(gossip::run(membership, asks, shell));
+        let runtime = &self.threads.handle;
+        runtime.spawn(gossip::run(membership, messages, driver));
         let Arrivals { streams, datagrams } = self.arrivals;
-        on.spawn(take_packets(datagrams, shared.gossip.clone()));
-        on.spawn(serving::run(streams, Arc::downgrade(&shared)));
-        maintenance::spawn(on, &shared, telling);
+        runtime.spawn(receive_packets(datagrams, shared.gossip.clone()));
+        runtime.spawn(serving::run(streams, Arc::downgrade(&shared)));
+        maintenance::spawn(runtime, &shared, info);
         Ok(Cluster {
             shared,
             threads: self.threads,
@@ -316,27 +310,27 @@ fn is_enrolled(consensus: &OnceLock<Weak<Consensus>>, node: &NodeId) -> bool {
     consensus.is_some_and(|c| c.read_stale(|l| l.is_enrolled(node)))
 }
 
-/// A membership that says of itself what fits a packet: tags are left out rather than the node.
+/// Creates the membership state machine. Omits the tags if the profile does not fit in a packet.
 fn membership(
     settings: hale_membership::Settings,
-    telling: &Telling,
+    info: &NodeInfo,
     consensus: &Consensus,
 ) -> Result<Membership, MembershipError> {
-    let mut profile = telling.profile(consensus);
+    let mut profile = info.profile(consensus);
     match Membership::new(settings.clone(), &profile) {
         Err(MembershipError::ProfileTooLarge { bytes }) => {
             tracing::warn!(
                 bytes,
-                "the host's tags are too large for gossip: the others are told none of them"
+                "the host's tags are too large for gossip; advertising none of them"
             );
             profile.tags.clear();
             Membership::new(settings, &profile)
         }
-        made => made,
+        result => result,
     }
 }
 
-impl Telling {
+impl NodeInfo {
     pub(crate) fn profile(&self, consensus: &Consensus) -> Profile {
         let tip = consensus.read_stale(hale_consensus::Ledger::tip);
         Profile {
@@ -356,7 +350,7 @@ impl Telling {
     }
 }
 
-async fn take_packets(mut datagrams: mpsc::Receiver<hale_transport::Datagram>, gossip: Gossip) {
+async fn receive_packets(mut datagrams: mpsc::Receiver<hale_transport::Datagram>, gossip: Gossip) {
     while let Some(datagram) = datagrams.recv().await {
         if datagram.kind == gossip::PACKET {
             gossip.packet(datagram.from, datagram.payload);
@@ -365,30 +359,29 @@ async fn take_packets(mut datagrams: mpsc::Receiver<hale_transport::Datagram>, g
 }
 
 impl Cluster {
-    /// From now on what others ask of this node's API is answered: whole requests over a stream,
-    /// live questions as actors' calls.
-    pub(crate) async fn answer_with(&self, internal: Internal) -> Result<(), ClusterError> {
-        // Both are set once, here.
+    /// Starts serving API requests from other nodes, over streams and through the gateway.
+    pub(crate) async fn serve_api(&self, internal: Internal) -> Result<(), ClusterError> {
+        // `internal` and `gateway` are set only here.
         let _ = self.shared.internal.set(internal.clone());
         let cookie = Digest::of_parts(&[b"hale-gateway-v1\0", &self.shared.cluster.to_be_bytes()]);
-        let answer = port(move |question: Question| {
+        let handler = port(move |question: Question| {
             let internal = internal.clone();
-            async move { remote::answer(&internal, &question.bytes).await }
+            async move { remote::serve_rpc(&internal, &question.bytes).await }
         });
         let me = self.shared.key.node_id();
-        let gateway = Gateway::start(me, *cookie.as_bytes(), answer, GatewayLimits::default());
+        let gateway = Gateway::start(me, *cookie.as_bytes(), handler, GatewayLimits::default());
         let _ = self.shared.gateway.set(gateway.await?);
         Ok(())
     }
 
-    /// Ends all connections; what was said last is sent. The threads are to be kept until the ledger
-    /// has stopped, too.
-    pub(crate) async fn stop(self) -> Threads {
+    /// Flushes and closes all connections. The caller must keep the returned threads until the
+    /// ledger has stopped.
+    pub(crate) async fn stop(self) -> NetworkRuntime {
         if let Some(gateway) = self.shared.gateway.get() {
             gateway.stop().await;
         }
-        let endpoint = self.shared.wires.endpoint.clone();
-        self.shared.wires.book.note(
+        let endpoint = self.shared.network.endpoint.clone();
+        self.shared.network.book.update(
             self.shared
                 .members
                 .all()

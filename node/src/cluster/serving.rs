@@ -1,4 +1,4 @@
-//! What peers ask over streams: each begins with a frame that says what it is for.
+//! Dispatches incoming streams from peers by the kind of their first frame.
 
 use super::gossip::EXCHANGE;
 use super::{Shared, join, remote};
@@ -8,11 +8,11 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// How long a peer may take to say what it wants.
-const FIRST_FRAME: Duration = Duration::from_secs(10);
+/// How long a peer may take to send the first frame.
+const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Takes streams until the port is closed. How many there are at a time is bounded by the
-/// transport: so many connections, so many streams on each.
+/// Accepts streams until the port closes. The transport bounds concurrency by limiting connections
+/// and streams per connection.
 pub(super) async fn run(mut streams: mpsc::Receiver<Stream>, shared: Weak<Shared>) {
     while let Some(stream) = streams.recv().await {
         let Some(shared) = shared.upgrade() else {
@@ -26,29 +26,29 @@ async fn serve(shared: Arc<Shared>, mut stream: Stream) {
     if stream.lane() == Lane::Join {
         return join::serve(&shared, stream).await;
     }
-    let first = tokio::time::timeout(FIRST_FRAME, stream.recv()).await;
-    // What is no frame was refused and counted by the transport.
+    let first = tokio::time::timeout(FIRST_FRAME_TIMEOUT, stream.recv()).await;
+    // The transport has already rejected and counted malformed frames.
     let Ok(Ok(Some(frame))) = first else { return };
     let from = stream.peer();
-    // Its connection may have come about while it was a member.
+    // The peer may have been removed since the connection was opened.
     if !shared.consensus.read_stale(|l| l.is_enrolled(&from)) {
         return;
     }
     match frame.kind() {
         hale_consensus::REQUEST => {
             let reply = shared.consensus.serve(from, &frame.into_bytes()).await;
-            answer(&mut stream, &reply).await;
+            respond(&mut stream, &reply).await;
         }
         EXCHANGE => {
             let ours = shared.gossip.exchange(frame.payload()).await;
             let framed = ours.and_then(|o| wire::frame(EXCHANGE, shared.cluster, &o).ok());
             if let Some(framed) = framed {
-                answer(&mut stream, &framed).await;
+                respond(&mut stream, &framed).await;
             }
         }
         remote::API => {
-            let others = shared.others.clone();
-            others.spawn(async move {
+            let runtime = shared.api_runtime.clone();
+            runtime.spawn(async move {
                 if let Some(internal) = shared.internal.get() {
                     remote::serve(&shared, internal, stream, frame.payload()).await;
                 }
@@ -56,16 +56,16 @@ async fn serve(shared: Arc<Shared>, mut stream: Stream) {
         }
         hale_gateway::FRAME_KIND => {
             if let Some(gateway) = shared.gateway.get() {
-                let _on = shared.others.enter();
+                let _guard = shared.api_runtime.enter();
                 gateway.accept(stream);
             }
         }
-        _ => shared.counters.unknown_stream(),
+        _ => shared.counters.count_stream(),
     }
 }
 
-async fn answer(stream: &mut Stream, frame: &[u8]) {
-    // A peer that has gone needs no answer.
+async fn respond(stream: &mut Stream, frame: &[u8]) {
+    // A peer that has disconnected needs no response.
     if stream.send_frame(frame).await.is_ok() {
         stream.finish();
     }

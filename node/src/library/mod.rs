@@ -1,4 +1,4 @@
-//! The playbooks of this node: those in the binary, and the operator's own from a directory.
+//! The node's playbooks: the built-in ones, and custom ones from a directory.
 
 mod directory;
 #[cfg(test)]
@@ -17,34 +17,34 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 
-/// Where those in the binary come from.
-const LIBRARY: &str = "library";
+/// The `source` of built-in playbooks.
+const BUILT_IN_SOURCE: &str = "library";
 
-/// A playbook with where it came from.
+/// A playbook with its source.
 #[derive(Debug, Clone)]
-pub(crate) struct Known {
+pub(crate) struct LoadedPlaybook {
     pub(crate) playbook: Arc<Playbook>,
-    /// `library` or a file's path.
+    /// `library` or a file path.
     pub(crate) source: String,
     pub(crate) text: Arc<str>,
 }
 
-impl Known {
-    /// How far it is proven. What an operator wrote has not been proven by our tests, whatever it
-    /// says of itself.
+impl LoadedPlaybook {
+    /// Returns the proof level. Hale's tests do not cover custom playbooks, so those are only
+    /// linted, whatever they declare.
     pub(crate) fn proof(&self) -> Proof {
-        if self.source == LIBRARY {
+        if self.source == BUILT_IN_SOURCE {
             self.playbook.proof
         } else {
             Proof::Linted
         }
     }
 
-    /// What its level begins from.
+    /// Returns the origin, which determines the initial autonomy level.
     pub(crate) fn origin(&self) -> Origin {
         match self.proof() {
             Proof::Proven => Origin::Proven,
-            Proof::Linted if self.source == LIBRARY => Origin::Linted,
+            Proof::Linted if self.source == BUILT_IN_SOURCE => Origin::Linted,
             Proof::Linted => Origin::Own,
         }
     }
@@ -57,42 +57,42 @@ impl Known {
         }
     }
 
-    /// With the operator's values in place of the playbook's defaults, checked as they are.
-    fn settled(mut self, config: &PlaybooksConfig) -> Result<Self, Finding> {
+    /// Validates the configured parameter values and makes them the playbook's defaults.
+    fn with_configured_params(mut self, config: &PlaybooksConfig) -> Result<Self, Finding> {
         let name = self.playbook.name.clone();
         for (param, value) in config.params.get(name.as_str()).into_iter().flatten() {
-            settle(Arc::make_mut(&mut self.playbook), param, value).map_err(|why| {
-                let instead = format!("`hale playbook show {name}` tells its parameters");
-                mistake(&format!("[playbooks.params.{name}]"), why, instead)
+            set_default(Arc::make_mut(&mut self.playbook), param, value).map_err(|why| {
+                let instead = format!("`hale playbook show {name}` lists its parameters");
+                error_finding(&format!("[playbooks.params.{name}]"), why, instead)
             })?;
         }
         Ok(self)
     }
 }
 
-fn settle(playbook: &mut Playbook, param: &str, value: &Value) -> Result<(), String> {
+fn set_default(playbook: &mut Playbook, param: &str, value: &Value) -> Result<(), String> {
     let given = BTreeMap::from([(param.to_owned(), value.clone())]);
-    // Only this one: the others' values are settled when the playbook is planned.
-    let mut alone = playbook.clone();
-    alone.parameters.retain(|p| p.name == param);
-    let settled = hale_playbooks::settle(&alone, &hale_playbooks::Env::new(), &given);
-    let mut values = settled.map_err(|e| e.to_string())?;
+    // Check only this parameter; the others are resolved when the playbook is planned.
+    let mut isolated = playbook.clone();
+    isolated.parameters.retain(|p| p.name == param);
+    let resolved = hale_playbooks::settle(&isolated, &hale_playbooks::Env::new(), &given);
+    let mut values = resolved.map_err(|e| e.to_string())?;
     let slot = playbook.parameters.iter_mut().find(|p| p.name == param);
-    let slot = slot.ok_or_else(|| format!("it has no parameter `{param}`"))?;
+    let slot = slot.ok_or_else(|| format!("unknown parameter `{param}`"))?;
     (slot.default, slot.from) = (values.remove(param), None);
     Ok(())
 }
 
-/// The library in use. Cloning shares it; whoever has taken one keeps it as it was.
+/// The library in use, shared between clones. A reload does not change snapshots already taken.
 #[derive(Debug, Clone)]
-pub(crate) struct Current(Arc<RwLock<Arc<Library>>>);
+pub(crate) struct SharedLibrary(Arc<RwLock<Arc<Library>>>);
 
-impl Current {
+impl SharedLibrary {
     pub(crate) fn new(library: Library) -> Self {
         Self(Arc::new(RwLock::new(Arc::new(library))))
     }
 
-    pub(crate) fn now(&self) -> Arc<Library> {
+    pub(crate) fn snapshot(&self) -> Arc<Library> {
         Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -101,23 +101,24 @@ impl Current {
     }
 }
 
-/// The playbooks of this node.
+/// A snapshot of the node's playbooks.
 #[derive(Debug, Default)]
 pub(crate) struct Library {
-    in_use: BTreeMap<PlaybookName, Known>,
-    /// Those in the binary as they came, also where one of the operator's has taken their place.
-    built_in: Vec<Known>,
-    /// The operator's directory as it was when it was read.
+    active: BTreeMap<PlaybookName, LoadedPlaybook>,
+    /// The unmodified built-in playbooks, including those that a custom one overrides.
+    built_in: Vec<LoadedPlaybook>,
+    /// The listing of the custom directory when it was read.
     listing: Listing,
 }
 
 impl Library {
-    /// Loads all. A file of the operator's that is not valid is left out and told: one bad
-    /// playbook must not keep the node from healing with the others.
-    pub(crate) fn load(config: &PlaybooksConfig) -> (Self, Loading) {
-        // A test lints each of them.
+    /// Loads all playbooks. An invalid custom file is skipped and reported, so that it does not
+    /// prevent remediation with the others.
+    pub(crate) fn load(config: &PlaybooksConfig) -> (Self, LoadReport) {
+        // A test lints every built-in playbook.
         let read = |(_, text): (String, String)| {
-            hale_playbooks::parse_linted(&text).map(|p| Known::new(p, &text, LIBRARY))
+            hale_playbooks::parse_linted(&text)
+                .map(|p| LoadedPlaybook::new(p, &text, BUILT_IN_SOURCE))
         };
         let built_in = hale_playbooks::library()
             .into_iter()
@@ -130,20 +131,20 @@ impl Library {
         .reload(config)
     }
 
-    /// Reads the operator's directory again. What can't be read now, is not valid, or does not take the
-    /// parameters of the configuration stays as it was: a slip in an editor takes no playbook away, and
-    /// does not bring back the built-in one that it had replaced.
-    pub(crate) fn reload(&self, config: &PlaybooksConfig) -> (Self, Loading) {
-        let mut loading = Loading::default();
+    /// Rereads the custom directory. A playbook keeps its previous version if its file is
+    /// unreadable, is invalid or rejects the configured parameters. An editing mistake therefore
+    /// neither removes a playbook nor restores the built-in one that it overrides.
+    pub(crate) fn reload(&self, config: &PlaybooksConfig) -> (Self, LoadReport) {
+        let mut report = LoadReport::default();
         let listing = config
             .directory
             .as_deref()
             .map(Listing::of)
             .unwrap_or_default();
-        let own = self.own(&listing, &mut loading.findings);
-        let all = self.built_in.iter().cloned().chain(own);
+        let custom = self.custom(&listing, &mut report.findings);
+        let all = self.built_in.iter().cloned().chain(custom);
         let mut all: BTreeMap<_, _> = all.map(|k| (k.playbook.name.clone(), k)).collect();
-        // What the operator wrote to keep a playbook in bounds must not be lost to a typing error.
+        // A misspelled name must not silently drop a limit that the operator configured.
         let with_params = config
             .params
             .keys()
@@ -153,73 +154,82 @@ impl Library {
             .iter()
             .map(|n| ("[playbooks] disabled".to_owned(), n));
         for (section, name) in with_params.chain(disabled) {
-            if !all.keys().any(|known| known.as_str() == name) {
-                let instead = "`hale playbook ls` lists those there are".into();
-                let why = format!("there is no playbook `{name}`");
-                loading.mistakes.push(mistake(&section, why, instead));
+            if !all.keys().any(|loaded| loaded.as_str() == name) {
+                let instead = "`hale playbook ls` lists the playbooks".into();
+                let why = format!("unknown playbook `{name}`");
+                report
+                    .config_errors
+                    .push(error_finding(&section, why, instead));
             }
         }
-        if !loading.mistakes.is_empty() {
-            // One that is new may be the missing one under another name, and without its bounds.
-            all.retain(|name, _| self.in_use.contains_key(name));
+        if !report.config_errors.is_empty() {
+            // A new playbook may be the missing one under another name, without its configured
+            // limits.
+            all.retain(|name, _| self.active.contains_key(name));
         }
-        let mut in_use = BTreeMap::new();
-        for (name, known) in all {
-            let settled = known.settled(config).map_err(|m| loading.mistakes.push(m));
-            let known = settled.ok().or_else(|| self.get(&name).cloned());
+        let mut active = BTreeMap::new();
+        for (name, loaded) in all {
+            let resolved = loaded
+                .with_configured_params(config)
+                .map_err(|m| report.config_errors.push(m));
+            let loaded = resolved.ok().or_else(|| self.get(&name).cloned());
             if !config.disabled.iter().any(|n| n == name.as_str()) {
-                in_use.extend(known.map(|known| (name, known)));
+                active.extend(loaded.map(|loaded| (name, loaded)));
             }
         }
         let built_in = self.built_in.clone();
         (
             Self {
-                in_use,
+                active,
                 built_in,
                 listing,
             },
-            loading,
+            report,
         )
     }
 
-    /// The operator's playbooks; of two with one name the later counts.
-    fn own(&self, listing: &Listing, findings: &mut Vec<Finding>) -> Vec<Known> {
-        let mut own = vec![];
+    /// Parses the custom playbooks. If two have the same name, the later one wins.
+    fn custom(&self, listing: &Listing, findings: &mut Vec<Finding>) -> Vec<LoadedPlaybook> {
+        let mut custom = vec![];
         for (path, text) in listing.texts() {
             let file = path.to_string_lossy();
             let unreadable = |why| {
-                let instead = "make it readable; a playbook is a UTF-8 file below 256 KiB".into();
-                vec![mistake(&file, format!("it can't be read: {why}"), instead)]
+                let instead = "make it a readable UTF-8 file of at most 256 KiB".into();
+                vec![error_finding(
+                    &file,
+                    format!("cannot read the file: {why}"),
+                    instead,
+                )]
             };
             let read = text.map_err(unreadable).and_then(|text| {
-                hale_playbooks::parse(&file, &text).map(|p| Known::new(p, &text, &file))
+                hale_playbooks::parse(&file, &text).map(|p| LoadedPlaybook::new(p, &text, &file))
             });
             match read {
-                Ok(known) => own.push(known),
-                Err(wrong) => {
-                    findings.extend(wrong);
-                    let was_there = |k: &&Known| Path::new(&k.source).starts_with(path);
-                    own.extend(self.in_use.values().filter(was_there).cloned());
+                Ok(loaded) => custom.push(loaded),
+                Err(errors) => {
+                    findings.extend(errors);
+                    let is_from_path = |k: &&LoadedPlaybook| Path::new(&k.source).starts_with(path);
+                    custom.extend(self.active.values().filter(is_from_path).cloned());
                 }
             }
         }
-        own
+        custom
     }
 
     pub(crate) fn listing(&self) -> &Listing {
         &self.listing
     }
 
-    pub(crate) fn get(&self, name: &PlaybookName) -> Option<&Known> {
-        self.in_use.get(name)
+    pub(crate) fn get(&self, name: &PlaybookName) -> Option<&LoadedPlaybook> {
+        self.active.get(name)
     }
 
-    pub(crate) fn all(&self) -> impl ExactSizeIterator<Item = &Known> {
-        self.in_use.values()
+    pub(crate) fn all(&self) -> impl ExactSizeIterator<Item = &LoadedPlaybook> {
+        self.active.values()
     }
 
-    /// The digest of each text, by name.
-    pub(crate) fn editions(&self) -> BTreeMap<PlaybookName, Digest> {
+    /// Returns the digest of each playbook by name.
+    pub(crate) fn digests(&self) -> BTreeMap<PlaybookName, Digest> {
         self.all()
             .map(|k| (k.playbook.name.clone(), k.playbook.digest))
             .collect()
@@ -229,22 +239,22 @@ impl Library {
         self.all().map(|k| Arc::clone(&k.playbook)).collect()
     }
 
-    /// As the search sees them.
+    /// Returns the playbooks as catalogue entries for ranking.
     pub(crate) fn entries(&self) -> Vec<Entry> {
         self.all().map(|k| Entry::from(&*k.playbook)).collect()
     }
 }
 
-/// What was found wrong while loading.
+/// The problems found while loading.
 #[derive(Debug, Default)]
-pub(crate) struct Loading {
-    /// In playbooks; those with errors are left out.
+pub(crate) struct LoadReport {
+    /// Problems in playbooks. Files with errors are skipped.
     pub(crate) findings: Vec<Finding>,
-    /// In the configuration; the node does not start with them.
-    pub(crate) mistakes: Vec<Finding>,
+    /// Errors in the configuration. They prevent the node from starting.
+    pub(crate) config_errors: Vec<Finding>,
 }
 
-fn mistake(section: &str, message: String, instead: String) -> Finding {
+fn error_finding(section: &str, message: String, instead: String) -> Finding {
     Finding {
         file: section.to_owned(),
         line: 1,
@@ -255,7 +265,7 @@ fn mistake(section: &str, message: String, instead: String) -> Finding {
     }
 }
 
-/// What is wrong with a playbook's text, as it is shown.
+/// Lints a playbook and returns the findings in API form.
 pub(crate) fn lint(file: &str, text: &str) -> Vec<FindingView> {
     hale_playbooks::lint(file, text)
         .into_iter()

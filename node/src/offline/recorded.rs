@@ -1,5 +1,5 @@
-//! Recorded series: folders of `timestamp,value` files, with a `series.json` that may say of each file
-//! what a sensor would know.
+//! Reads recorded series: directories of `timestamp,value` files, with an optional `series.json`
+//! that holds the metadata a sensor would provide.
 
 use hale_model::{Bounds, Harm, Sample, SeriesKey, SeriesKind, ServiceName, Timestamp};
 use serde::Deserialize;
@@ -7,55 +7,47 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Why recorded series can't be read.
+/// An error in reading recorded series.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RecordedError {
-    /// A file.
-    #[error("{path} can't be used")]
+    #[error("cannot access {path}")]
     Io {
-        /// Which.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
-    /// A row that is no row.
     #[error(
         "{path}, line {line}: expected `timestamp,value` with a time in UTC or seconds since the epoch, found `{text}`"
     )]
     Row {
-        /// In which file.
         path: PathBuf,
-        /// Its number, from 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// What is there.
         text: String,
     },
-    /// `series.json` is not what it should be.
     #[error(
-        "{path} is not a map of file names to {{series, host, service, kind, min, max, harm, tz}}, all optional"
+        "cannot parse {path}: expected a map of file names to {{series, host, service, kind, \
+         min, max, harm, tz}}, all optional"
     )]
     Series {
-        /// Which.
         path: PathBuf,
-        /// Why.
         #[source]
         source: serde_json::Error,
     },
 }
 
-pub(crate) fn at(path: &Path) -> impl Fn(std::io::Error) -> RecordedError + '_ {
+pub(crate) fn io_error(path: &Path) -> impl Fn(std::io::Error) -> RecordedError + '_ {
     move |source| RecordedError::Io {
         path: path.to_owned(),
         source,
     }
 }
 
-/// What `series.json` may say of a file.
+/// The metadata of one file in `series.json`.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Described {
-    /// As Hale writes it: `system.disk_usage_percent{mount="/var"}`.
+pub(crate) struct SeriesMetadata {
+    /// The series key, such as `system.disk_usage_percent{mount="/var"}`.
     pub(crate) series: Option<String>,
     pub(crate) host: Option<String>,
     pub(crate) service: Option<ServiceName>,
@@ -66,8 +58,8 @@ pub(crate) struct Described {
     pub(crate) tz: Option<String>,
 }
 
-impl Described {
-    /// The nature of the file's series, which its name tells where nothing else does.
+impl SeriesMetadata {
+    /// Returns a sample with the series' metadata. The key defaults to the file name.
     pub(crate) fn sample(&self, name: &Path) -> Sample {
         let stem = name.file_stem().unwrap_or_default().to_string_lossy();
         let written = self.series.as_deref().unwrap_or(&stem);
@@ -86,12 +78,12 @@ impl Described {
     }
 }
 
-/// All that `series.json` says.
+/// The contents of `series.json`.
 #[derive(Debug, Default)]
-pub(crate) struct Descriptions(BTreeMap<String, Described>);
+pub(crate) struct MetadataFile(BTreeMap<String, SeriesMetadata>);
 
-impl Descriptions {
-    /// Of a folder; nothing if it has none.
+impl MetadataFile {
+    /// Reads a directory's `series.json`. A missing file is treated as empty.
     pub(crate) fn read(dir: &Path) -> Result<Self, RecordedError> {
         let path = dir.join("series.json");
         match fs::read_to_string(&path) {
@@ -99,12 +91,12 @@ impl Descriptions {
                 .map(Self)
                 .map_err(|source| RecordedError::Series { path, source }),
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(Self::default()),
-            Err(e) => Err(at(&path)(e)),
+            Err(e) => Err(io_error(&path)(e)),
         }
     }
 
-    /// Of a file, by its path in the folder.
-    pub(crate) fn of(&self, name: &Path) -> Described {
+    /// Returns the metadata of a file by its relative path.
+    pub(crate) fn of(&self, name: &Path) -> SeriesMetadata {
         let name = name.to_string_lossy();
         let known = self.0.get(&*name);
         let known = known.or_else(|| self.0.get(name.trim_end_matches(".csv")));
@@ -112,7 +104,7 @@ impl Descriptions {
     }
 }
 
-/// Every CSV below a folder, as its path in it, in the order of their names.
+/// Returns the sorted relative paths of all CSV files under `root`.
 pub(crate) fn files(root: &Path) -> Result<Vec<PathBuf>, RecordedError> {
     let mut found = Vec::new();
     search(root, Path::new(""), &mut found)?;
@@ -122,8 +114,8 @@ pub(crate) fn files(root: &Path) -> Result<Vec<PathBuf>, RecordedError> {
 
 fn search(root: &Path, below: &Path, found: &mut Vec<PathBuf>) -> Result<(), RecordedError> {
     let dir = root.join(below);
-    for entry in fs::read_dir(&dir).map_err(at(&dir))? {
-        let entry = entry.map_err(at(&dir))?;
+    for entry in fs::read_dir(&dir).map_err(io_error(&dir))? {
+        let entry = entry.map_err(io_error(&dir))?;
         let name = below.join(entry.file_name());
         if entry.file_type().is_ok_and(|t| t.is_dir()) {
             search(root, &name, found)?;
@@ -134,17 +126,17 @@ fn search(root: &Path, below: &Path, found: &mut Vec<PathBuf>) -> Result<(), Rec
     Ok(())
 }
 
-/// A row, as it is written and as it is meant.
+/// A CSV row, as text and parsed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Row<'a> {
     pub(crate) when: &'a str,
     pub(crate) value: &'a str,
     pub(crate) at: Timestamp,
-    /// What is no number is what a sensor gives that could not read.
+    /// NaN if the value is not a number, as for a failed sensor reading.
     pub(crate) number: f64,
 }
 
-/// The rows of a file, after its head.
+/// Parses the rows after the header line.
 pub(crate) fn rows<'a>(
     path: &Path,
     text: &'a str,
@@ -172,16 +164,17 @@ fn row(line: &str) -> Option<Row<'_>> {
     })
 }
 
-/// Seconds since the epoch, of the years 1 to 9999: what lies beyond are milliseconds, or no time.
-pub(crate) fn of_seconds(seconds: f64) -> Option<Timestamp> {
+/// Converts seconds since the epoch. Rejects values outside the years 1 to 9999, which are
+/// milliseconds or invalid.
+pub(crate) fn from_epoch_seconds(seconds: f64) -> Option<Timestamp> {
     let is_time = (-62_135_596_800.0..253_402_300_800.0).contains(&seconds);
     is_time.then(|| Timestamp::from_millis((seconds * 1000.0) as i64))
 }
 
-/// `2014-02-14 14:30:00`, RFC 3339, or seconds since the epoch; UTC where nothing else is said.
+/// Parses `2014-02-14 14:30:00`, RFC 3339 or seconds since the epoch. The default zone is UTC.
 fn timestamp(text: &str) -> Option<Timestamp> {
     if let Ok(seconds) = text.parse::<f64>() {
-        return of_seconds(seconds);
+        return from_epoch_seconds(seconds);
     }
     let text = text.replacen(' ', "T", 1);
     text.parse().or_else(|_| format!("{text}Z").parse()).ok()
@@ -192,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_as_the_bench_and_as_prometheus_write_them() {
+    fn benchmark_and_prometheus_timestamps_are_parsed() {
         let at = timestamp("2014-02-14T14:30:00Z");
         assert!(at.is_some());
         for same in [
@@ -208,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_row_is_named_and_what_is_no_number_is_kept_as_such() {
+    fn a_bad_row_is_reported_and_a_bad_value_becomes_nan() {
         let text = "timestamp,value\n1,2\n\n2,\nnever,1\n";
         let rows: Vec<_> = rows(Path::new("a.csv"), text).collect();
         assert_eq!(rows.len(), 3);
@@ -221,18 +214,18 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_what_its_name_says_unless_it_is_described() {
+    fn metadata_overrides_the_series_key_from_the_file_name() {
         let dir = tempfile::tempdir().unwrap();
         let about = r#"{"db/a.csv": {"series": "x.y{m=\"/\"}", "max": 9, "harm": "low"}, "b": {"kind": "counter"}}"#;
         fs::write(dir.path().join("series.json"), about).unwrap();
-        let described = Descriptions::read(dir.path()).unwrap();
-        let of = |name: &str| described.of(Path::new(name)).sample(Path::new(name));
+        let metadata = MetadataFile::read(dir.path()).unwrap();
+        let of = |name: &str| metadata.of(Path::new(name)).sample(Path::new(name));
         let a = of("db/a.csv");
         assert_eq!(a.series, SeriesKey::new("x.y").with("m", "/"));
         assert_eq!((a.harm, a.bounds.map(|b| b.min)), (Harm::Low, Some(0.0)));
         assert_eq!(of("b.csv").kind, SeriesKind::Counter);
         assert_eq!(of("db/load.csv").series, SeriesKey::new("load"));
         fs::write(dir.path().join("series.json"), "[]").unwrap();
-        assert!(Descriptions::read(dir.path()).is_err());
+        assert!(MetadataFile::read(dir.path()).is_err());
     }
 }

@@ -1,5 +1,5 @@
-//! What the node remembers between its actors: the last round of the sensors, and how incidents
-//! ended. Bounded; the truth is on the chain, from which it is read again at a start.
+//! A bounded cache of the latest samples and of incident outcomes. The audit log is the source of
+//! truth for outcomes, which are reloaded from it at start-up.
 
 use hale_audit::archive::Segments;
 use hale_baseline::SeriesView;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// A series' latest reading, as operators ask for it.
+/// Returns the latest reading of a series.
 pub(crate) fn reading_of(view: &SeriesView) -> Option<Reading> {
     let m = view.latest?;
     Some(Reading {
@@ -28,104 +28,104 @@ pub(crate) fn reading_of(view: &SeriesView) -> Option<Reading> {
     })
 }
 
-/// How many ends of incidents are remembered.
-const ENDS: usize = 1024;
-/// A series that was not read for so long is not shown any more.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(2 * 3600);
-/// How many entries of the chain are read again at a start.
-const READ_AGAIN: u64 = 4096;
+/// Maximum number of cached outcomes.
+const MAX_OUTCOMES: usize = 1024;
+/// A series without a sample for this long is dropped.
+const SERIES_TTL: Duration = Duration::from_secs(2 * 3600);
+/// Number of audit entries scanned for outcomes at start-up.
+const STARTUP_SCAN_ENTRIES: u64 = 4096;
 
-/// How an incident ended, and where that is written.
+/// An incident's outcome and its audit entry.
 #[derive(Debug, Clone)]
-pub(crate) struct End {
+pub(crate) struct CachedOutcome {
     pub(crate) outcome: Outcome,
     pub(crate) entry: EntryRef,
 }
 
-/// The last round of the sensors.
+/// The latest sample of each series, and collection counters.
 #[derive(Debug, Default, Clone)]
-pub(crate) struct Round {
+pub(crate) struct LatestSamples {
     pub(crate) at: Option<Timestamp>,
     pub(crate) samples: BTreeMap<SeriesKey, (Timestamp, Sample)>,
     pub(crate) taken: u64,
     pub(crate) dropped: u64,
 }
 
-/// What the node remembers.
+/// The latest samples and recent outcomes.
 #[derive(Debug, Default)]
-pub(crate) struct Memory {
-    ends: Mutex<BTreeMap<IncidentId, End>>,
-    round: Mutex<Round>,
+pub(crate) struct Cache {
+    outcomes: Mutex<BTreeMap<IncidentId, CachedOutcome>>,
+    latest: Mutex<LatestSamples>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Each change is one call on a map: what a panicking thread left is whole.
+    // Each update is a single map operation, so the data is valid even after a panic.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Memory {
-    /// Reads the ends of the latest incidents from the chain.
-    pub(crate) fn of_chain(chain: &Segments) -> Self {
-        let memory = Self::default();
+impl Cache {
+    /// Loads the most recent outcomes from the audit log.
+    pub(crate) fn from_audit_log(chain: &Segments) -> Self {
+        let cache = Self::default();
         let len = chain.len();
-        for entry in chain.read(len.saturating_sub(READ_AGAIN)..len) {
+        for entry in chain.read(len.saturating_sub(STARTUP_SCAN_ENTRIES)..len) {
             match entry {
                 Ok(entry) if entry.kind == EntryKind::Record => {
                     if let Ok(record) = serde_json::from_slice::<Record>(&entry.body) {
-                        memory.ended(&record, EntryRef::from(&entry));
+                        cache.store_outcome(&record, EntryRef::from(&entry));
                     }
                 }
                 Ok(_) => {}
                 Err(e) => {
-                    tracing::warn!("the chain could not be read for the latest outcomes: {e}")
+                    tracing::warn!("failed to read recent outcomes from the audit log: {e}")
                 }
             }
         }
-        memory
+        cache
     }
 
-    /// Takes in how an incident ended.
-    pub(crate) fn ended(&self, record: &Record, entry: EntryRef) {
-        let mut ends = lock(&self.ends);
-        ends.insert(
+    /// Stores an incident's outcome.
+    pub(crate) fn store_outcome(&self, record: &Record, entry: EntryRef) {
+        let mut outcomes = lock(&self.outcomes);
+        outcomes.insert(
             record.incident_id.clone(),
-            End {
+            CachedOutcome {
                 outcome: record.outcome.clone(),
                 entry,
             },
         );
-        while ends.len() > ENDS {
-            ends.pop_first();
+        while outcomes.len() > MAX_OUTCOMES {
+            outcomes.pop_first();
         }
     }
 
-    pub(crate) fn end(&self, incident: &IncidentId) -> Option<End> {
-        lock(&self.ends).get(incident).cloned()
+    pub(crate) fn outcome(&self, incident: &IncidentId) -> Option<CachedOutcome> {
+        lock(&self.outcomes).get(incident).cloned()
     }
 
-    /// Takes in a round of the sensors. Partial rounds add to what is known.
-    pub(crate) fn round(&self, batch: &Batch, series_at_most: usize) {
-        let mut round = lock(&self.round);
-        round.at = Some(batch.at);
-        round.taken += batch.samples.len() as u64;
-        round.dropped = batch.dropped;
+    /// Merges the samples of a collection cycle, which may cover only some series.
+    pub(crate) fn store_samples(&self, batch: &Batch, max_series: usize) {
+        let mut latest = lock(&self.latest);
+        latest.at = Some(batch.at);
+        latest.taken += batch.samples.len() as u64;
+        latest.dropped = batch.dropped;
         for sample in &batch.samples {
-            if round.samples.len() < series_at_most || round.samples.contains_key(&sample.series) {
-                round
+            if latest.samples.len() < max_series || latest.samples.contains_key(&sample.series) {
+                latest
                     .samples
                     .insert(sample.series.clone(), (batch.at, sample.clone()));
             }
         }
-        // What is not read any more, as a disk that was unmounted, is not shown for ever.
-        let oldest = batch.at.minus(FORGOTTEN_AFTER);
-        round.samples.retain(|_, (at, _)| *at >= oldest);
+        // Drop series that are no longer collected, such as those of an unmounted disk.
+        let oldest = batch.at.minus(SERIES_TTL);
+        latest.samples.retain(|_, (at, _)| *at >= oldest);
     }
 
-    pub(crate) fn last_round(&self) -> Round {
-        lock(&self.round).clone()
+    pub(crate) fn latest_samples(&self) -> LatestSamples {
+        lock(&self.latest).clone()
     }
 
-    pub(crate) fn last_round_at(&self) -> Option<Timestamp> {
-        lock(&self.round).at
+    pub(crate) fn last_cycle_at(&self) -> Option<Timestamp> {
+        lock(&self.latest).at
     }
 }

@@ -1,7 +1,7 @@
-//! Root-cause notes of this host: opened where the same would be mended once too often, heeded when a
-//! person has closed them.
+//! This host's root-cause notes. A note opens when the same incident recurs too often, and closing
+//! it resets the count.
 
-use super::Line;
+use super::Context;
 use crate::support::now;
 use hale_decision::actor::Message;
 use hale_decision::confidence;
@@ -10,9 +10,9 @@ use hale_model::{Decision, Incident};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-impl Line {
-    /// Opens a note if the decision calls for one. The ledger keeps one for each kind of trouble; where
-    /// it can't be reached, the next incident of the kind opens it.
+impl Context {
+    /// Opens a note if the decision calls for one. The ledger keeps one note per incident
+    /// signature. If the ledger is unreachable, the next such incident opens the note.
     pub(super) fn open_note(self: &Arc<Self>, incident: &Incident, decision: &Decision) {
         let Some(chosen) = decision
             .chosen()
@@ -20,15 +20,15 @@ impl Line {
         else {
             return;
         };
-        // One that was counted before the last note was closed opens no other.
-        let is_settled = |n: &Note| {
+        // An incident that opened before the last note was closed does not open another.
+        let is_covered = |n: &Note| {
             n.signature == incident.signature
                 && n.closed.as_ref().is_none_or(|c| incident.opened_at <= c.at)
         };
         if self
-            .parts
+            .deps
             .consensus
-            .read_stale(|l| l.notes().any(is_settled))
+            .read_stale(|l| l.notes().any(is_covered))
         {
             return;
         }
@@ -36,7 +36,7 @@ impl Line {
             schema: NOTE_SCHEMA.into(),
             incident: incident.id.clone(),
             signature: incident.signature,
-            host: self.parts.host.clone(),
+            host: self.deps.host.clone(),
             service: incident.service.clone(),
             title: incident.title.clone(),
             playbook: chosen.playbook.clone(),
@@ -47,33 +47,33 @@ impl Line {
         let Some(entry) = self.signed(EntryKind::Note, &note) else {
             return;
         };
-        let line = Arc::clone(self);
+        let context = Arc::clone(self);
         tokio::spawn(async move {
-            match line
-                .tell("a root-cause note", Command::Note { entry })
+            match context
+                .submit("a root-cause note", Command::Note { entry })
                 .await
             {
                 Ok(true) => {
-                    tracing::warn!(incident = %note.incident, note.times, "it keeps coming back; `hale note ls`");
-                    line.notifier.noted(&note);
+                    tracing::warn!(incident = %note.incident, note.times, "opened a root-cause note for a recurring incident; see `hale note ls`");
+                    context.notifier.note_opened(&note);
                 }
                 Ok(false) => {}
                 Err(e) => {
-                    tracing::warn!(incident = %note.incident, "no root-cause note is opened: {e}")
+                    tracing::warn!(incident = %note.incident, "failed to open a root-cause note: {e}")
                 }
             }
         });
     }
 
-    /// What came before a cause was seen to counts no more.
-    pub(super) fn heed_closed_notes(&self) {
-        let closed: BTreeMap<_, _> = self.parts.consensus.read_stale(|l| {
-            let own = l.notes().filter(|n| n.host == self.parts.host);
+    /// Resets the recurrence count of incidents whose note was closed.
+    pub(super) fn apply_closed_notes(&self) {
+        let closed: BTreeMap<_, _> = self.deps.consensus.read_stale(|l| {
+            let own = l.notes().filter(|n| n.host == self.deps.host);
             own.filter_map(|n| Some((n.signature, n.closed.as_ref()?.at)))
                 .collect()
         });
         if !closed.is_empty() {
-            self.slots.decision.tell(Message::CausesFound(closed));
+            self.slots.decision.send(Message::CausesFound(closed));
         }
     }
 }

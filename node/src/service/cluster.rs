@@ -1,39 +1,37 @@
-//! The answers to what operators ask of the cluster: who is in it, who votes, who may join, and
-//! what is changed of it.
+//! Cluster operations: members, voters and leadership.
 
 use super::NodeState;
 use crate::cluster::remote::Request;
-use crate::support::now;
+use crate::pipeline::CALL_TIMEOUT;
 use hale_api::{
-    BudgetLimitView, BudgetView, ByRequest, Consistency, CreateTokenRequest, LeaderView,
-    LedgerStatus, MemberName, MemberState, MemberView, NewToken, Problem, RemoveRequest, Seat,
-    SetBudgetRequest, TokenState, TokenView, TransferRequest, VoterView, VotersView, WaitView,
+    Consistency, LeaderView, LedgerStatus, MemberName, MemberState, MemberView, Problem,
+    RemoveRequest, Seat, TransferRequest, VoterView, VotersView,
 };
 use hale_consensus::{Ledger, Metrics};
-use hale_membership::join::JoinToken;
 use hale_membership::{Member, State};
-use hale_model::ledger::{Budget, BudgetLimit, Command, EntryKind, Token, Waiting, WaitsFor};
-use hale_model::{HostName, NodeId, Timestamp, TokenId};
-use serde_json::json;
+use hale_model::{HostName, NodeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The tag that says where a host stands, on a node that runs alone.
-const ZONE: &str = "zone";
+/// The tag that gives the zone of a node without a cluster setting for it.
+const ZONE_TAG: &str = "zone";
 
-/// What only a node with a cluster's port can do.
-pub(crate) fn alone() -> Problem {
+/// Returns the error for an operation that needs a cluster port.
+pub(crate) fn standalone_error() -> Problem {
     Problem::unavailable(
-        "this node runs alone: it has no port for others",
-        "start it with --bind 0.0.0.0:7118, or set [cluster] bind; `hale init` does so from the start",
+        "this node is standalone: it has no cluster port",
+        "restart it with --bind 0.0.0.0:7118 or set [cluster] bind; `hale init` sets this for a new node",
     )
 }
 
 impl NodeState {
-    /// Who is on the roster as the ledger says, and how each is as gossip says.
-    pub(crate) async fn members(&self, fresh: Consistency) -> Result<Vec<MemberView>, Problem> {
+    /// Returns the ledger's members with their gossip state.
+    pub(crate) async fn members(
+        &self,
+        consistency: Consistency,
+    ) -> Result<Vec<MemberView>, Problem> {
         let roster: Vec<(NodeId, HostName)> = self
-            .ledger(fresh, |l| {
+            .ledger(consistency, |l| {
                 l.roster().map(|(n, h)| (*n, h.clone())).collect()
             })
             .await?;
@@ -64,10 +62,10 @@ impl NodeState {
     ) -> MemberView {
         let is_self = node == self.key.node_id();
         let profile = known.and_then(|m| m.profile.as_ref());
-        let mut seated = metrics.voters.iter().chain(&metrics.learners);
+        let mut raft_members = metrics.voters.iter().chain(&metrics.learners);
         let addr = known.map(|m| m.contact.addr.to_string()).or_else(|| {
-            let seat = seated.find(|p| p.node == node);
-            seat.map(|p| p.addr.clone()).filter(|a| !a.is_empty())
+            let peer = raft_members.find(|p| p.node == node);
+            peer.map(|p| p.addr.clone()).filter(|a| !a.is_empty())
         });
         let tip = self.consensus.read_stale(Ledger::tip);
         let chain = match is_self {
@@ -103,7 +101,7 @@ impl NodeState {
                 true => own_tags.clone(),
                 false => profile.map(|p| p.tags.clone()).unwrap_or_default(),
             },
-            seat: seat(metrics, node),
+            seat: raft_role(metrics, node),
             chain_entries: chain.map(|(entries, _)| entries),
             chain_tip: chain.map(|(_, hash)| hash),
             is_self,
@@ -112,12 +110,12 @@ impl NodeState {
     }
 
     fn zone(&self) -> Option<String> {
-        let settled = self.cluster.as_ref().and_then(|c| c.settings.zone.clone());
-        settled.or_else(|| self.config.telemetry.tags.get(ZONE).cloned())
+        let stored = self.cluster.as_ref().and_then(|c| c.settings.zone.clone());
+        stored.or_else(|| self.config.telemetry.tags.get(ZONE_TAG).cloned())
     }
 
-    /// The member that was meant.
-    async fn meant(&self, name: &MemberName) -> Result<MemberView, Problem> {
+    /// Resolves a member by name or ID.
+    async fn resolve_member(&self, name: &MemberName) -> Result<MemberView, Problem> {
         let members = self.members(Consistency::Linearizable).await?;
         name.among(&members).cloned()
     }
@@ -127,12 +125,12 @@ impl NodeState {
         name: MemberName,
         request: RemoveRequest,
     ) -> Result<MemberView, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(alone)?;
-        let mut member = self.meant(&name).await?;
+        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
+        let mut member = self.resolve_member(&name).await?;
         if member.is_self {
             return Err(Problem::refused(
-                "this is the node that is asked",
-                "hale leave takes it out of the cluster",
+                "a node cannot remove itself",
+                "hale leave",
             ));
         }
         cluster
@@ -143,10 +141,10 @@ impl NodeState {
     }
 
     pub(crate) async fn leave(&self, request: RemoveRequest) -> Result<MemberView, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(alone)?;
+        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
         let members = self.members(Consistency::Stale).await?;
         let own = members.into_iter().find(|m| m.is_self);
-        let mut own = own.ok_or_else(alone)?;
+        let mut own = own.ok_or_else(standalone_error)?;
         cluster.leave(request.by, request.reason).await?;
         own.removed = true;
         Ok(own)
@@ -171,7 +169,7 @@ impl NodeState {
                 false => metrics.matched.get(&peer.node).copied(),
             };
             let matched = matched.filter(|_| metrics.leads);
-            let silent = match is_self {
+            let since_contact = match is_self {
                 true => Some(Duration::ZERO),
                 false => metrics.silent.get(&peer.node).copied(),
             };
@@ -179,7 +177,7 @@ impl NodeState {
                 node: peer.node,
                 host: hosts.get(&peer.node).cloned(),
                 addr: known.map_or_else(|| peer.addr.clone(), |m| m.contact.addr.to_string()),
-                seat: seat(&metrics, peer.node),
+                seat: raft_role(&metrics, peer.node),
                 zone: if is_self {
                     self.zone()
                 } else {
@@ -187,7 +185,7 @@ impl NodeState {
                 },
                 matched,
                 lag: matched.map(|m| metrics.last_log.saturating_sub(m)),
-                silent_ms: silent.filter(|_| metrics.leads).map(ms),
+                silent_ms: since_contact.filter(|_| metrics.leads).map(ms),
             }
         };
         let age = self
@@ -221,27 +219,27 @@ impl NodeState {
             })
         };
         let is_self = leader == Some(self.key.node_id());
-        let told = leader.and_then(|node| self.gossip().remove(&node)?.profile?.http);
+        let advertised_http = leader.and_then(|node| self.gossip().remove(&node)?.profile?.http);
         LeaderView {
             leader,
             host: leader.and_then(host),
             http: match is_self {
                 true => self.http.map(|a| a.to_string()),
-                false => told,
+                false => advertised_http,
             },
             term: metrics.term,
             is_self,
         }
     }
 
-    /// Hands the lead over, or has the leader do so.
+    /// Transfers leadership, forwarding the request to the leader if needed.
     pub(crate) async fn transfer(
         &self,
         request: TransferRequest,
         may_forward: bool,
     ) -> Result<LeaderView, Problem> {
         let to = match request.member()? {
-            Some(name) => Some(self.meant(&name).await?.node),
+            Some(name) => Some(self.resolve_member(&name).await?.node),
             None => None,
         };
         let group = self.consensus.group();
@@ -262,163 +260,15 @@ impl NodeState {
         }
         let next = self.consensus.transfer_leadership(to).await;
         next.map_err(|e| Problem::refused(e.to_string(), "hale voters"))?;
-        // It is told as soon as the one who leads now is known.
-        let began = std::time::Instant::now();
-        while self.leader().leader.is_none_or(|l| l == me) && began.elapsed() < super::ASK {
+        // Respond as soon as the new leader is known.
+        let started = std::time::Instant::now();
+        while self.leader().leader.is_none_or(|l| l == me) && started.elapsed() < CALL_TIMEOUT {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         Ok(self.leader())
     }
 
-    pub(crate) async fn tokens(&self, fresh: Consistency) -> Result<Vec<TokenView>, Problem> {
-        let mut tokens: Vec<TokenView> = self
-            .ledger(fresh, |l| l.tokens().map(token_view).collect())
-            .await?;
-        tokens.sort_by_key(|t| std::cmp::Reverse(t.expires_at));
-        Ok(tokens)
-    }
-
-    pub(crate) async fn create_token(
-        &self,
-        request: CreateTokenRequest,
-    ) -> Result<NewToken, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(alone)?;
-        let (mut entropy, mut secret) = ([0u8; 5], [0u8; 32]);
-        crate::storage::data_dir::fill_random(&mut entropy)
-            .map_err(|e| Problem::internal(e.to_string()))?;
-        crate::storage::data_dir::fill_random(&mut secret)
-            .map_err(|e| Problem::internal(e.to_string()))?;
-        let id = TokenId::of(entropy);
-        let token = JoinToken::new(id.as_str(), secret);
-        let ttl = Duration::from_secs(request.ttl_seconds);
-        let expires_at = now().plus(ttl);
-        let uses = u32::try_from(request.uses).unwrap_or(u32::MAX);
-        let body = json!({
-            "schema": "hale.token.v1",
-            "token": id,
-            "uses": uses,
-            "by": request.by,
-            "expires_at": expires_at,
-            "at": now(),
-        });
-        let entry = self.signed(EntryKind::Token, &body)?;
-        self.propose(Command::CreateToken {
-            id: id.clone(),
-            verifier: token.verifier(),
-            uses,
-            ttl_ms: request.ttl_seconds.saturating_mul(1000),
-            by: request.by,
-            expires_at_ms: expires_at.as_millis(),
-            entry,
-        })
-        .await?;
-        let made = self
-            .ledger(Consistency::Linearizable, |l| l.token(&id).map(token_view))
-            .await?;
-        let view = made.ok_or_else(|| no_token(&id))?;
-        let text = token.reveal();
-        Ok(NewToken {
-            join: format!("hale join {} --token {text}", cluster.advertised),
-            token: text,
-            view,
-        })
-    }
-
-    pub(crate) async fn revoke_token(
-        &self,
-        id: String,
-        request: ByRequest,
-    ) -> Result<TokenView, Problem> {
-        let id = TokenId::new(id.clone()).map_err(|_| no_token(&id))?;
-        let was = self
-            .ledger(Consistency::Linearizable, |l| l.token(&id).map(token_view))
-            .await?;
-        let was = was.ok_or_else(|| no_token(&id))?;
-        let body = json!({
-            "schema": "hale.token-revoked.v1",
-            "token": id,
-            "by": request.by,
-            "at": now(),
-        });
-        let entry = self.signed(EntryKind::Token, &body)?;
-        let by = request.by;
-        self.propose(Command::RevokeToken { id, by, entry }).await?;
-        Ok(was)
-    }
-
-    pub(crate) async fn budgets(&self, fresh: Consistency) -> Result<Vec<BudgetView>, Problem> {
-        self.ledger(fresh, |l| l.budgets().map(|b| budget_view(l, b)).collect())
-            .await
-    }
-
-    pub(crate) async fn set_budget(
-        &self,
-        request: SetBudgetRequest,
-    ) -> Result<BudgetView, Problem> {
-        let small = |n: u64| u32::try_from(n).unwrap_or(u32::MAX);
-        let budget = Budget {
-            name: request.name.clone(),
-            service: request.service.clone(),
-            limit: match request.limit()? {
-                BudgetLimitView::AtMost(n) => BudgetLimit::AtMost(small(n)),
-                BudgetLimitView::Percent(p) => {
-                    BudgetLimit::Percent(u8::try_from(p).unwrap_or(u8::MAX))
-                }
-                BudgetLimitView::PerHour(n) => BudgetLimit::PerHour(small(n)),
-            },
-        };
-        let body = json!({
-            "schema": "hale.budget.v1",
-            "budget": budget,
-            "by": request.by,
-            "at": now(),
-        });
-        let entry = self.signed(EntryKind::Budget, &body)?;
-        let by = request.by;
-        self.propose(Command::SetBudget { budget, by, entry })
-            .await?;
-        self.budget(&request.name).await
-    }
-
-    pub(crate) async fn remove_budget(
-        &self,
-        name: String,
-        request: ByRequest,
-    ) -> Result<BudgetView, Problem> {
-        let was = self.budget(&name).await?;
-        let body = json!({
-            "schema": "hale.budget-dropped.v1",
-            "name": name,
-            "by": request.by,
-            "at": now(),
-        });
-        let entry = self.signed(EntryKind::Budget, &body)?;
-        let by = request.by;
-        self.propose(Command::DropBudget { name, by, entry })
-            .await?;
-        Ok(was)
-    }
-
-    async fn budget(&self, name: &str) -> Result<BudgetView, Problem> {
-        let found = self
-            .ledger(Consistency::Linearizable, |l| {
-                l.budget(name).map(|b| budget_view(l, b))
-            })
-            .await?;
-        found.ok_or_else(|| Problem::not_found("budget", name, "hale budget ls"))
-    }
-
-    pub(crate) async fn waiting(&self, fresh: Consistency) -> Result<Vec<WaitView>, Problem> {
-        self.ledger(fresh, |l| {
-            let numbered = l.waiting().zip(1u64..);
-            numbered
-                .map(|(w, position)| wait_view(w, position))
-                .collect()
-        })
-        .await
-    }
-
-    /// The ledger as this node sees it.
+    /// Returns this node's view of the ledger.
     pub(super) async fn ledger_status(&self) -> LedgerStatus {
         let metrics = self.consensus.metrics();
         let (tip, known) = self
@@ -440,63 +290,14 @@ impl NodeState {
         }
     }
 
-    /// The host's tags: those of the configuration and those that the sensors found.
+    /// Returns the host's configured and discovered tags.
     pub(super) async fn tags(&self) -> BTreeMap<String, String> {
         let tags = self
             .slots
             .telemetry
-            .ask(super::ASK, hale_telemetry::Message::Tags)
+            .call(CALL_TIMEOUT, hale_telemetry::Message::Tags)
             .await;
         tags.unwrap_or_else(|| self.config.telemetry.tags.clone())
-    }
-}
-
-fn no_token(id: impl std::fmt::Display) -> Problem {
-    Problem::not_found("token", id, "hale token ls")
-}
-
-fn token_view(token: &Token) -> TokenView {
-    let expires_at = Timestamp::from_millis(token.expires_at_ms);
-    TokenView {
-        id: token.id.to_string(),
-        uses: u64::from(token.uses),
-        uses_left: u64::from(token.uses_left),
-        by: token.by.clone(),
-        expires_at,
-        state: match token {
-            _ if !token.live || expires_at <= now() => TokenState::Expired,
-            t if t.uses_left == 0 => TokenState::UsedUp,
-            _ => TokenState::Valid,
-        },
-    }
-}
-
-fn budget_view(ledger: &Ledger, budget: &Budget) -> BudgetView {
-    let (used, allowed) = ledger.usage(budget);
-    BudgetView {
-        name: budget.name.clone(),
-        service: budget.service.clone(),
-        limit: match budget.limit {
-            BudgetLimit::AtMost(n) => BudgetLimitView::AtMost(u64::from(n)),
-            BudgetLimit::Percent(p) => BudgetLimitView::Percent(u64::from(p)),
-            BudgetLimit::PerHour(n) => BudgetLimitView::PerHour(u64::from(n)),
-        },
-        used,
-        allowed,
-    }
-}
-
-fn wait_view(waiting: &Waiting, position: u64) -> WaitView {
-    WaitView {
-        execution: waiting.execution.clone(),
-        scope: waiting.scope.to_string(),
-        holder: waiting.holder,
-        service: waiting.service.clone(),
-        waits_for: match &waiting.waits_for {
-            WaitsFor::Scope => "its turn".into(),
-            WaitsFor::Budgets(names) => format!("budget {}", names.join(", ")),
-        },
-        position,
     }
 }
 
@@ -510,13 +311,13 @@ fn role(metrics: &Metrics, me: NodeId) -> &'static str {
     }
 }
 
-fn seat(metrics: &Metrics, node: NodeId) -> Seat {
-    let sits = |peers: &[hale_consensus::Peer]| peers.iter().any(|p| p.node == node);
+fn raft_role(metrics: &Metrics, node: NodeId) -> Seat {
+    let contains = |peers: &[hale_consensus::Peer]| peers.iter().any(|p| p.node == node);
     if metrics.leader.as_ref().is_some_and(|l| l.node == node) {
         Seat::Leader
-    } else if sits(&metrics.voters) {
+    } else if contains(&metrics.voters) {
         Seat::Voter
-    } else if sits(&metrics.learners) {
+    } else if contains(&metrics.learners) {
         Seat::Learner
     } else {
         Seat::None

@@ -1,8 +1,9 @@
-//! Answers that another node gives: that of the host they are about, or one of the group where this
-//! node holds no chain. A question is forwarded once.
+//! Forwards requests to the node of the host concerned, to all nodes, or to the Raft group if this
+//! node does not store the audit log. A request is forwarded at most once.
 
-use crate::cluster::remote::{Answered, Request};
-use crate::service::{NodeState, alone, silent};
+use super::cluster::standalone_error;
+use super::{NodeState, timed_out};
+use crate::cluster::remote::{Request, Response};
 use hale_api::{
     Code, ExecutionView, Gathered, HostView, IncidentFilter, IncidentQuery, IncidentRow, Problem,
 };
@@ -16,15 +17,15 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-/// How long one host may take for a live question.
-const ONE_HOST: Duration = Duration::from_secs(5);
-/// How long each may take where all are asked.
-const EACH: Duration = Duration::from_secs(3);
-/// How many are asked at a time.
-const AT_A_TIME: usize = 32;
+/// Timeout for a request to one host.
+const HOST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout per host for a request to all hosts.
+const FAN_OUT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum number of hosts queried concurrently.
+const MAX_FAN_OUT: usize = 32;
 
 impl NodeState {
-    /// The node of another host; none if the host is this one.
+    /// Returns the node of another host, or `None` for this host.
     pub(crate) fn node_of(&self, host: &HostName) -> Result<Option<NodeId>, Problem> {
         if *host == self.host {
             return Ok(None);
@@ -32,79 +33,82 @@ impl NodeState {
         let of_host = |l: &Ledger| l.roster().find(|(_, h)| *h == host).map(|(n, _)| *n);
         let node = self.consensus.read_stale(of_host);
         node.map(Some)
-            .ok_or_else(|| Problem::not_found("host", host, "hale members lists them"))
+            .ok_or_else(|| Problem::not_found("host", host, "hale members"))
     }
 
-    /// A live question to a host's own node.
-    pub(crate) async fn live<T: DeserializeOwned>(
+    /// Sends a request to another node and decodes the response.
+    pub(crate) async fn call_node<T: DeserializeOwned>(
         &self,
         node: NodeId,
         request: Request,
     ) -> Result<T, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(alone)?;
-        cluster.live(node, &request, ONE_HOST).await?.read()
+        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
+        cluster
+            .call_node(node, &request, HOST_TIMEOUT)
+            .await?
+            .read()
     }
 
-    /// Asks one of the group, for what only they hold.
-    pub(crate) async fn of_group<T, F>(&self, ask: impl Fn(NodeId) -> F) -> Result<T, Problem>
+    /// Tries each other member of the Raft group until one responds.
+    pub(crate) async fn try_group_members<T, F>(
+        &self,
+        send: impl Fn(NodeId) -> F,
+    ) -> Result<T, Problem>
     where
         F: Future<Output = Result<T, Problem>>,
     {
         let group = self.consensus.group();
-        let mut last = Problem::unavailable(
-            "no node that holds the chain is known",
-            "hale voters shows the group",
-        );
+        let mut last = Problem::unavailable("no known node stores the audit log", "hale voters");
         let leader = group.leader;
         let mut members: Vec<NodeId> = group.members().map(|p| p.node).collect();
-        // The leader has the most to do already.
+        // Try the leader last, since it is the busiest.
         members.sort_by_key(|n| Some(*n) == leader);
         for node in members.into_iter().filter(|n| *n != self.key.node_id()) {
-            match ask(node).await {
-                Ok(answer) => return Ok(answer),
+            match send(node).await {
+                Ok(response) => return Ok(response),
                 Err(e) => last = e,
             }
         }
         Err(last)
     }
 
-    /// The answer of one of the group, whole.
-    pub(crate) async fn group_answers<T: DeserializeOwned>(
+    /// Forwards a request to the Raft group and decodes the response.
+    pub(crate) async fn forward_to_group<T: DeserializeOwned>(
         &self,
         request: Request,
     ) -> Result<T, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(alone)?;
-        let answered = self
-            .of_group(|node| cluster.forward(node, &request))
+        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
+        let response = self
+            .try_group_members(|node| cluster.forward(node, &request))
             .await?;
-        answered.read()
+        response.read()
     }
 
-    /// The answer of one of the group, in pieces.
-    pub(crate) async fn group_streams(
+    /// Forwards a request to the Raft group and streams the response.
+    pub(crate) async fn stream_from_group(
         &self,
         request: Request,
     ) -> Result<mpsc::Receiver<Result<Vec<u8>, Problem>>, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(alone)?;
-        let ask = |node| cluster.forward_streaming(node, &request);
-        let mut pieces = self.of_group(ask).await?;
-        if pieces.status == 200 {
-            return Ok(pieces.body);
+        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
+        let send = |node| cluster.forward_streaming(node, &request);
+        let mut chunks = self.try_group_members(send).await?;
+        if chunks.status == 200 {
+            return Ok(chunks.body);
         }
         let mut body = Vec::new();
-        while let Some(Ok(piece)) = pieces.body.recv().await {
-            body.extend_from_slice(&piece);
+        while let Some(Ok(chunk)) = chunks.body.recv().await {
+            body.extend_from_slice(&chunk);
         }
-        let answered = Answered {
-            status: pieces.status,
+        let response = Response {
+            status: chunks.status,
             body,
         };
-        let refused: Result<serde_json::Value, Problem> = answered.read();
-        Err(refused.err().unwrap_or_else(|| silent("group")))
+        let decoded: Result<serde_json::Value, Problem> = response.read();
+        Err(decoded.err().unwrap_or_else(|| timed_out("group")))
     }
 
-    /// Asks every other host that is alive; who gives no answer is named.
-    async fn everyone<T: DeserializeOwned + Send + 'static>(
+    /// Queries every other live host. Returns the responses and the hosts that did not respond.
+    async fn fan_out<T: DeserializeOwned + Send + 'static>(
         &self,
         request: Request,
     ) -> (Vec<(HostName, T)>, Vec<HostName>) {
@@ -116,54 +120,54 @@ impl NodeState {
             .consensus
             .read_stale(|l| l.roster().map(|(n, h)| (*n, h.clone())).collect());
         let alive: Vec<NodeId> = cluster.members.others(&me).iter().map(|c| c.node).collect();
-        let (mut told, mut silent) = (Vec::new(), Vec::new());
-        let mut waiting = roster.into_iter().filter(|(n, _)| *n != me);
-        let mut asked = JoinSet::new();
+        let (mut responses, mut silent) = (Vec::new(), Vec::new());
+        let mut remaining = roster.into_iter().filter(|(n, _)| *n != me);
+        let mut requests = JoinSet::new();
         loop {
-            while asked.len() < AT_A_TIME
-                && let Some((node, host)) = waiting.next()
+            while requests.len() < MAX_FAN_OUT
+                && let Some((node, host)) = remaining.next()
             {
                 if !alive.contains(&node) {
                     silent.push(host);
                     continue;
                 }
                 let (cluster, request) = (Arc::clone(cluster), request.clone());
-                asked.spawn(async move {
-                    let answered = cluster.live(node, &request, EACH).await;
-                    (host, answered.and_then(|a| a.read::<T>()))
+                requests.spawn(async move {
+                    let response = cluster.call_node(node, &request, FAN_OUT_TIMEOUT).await;
+                    (host, response.and_then(|a| a.read::<T>()))
                 });
             }
-            match asked.join_next().await {
+            match requests.join_next().await {
                 None => break,
-                Some(Ok((host, Ok(value)))) => told.push((host, value)),
-                // There is no such thing on that host: an answer too.
+                Some(Ok((host, Ok(value)))) => responses.push((host, value)),
+                // "Not found" is a valid response.
                 Some(Ok((_, Err(error)))) if error.code == Code::NotFound => {}
                 Some(Ok((host, Err(error)))) => {
-                    tracing::debug!(%host, %error, "a host gave no answer");
+                    tracing::debug!(%host, %error, "host did not respond");
                     silent.push(host);
                 }
                 Some(Err(_)) => {}
             }
         }
         silent.sort();
-        (told, silent)
+        (responses, silent)
     }
 
-    /// The first answer of any other host, for what only one of them knows.
-    pub(crate) async fn whoever_knows<T: DeserializeOwned + Send + 'static>(
+    /// Queries all other hosts for an object that only one of them has.
+    pub(crate) async fn find_on_any_host<T: DeserializeOwned + Send + 'static>(
         &self,
         request: Request,
         unknown: Problem,
     ) -> Result<T, Problem> {
-        let (mut told, silent) = self.everyone::<T>(request).await;
-        match told.pop() {
+        let (mut responses, silent) = self.fan_out::<T>(request).await;
+        match responses.pop() {
             Some((_, value)) => Ok(value),
             None if silent.is_empty() => Err(unknown),
             None => {
                 let names: Vec<&str> = silent.iter().map(HostName::as_str).take(5).collect();
                 let (n, names) = (silent.len(), names.join(", "));
                 Err(Problem::unavailable(
-                    format!("{}, and {n} hosts did not answer: {names}", unknown.message),
+                    format!("{}; {n} hosts did not respond: {names}", unknown.message),
                     unknown.next,
                 ))
             }
@@ -175,7 +179,7 @@ impl NodeState {
         query: IncidentQuery,
     ) -> Result<Gathered<IncidentRow>, Problem> {
         #[derive(Deserialize)]
-        struct Told {
+        struct Body {
             incidents: Vec<IncidentRow>,
         }
         let state = match query.state {
@@ -187,12 +191,12 @@ impl NodeState {
         let service = service.map(|s| format!("&service={s}")).unwrap_or_default();
         let limit = query.limit;
         let path = format!("/v1/incidents?state={state}&limit={limit}{service}");
-        let (own, (told, silent)) = tokio::join!(
+        let (own, (responses, silent)) = tokio::join!(
             self.incidents(query),
-            self.everyone::<Told>(Request::get(path))
+            self.fan_out::<Body>(Request::get(path))
         );
         let mut items = own?;
-        items.extend(told.into_iter().flat_map(|(_, t)| t.incidents));
+        items.extend(responses.into_iter().flat_map(|(_, t)| t.incidents));
         items.sort_by_key(|i| std::cmp::Reverse(i.opened_at));
         items.truncate(limit);
         Ok(Gathered { items, silent })
@@ -200,15 +204,15 @@ impl NodeState {
 
     pub(crate) async fn all_executions(&self) -> Result<Gathered<ExecutionView>, Problem> {
         #[derive(Deserialize)]
-        struct Told {
+        struct Body {
             executions: Vec<ExecutionView>,
         }
-        let (own, (told, silent)) = tokio::join!(
+        let (own, (responses, silent)) = tokio::join!(
             self.executions(),
-            self.everyone::<Told>(Request::get("/v1/executions"))
+            self.fan_out::<Body>(Request::get("/v1/executions"))
         );
         let mut items = own?;
-        items.extend(told.into_iter().flat_map(|(_, t)| t.executions));
+        items.extend(responses.into_iter().flat_map(|(_, t)| t.executions));
         items.sort_by_key(|e| e.started_at);
         Ok(Gathered { items, silent })
     }
@@ -220,20 +224,20 @@ impl NodeState {
         query: &hale_api::BaselineQuery,
     ) -> Result<Vec<Reading>, Problem> {
         #[derive(Deserialize)]
-        struct Told {
+        struct Body {
             baselines: Vec<Reading>,
         }
         let mut path = format!("/v1/hosts/{host}/baselines?limit={}", query.limit);
         if let Some(series) = &query.series {
             path.push_str("&series=");
-            path.push_str(&quoted(series));
+            path.push_str(&percent_encode(series));
         }
-        let told: Told = self.live(node, Request::get(path)).await?;
-        Ok(told.baselines)
+        let body: Body = self.call_node(node, Request::get(path)).await?;
+        Ok(body.baselines)
     }
 
-    /// Every host on the roster; of the others, what gossip knows.
-    pub(crate) async fn hosts_of_all(&self, own: HostView) -> Result<Vec<HostView>, Problem> {
+    /// Returns all member hosts. Data about other hosts comes from gossip.
+    pub(crate) async fn all_hosts(&self, own: HostView) -> Result<Vec<HostView>, Problem> {
         let members = self.members(hale_api::Consistency::Stale).await?;
         let mut hosts: Vec<HostView> = members
             .into_iter()
@@ -254,8 +258,8 @@ impl NodeState {
     }
 }
 
-/// Percent-encoded (RFC 3986 section 2.1): what is not unreserved.
-pub(crate) fn quoted(text: &str) -> String {
+/// Percent-encodes all but the unreserved characters (RFC 3986 section 2.1).
+pub(crate) fn percent_encode(text: &str) -> String {
     let mut out = String::new();
     for b in text.bytes() {
         match b {

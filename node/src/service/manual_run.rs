@@ -1,22 +1,22 @@
-//! A playbook started by hand, or only shown.
+//! Manual runs and dry runs of a playbook.
 
-use crate::service::NodeState;
+use super::NodeState;
 use hale_api::{PlannedStep, Problem, RunRequest, RunView};
 use hale_executor::actor::{DryRun, Manual, ManualAnswer, Message};
 use hale_executor::journal::Phase;
 use hale_model::{PlaybookName, StepStatus};
 use std::time::Duration;
 
-/// A dry run does the checks that only look.
-const DRY_RUN: Duration = Duration::from_secs(25);
+/// Timeout for the executor's response. A dry run performs the read-only checks.
+const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// Plans the playbook and shows the plan; begins it unless only the plan was asked for.
+/// Plans a playbook and returns the plan. Starts the run unless it is a dry run.
 pub(crate) async fn run(
     n: &NodeState,
     name: PlaybookName,
     request: RunRequest,
 ) -> Result<RunView, Problem> {
-    if n.library.now().get(&name).is_none() {
+    if n.library.snapshot().get(&name).is_none() {
         return Err(Problem::not_found("playbook", &name, "hale playbook ls"));
     }
     let manual = |dry_run| Manual {
@@ -27,11 +27,11 @@ pub(crate) async fn run(
         dry_run,
         by: request.by.clone(),
     };
-    let shown = match ask(n, manual(true)).await? {
-        ManualAnswer::DryRun(shown) => *shown,
+    let planned_run = match call_executor(n, manual(true)).await? {
+        ManualAnswer::DryRun(planned_run) => *planned_run,
         ManualAnswer::Started { .. } => return Err(unexpected()),
     };
-    let mut view = view(shown, &name);
+    let mut view = view(planned_run, &name);
     if request.dry_run {
         return Ok(view);
     }
@@ -41,10 +41,13 @@ pub(crate) async fn run(
         .await
         .map_err(Problem::from)?;
     if let Some(freeze) = frozen {
-        let why = format!("execution is frozen by {}: {}", freeze.by, freeze.reason);
+        let why = format!(
+            "cannot run the playbook: remediation was frozen by {}: {}",
+            freeze.by, freeze.reason
+        );
         return Err(Problem::refused(why, "hale thaw"));
     }
-    match ask(n, manual(false)).await? {
+    match call_executor(n, manual(false)).await? {
         ManualAnswer::Started {
             execution,
             incident,
@@ -54,7 +57,7 @@ pub(crate) async fn run(
             view.execution = Some(execution);
             view.dry_run = false;
             view.next = format!(
-                "hale leases shows it while it runs, hale audit tail its record ({incident})"
+                "`hale leases` shows the run, and `hale audit tail` its record ({incident})"
             );
             Ok(view)
         }
@@ -62,17 +65,17 @@ pub(crate) async fn run(
     }
 }
 
-async fn ask(n: &NodeState, manual: Manual) -> Result<ManualAnswer, Problem> {
-    let ask = |reply| Message::RunManual(Box::new(manual), reply);
-    match n.slots.executor.ask(DRY_RUN, ask).await {
-        Some(Ok(answer)) => Ok(answer),
+async fn call_executor(n: &NodeState, manual: Manual) -> Result<ManualAnswer, Problem> {
+    let message = |reply| Message::RunManual(Box::new(manual), reply);
+    match n.slots.executor.call(DRY_RUN_TIMEOUT, message).await {
+        Some(Ok(response)) => Ok(response),
         Some(Err(why)) => Err(Problem::refused(
             why,
-            "hale playbook show NAME tells its parameters",
+            "`hale playbook show NAME` lists its parameters",
         )),
         None => Err(Problem::unavailable(
-            "the executor did not answer in time",
-            "try again; hale status",
+            "the executor did not respond in time",
+            "retry, or check `hale status`",
         )),
     }
 }
@@ -80,7 +83,7 @@ async fn ask(n: &NodeState, manual: Manual) -> Result<ManualAnswer, Problem> {
 fn unexpected() -> Problem {
     Problem::new(
         hale_api::Code::Internal,
-        "the executor answered another question",
+        "unexpected response from the executor",
         "hale status",
     )
 }
@@ -94,17 +97,17 @@ fn phase(phase: Phase) -> &'static str {
     }
 }
 
-fn view(shown: DryRun, name: &PlaybookName) -> RunView {
-    let checked = shown.checks.iter().map(|line| PlannedStep {
+fn view(planned_run: DryRun, name: &PlaybookName) -> RunView {
+    let checked = planned_run.checks.iter().map(|line| PlannedStep {
         phase: "pre_check".into(),
         name: line.step.clone(),
         kind: line.kind.clone(),
         does: match line.status {
-            StepStatus::Success => format!("checked now: holds. {}", line.message),
-            _ => format!("checked now: DOES NOT HOLD. {}", line.message),
+            StepStatus::Success => format!("passes now: {}", line.message),
+            _ => format!("FAILS now: {}", line.message),
         },
     });
-    let planned = shown.steps.iter().map(|step| {
+    let planned = planned_run.steps.iter().map(|step| {
         let mut does = step
             .query
             .iter()
@@ -124,11 +127,11 @@ fn view(shown: DryRun, name: &PlaybookName) -> RunView {
     });
     RunView {
         steps: checked.chain(planned).collect(),
-        plan: shown.plan,
-        plan_digest: shown.plan_digest,
+        plan: planned_run.plan,
+        plan_digest: planned_run.plan_digest,
         dry_run: true,
         execution: None,
         approval: None,
-        next: format!("hale playbook run {name} starts it"),
+        next: format!("hale playbook run {name}"),
     }
 }

@@ -1,6 +1,7 @@
-//! Root-cause notes: which there are, and closing one.
+//! Lists and closes root-cause notes.
 
-use super::{NodeState, now};
+use super::NodeState;
+use crate::support::now;
 use hale_api::{CloseNoteRequest, Consistency, Problem};
 use hale_model::ledger::{Closing, Command, EntryKind, Note};
 use hale_model::{IncidentId, redact};
@@ -8,13 +9,16 @@ use serde_json::json;
 use std::cmp::Reverse;
 
 impl NodeState {
-    pub(crate) async fn notes(&self, fresh: Consistency) -> Result<Vec<Note>, Problem> {
-        let mut notes: Vec<Note> = self.ledger(fresh, |l| l.notes().cloned().collect()).await?;
+    pub(crate) async fn notes(&self, consistency: Consistency) -> Result<Vec<Note>, Problem> {
+        let mut notes: Vec<Note> = self
+            .ledger(consistency, |l| l.notes().cloned().collect())
+            .await?;
         notes.sort_by_key(|n| (n.closed.is_some(), Reverse(n.at)));
         Ok(notes)
     }
 
-    /// Of two who close one note the first is on the chain; both are answered with what he said.
+    /// Closes a note. If two operators close it concurrently, the first is recorded and both
+    /// receive that result.
     pub(crate) async fn close_note(
         &self,
         id: IncidentId,

@@ -1,15 +1,15 @@
-//! The actors' nouns in the shape in which operators see them.
+//! Converts the actors' types to API responses.
 
-use crate::pipeline::ASK;
+use super::NodeState;
+use crate::pipeline::CALL_TIMEOUT;
 use crate::pipeline::cache::reading_of;
-use crate::service::NodeState;
 use hale_api::{EpisodeView, ExecutionView, ExplanationView, PointView};
 use hale_baseline::SeriesDetail;
 use hale_executor::journal::Phase;
 use hale_model::HostName;
 use hale_model::ledger::Scope;
 
-/// One series with its last readings; none before its first reading.
+/// Returns a series with its recent readings, or `None` before its first reading.
 pub(crate) fn series_of(host: HostName, detail: &SeriesDetail) -> Option<hale_api::SeriesView> {
     let explanation = detail.explanation.as_ref()?;
     let point = |p: &hale_baseline::Point| PointView {
@@ -44,17 +44,17 @@ pub(crate) fn series_of(host: HostName, detail: &SeriesDetail) -> Option<hale_ap
     })
 }
 
-/// What runs now, as operators see it.
+/// Returns the running executions.
 pub(crate) async fn executions(n: &NodeState) -> Option<Vec<ExecutionView>> {
     let running = n
         .slots
         .executor
-        .ask(ASK, hale_executor::actor::Message::Running)
+        .call(CALL_TIMEOUT, hale_executor::actor::Message::Running)
         .await?;
     let view = |r: hale_executor::Running| ExecutionView {
         version: n
             .library
-            .now()
+            .snapshot()
             .get(&r.playbook)
             .map_or_else(String::new, |k| k.playbook.version.clone()),
         id: r.execution,

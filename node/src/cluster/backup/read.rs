@@ -1,9 +1,9 @@
-//! A backup is read and checked: every byte, every link and signature, and that the state is what
-//! the chain leads to.
+//! Reads and verifies a backup: its digest, every hash link and signature, and that the state
+//! matches the audit log.
 
 use super::{
-    BackupError, END, END_BYTES, ENTRY, HEADER, Header, MAGIC, MAX_PAYLOAD, MAX_STATE, STATE,
-    VERSION, signed_bytes,
+    BackupError, END, END_BYTES, ENTRY, HEADER, Header, MAGIC, MAX_PAYLOAD_BYTES, MAX_STATE_BYTES,
+    STATE, VERSION, signed_bytes,
 };
 use hale_audit::verify::{Report, Trust, Verifier};
 use hale_consensus::{Copy, Ledger};
@@ -12,7 +12,7 @@ use hale_model::{Digest, Hasher, NodeId, Signature};
 use std::collections::BTreeSet;
 use std::io::Read;
 
-/// What is in a backup that holds.
+/// The contents of a verified backup.
 #[derive(Debug)]
 pub(crate) struct Backup {
     pub(crate) header: Header,
@@ -24,20 +24,20 @@ pub(crate) struct Backup {
 }
 
 impl Backup {
-    /// The cluster's number.
+    /// Returns the cluster ID.
     pub(crate) fn cluster(&self) -> Result<u64, BackupError> {
         u64::from_str_radix(&self.header.cluster, 16).map_err(|e| BackupError::Damaged {
             at: 0,
-            what: format!("its cluster is no number: {e}"),
+            what: format!("invalid cluster ID: {e}"),
         })
     }
 }
 
-/// Reads a backup to its end and hands on each entry. What was handed on counts only once this
-/// returns: the signature stands at the end.
+/// Reads a backup and passes each audit entry to `take`. The entries are trustworthy only after
+/// this returns `Ok`, because the signature is at the end.
 ///
 /// # Errors
-/// The first thing that does not hold, or what `take` says.
+/// Returns the first failed check, or the error from `take`.
 pub(crate) fn read(
     input: impl Read,
     mut take: impl FnMut(Entry) -> std::io::Result<()>,
@@ -47,7 +47,7 @@ pub(crate) fn read(
         hasher: Hasher::default(),
         at: 0,
     };
-    let header = source.head()?;
+    let header = source.header()?;
     let mut state = vec![];
     let mut verifier = Verifier::new(Trust::FirstEnrolment);
     loop {
@@ -60,8 +60,8 @@ pub(crate) fn read(
         match kind {
             STATE if verifier.entries() == 0 => {
                 state.extend_from_slice(&payload);
-                if state.len() as u64 > header.state_bytes.min(MAX_STATE) {
-                    return Err(damaged("the state is longer than it should be"));
+                if state.len() as u64 > header.state_bytes.min(MAX_STATE_BYTES) {
+                    return Err(damaged("the ledger state is longer than declared"));
                 }
             }
             ENTRY if verifier.entries() < header.entries => {
@@ -74,11 +74,11 @@ pub(crate) fn read(
             }
             END if payload.len() == END_BYTES => {
                 let digest = before.finish();
-                ended(&header, &digest, &payload)?;
-                source.is_over()?;
-                return whole(header, state, verifier.finish(), digest, source.at);
+                verify_signature(&header, &digest, &payload)?;
+                source.expect_eof()?;
+                return verify_contents(header, state, verifier.finish(), digest, source.at);
             }
-            _ => return Err(damaged("a part stands where it does not belong")),
+            _ => return Err(damaged("unexpected frame")),
         }
     }
     let report = verifier.finish();
@@ -90,42 +90,42 @@ fn first_fault(report: &Report) -> String {
     fault.map(ToString::to_string).unwrap_or_default()
 }
 
-fn ended(header: &Header, digest: &Digest, end: &[u8]) -> Result<(), BackupError> {
-    let (said, signature) = end.split_at(32);
-    if said != digest.as_bytes() {
+fn verify_signature(header: &Header, digest: &Digest, end: &[u8]) -> Result<(), BackupError> {
+    let (claimed, signature) = end.split_at(32);
+    if claimed != digest.as_bytes() {
         return Err(BackupError::Digest);
     }
     let signature = <[u8; 64]>::try_from(signature).map_err(|_| BackupError::Signature)?;
     let signature = Signature::from_bytes(signature);
-    let holds = header.node.verify(&signed_bytes(digest), &signature);
-    holds.map_err(|_| BackupError::Signature)
+    let verified = header.node.verify(&signed_bytes(digest), &signature);
+    verified.map_err(|_| BackupError::Signature)
 }
 
-fn whole(
+fn verify_contents(
     header: Header,
     state: Vec<u8>,
     report: Report,
     digest: Digest,
     bytes: u64,
 ) -> Result<Backup, BackupError> {
-    let differs = |what: &str| Err(BackupError::Mismatch(what.into()));
+    let mismatch = |what: &str| Err(BackupError::Mismatch(what.into()));
     if !report.is_sound() {
         return Err(BackupError::Chain(first_fault(&report)));
     }
     if state.len() as u64 != header.state_bytes {
-        return differs("it is not as long as the header says");
+        return mismatch("the state's length differs from the header");
     }
     if (report.entries, report.tip) != (header.entries, header.tip) {
-        return differs("the chain does not end where the header says");
+        return mismatch("the audit log's head differs from the header");
     }
     let ledger = Ledger::decode(&state).map_err(BackupError::State)?;
     let tip = ledger.tip();
     if (report.entries, report.tip) != (tip.entries, tip.hash) {
-        return differs("the chain does not end where the state says");
+        return mismatch("the audit log's head differs from the state");
     }
     let roster: BTreeSet<NodeId> = ledger.roster().map(|(n, _)| *n).collect();
     if roster != report.roster {
-        return differs("other nodes are on its roster");
+        return mismatch("the member lists differ");
     }
     if !roster.contains(&header.node) {
         return Err(BackupError::Signature);
@@ -155,7 +155,7 @@ impl<R: Read> Source<R> {
     fn fill(&mut self, bytes: &mut [u8]) -> Result<(), BackupError> {
         let read = self.input.read_exact(bytes);
         read.map_err(|e| match e.kind() {
-            std::io::ErrorKind::UnexpectedEof => BackupError::CutShort(self.at),
+            std::io::ErrorKind::UnexpectedEof => BackupError::Truncated(self.at),
             _ => BackupError::Io(e),
         })?;
         self.hasher.update(bytes);
@@ -163,11 +163,11 @@ impl<R: Read> Source<R> {
         Ok(())
     }
 
-    fn head(&mut self) -> Result<Header, BackupError> {
+    fn header(&mut self) -> Result<Header, BackupError> {
         let mut magic = [0; MAGIC.len()];
         match self.fill(&mut magic) {
             Ok(()) if magic == MAGIC => {}
-            Ok(()) | Err(BackupError::CutShort(_)) => return Err(BackupError::NotABackup),
+            Ok(()) | Err(BackupError::Truncated(_)) => return Err(BackupError::NotABackup),
             Err(e) => return Err(e),
         }
         let mut version = [0];
@@ -179,9 +179,9 @@ impl<R: Read> Source<R> {
         let damaged = |what: String| BackupError::Damaged { at, what };
         let (kind, payload) = self.frame()?;
         if kind != HEADER {
-            return Err(damaged("it does not begin with a header".into()));
+            return Err(damaged("the header is missing".into()));
         }
-        serde_json::from_slice(&payload).map_err(|e| damaged(format!("its header: {e}")))
+        serde_json::from_slice(&payload).map_err(|e| damaged(format!("invalid header: {e}")))
     }
 
     fn frame(&mut self) -> Result<(u8, Vec<u8>), BackupError> {
@@ -190,8 +190,8 @@ impl<R: Read> Source<R> {
         self.fill(&mut head)?;
         let [kind, len @ ..] = head;
         let len = u32::from_be_bytes(len) as usize;
-        if len > MAX_PAYLOAD {
-            let what = format!("a part of {len} bytes");
+        if len > MAX_PAYLOAD_BYTES {
+            let what = format!("a frame of {len} bytes exceeds the limit");
             return Err(BackupError::Damaged { at, what });
         }
         let mut payload = vec![0; len];
@@ -199,13 +199,13 @@ impl<R: Read> Source<R> {
         Ok((kind, payload))
     }
 
-    fn is_over(&mut self) -> Result<(), BackupError> {
+    fn expect_eof(&mut self) -> Result<(), BackupError> {
         let at = self.at;
         match self.fill(&mut [0]) {
-            Err(BackupError::CutShort(_)) => Ok(()),
+            Err(BackupError::Truncated(_)) => Ok(()),
             Ok(()) => Err(BackupError::Damaged {
                 at,
-                what: "there is more after its end".into(),
+                what: "unexpected data after the end marker".into(),
             }),
             Err(e) => Err(e),
         }

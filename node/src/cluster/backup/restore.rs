@@ -1,8 +1,8 @@
-//! A new data directory is made of a backup, after all nodes were lost.
+//! Creates a data directory from a backup, after the loss of all nodes.
 
 use super::{Backup, BackupError, read};
 use crate::cluster::address_book::Settings;
-use crate::storage::data_dir::{DataDir, IdentityError, at, write_private};
+use crate::storage::data_dir::{DataDir, DataDirError, io_error, write_private};
 use hale_audit::archive::Options;
 use hale_consensus::recovery::{self, Recovered, RecoveryError, Restoring};
 use hale_consensus::{ChainStore, SegmentChain};
@@ -13,71 +13,58 @@ use std::io::{self, BufReader};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-/// So many bytes of entries are written at once.
-const BATCH: usize = 1 << 20;
+/// Audit entries are written in batches of this many bytes.
+const BATCH_BYTES: usize = 1 << 20;
 
-/// Why a backup can't be restored.
+/// An error in restoring a backup.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RestoreError {
-    /// The file.
-    #[error("{path} can't be restored")]
+    #[error("cannot restore {path}")]
     Backup {
-        /// Which.
         path: PathBuf,
-        /// Why.
         #[source]
         source: BackupError,
     },
-    /// The directory is not empty.
-    #[error("{0} is not empty; restore into a directory of its own with --data-dir")]
+    #[error("cannot restore: {0} is not empty; choose an empty directory with --data-dir")]
     NotEmpty(PathBuf),
-    /// The key is not a member's.
     #[error(
-        "the key in {path} is node {node}'s, which is not on the backup's roster; leave out \
+        "the key in {path} belongs to node {node}, which is not a member in the backup; omit \
          --key-file to restore as a new node"
     )]
-    NotAMember {
-        /// The key's file.
-        path: PathBuf,
-        /// Whose it is.
-        node: String,
-    },
-    /// It has another host.
-    #[error("that key belongs to host {0}; leave out --host, or leave out --key-file")]
+    NotAMember { path: PathBuf, node: String },
+    #[error("the key belongs to host {0}; omit --host or --key-file")]
     OtherHost(HostName),
-    /// The files.
     #[error(transparent)]
-    Identity(#[from] IdentityError),
-    /// The chain.
-    #[error("the chain can't be written to {path}")]
+    DataDir(#[from] DataDirError),
+    #[error("cannot write the audit log to {path}")]
     Chain {
-        /// Where.
         path: PathBuf,
-        /// Why.
         #[source]
         source: io::Error,
     },
-    /// The ledger.
     #[error(transparent)]
     Ledger(#[from] RecoveryError),
 }
 
-/// Reads and checks a backup's file.
+/// Reads and verifies a backup file.
 pub(crate) fn open(path: &Path) -> Result<Backup, RestoreError> {
-    reading(path, |_| Ok(()))
+    read_file(path, |_| Ok(()))
 }
 
-fn reading(path: &Path, take: impl FnMut(Entry) -> io::Result<()>) -> Result<Backup, RestoreError> {
-    let unusable = |source| RestoreError::Backup {
+fn read_file(
+    path: &Path,
+    take: impl FnMut(Entry) -> io::Result<()>,
+) -> Result<Backup, RestoreError> {
+    let invalid = |source| RestoreError::Backup {
         path: path.to_owned(),
         source,
     };
-    let file = File::open(path).map_err(|e| unusable(BackupError::Io(e)))?;
+    let file = File::open(path).map_err(|e| invalid(BackupError::Io(e)))?;
     let backup = read(BufReader::with_capacity(1 << 20, file), take);
-    backup.map_err(unusable)
+    backup.map_err(invalid)
 }
 
-/// Who the new node will be.
+/// The identity of the restored node.
 #[derive(Debug)]
 pub(crate) struct NewNode {
     key: Option<Keypair>,
@@ -85,20 +72,20 @@ pub(crate) struct NewNode {
 }
 
 impl NewNode {
-    /// A new node on this host.
+    /// Returns a new identity on `host`.
     pub(crate) fn on(host: HostName) -> Self {
         Self { key: None, host }
     }
 
-    /// The member of the backup whose key is in a file.
+    /// Returns the identity of the backup's member whose key is in `path`.
     pub(crate) fn with_key_of(
         path: &Path,
         backup: &Backup,
         host: Option<&HostName>,
     ) -> Result<Self, RestoreError> {
-        let bytes = fs::read(path).map_err(at(path))?;
+        let bytes = fs::read(path).map_err(io_error(path))?;
         let seed = <[u8; 32]>::try_from(bytes);
-        let seed = seed.map_err(|_| IdentityError::BadKey(path.to_owned()))?;
+        let seed = seed.map_err(|_| DataDirError::BadKey(path.to_owned()))?;
         let key = Keypair::from_seed(&seed);
         let node = key.node_id();
         let found = backup.ledger.roster().find(|(n, _)| **n == node);
@@ -115,13 +102,13 @@ impl NewNode {
         })
     }
 
-    /// The member it is; none if it is a new node.
+    /// Returns the member's ID, or `None` for a new identity.
     pub(crate) fn member(&self) -> Option<NodeId> {
         self.key.as_ref().map(Keypair::node_id)
     }
 }
 
-/// Whether a directory may be restored into.
+/// Checks that a directory is empty or missing.
 pub(crate) fn is_free(dir: &Path) -> Result<(), RestoreError> {
     match fs::read_dir(dir) {
         Ok(mut found) => match found.next() {
@@ -129,14 +116,14 @@ pub(crate) fn is_free(dir: &Path) -> Result<(), RestoreError> {
             Some(_) => Err(RestoreError::NotEmpty(dir.to_owned())),
         },
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(e) => Err(at(dir)(e).into()),
+        Err(e) => Err(io_error(dir)(e).into()),
     }
 }
 
-/// Makes the directory of a node that goes on from a backup. If it fails nothing is left there.
+/// Restores a backup into a new data directory, which is left empty on failure.
 ///
 /// # Errors
-/// If the directory is not empty, the file does not hold, or the disk does not take it.
+/// Fails if the directory is not empty, the backup is invalid or a write fails.
 pub(crate) fn restore(
     file: &Path,
     dir: &Path,
@@ -146,15 +133,16 @@ pub(crate) fn restore(
 ) -> Result<Recovered, RestoreError> {
     is_free(dir)?;
     let data = DataDir::open(dir)?;
-    let made = fill(file, &data, node, (settings, advertise), now);
-    if made.is_err() {
-        empty(dir);
+    let result = populate(file, &data, node, (settings, advertise), now);
+    if result.is_err() {
+        remove_contents(dir);
     }
-    made
+    result
 }
 
-/// The cluster's number is written last: before it is there, this is no node's directory.
-fn fill(
+/// Populates the directory. The cluster ID is written last, because it marks the directory as
+/// complete.
+fn populate(
     file: &Path,
     data: &DataDir,
     node: NewNode,
@@ -172,10 +160,10 @@ fn fill(
     };
     let chain = SegmentChain::open(&path, Options::default()).map_err(failed)?;
     let (mut batch, mut bytes) = (vec![], 0);
-    let backup = reading(file, |entry| {
+    let backup = read_file(file, |entry| {
         bytes += entry.body.len();
         batch.push(entry);
-        if bytes < BATCH {
+        if bytes < BATCH_BYTES {
             return Ok(());
         }
         bytes = 0;
@@ -183,11 +171,11 @@ fn fill(
     })?;
     chain.append(&batch).map_err(failed)?;
     chain.sync().map_err(failed)?;
-    let unusable = |source| RestoreError::Backup {
+    let invalid = |source| RestoreError::Backup {
         path: file.to_owned(),
         source,
     };
-    let cluster = backup.cluster().map_err(unusable)?;
+    let cluster = backup.cluster().map_err(invalid)?;
     let done = recovery::restore(
         Restoring {
             dir: &data.join("ledger"),
@@ -207,16 +195,16 @@ fn fill(
     Ok(done)
 }
 
-/// What was made here goes; the directory itself may be a mount point.
-fn empty(dir: &Path) {
+/// Removes the contents but not the directory, which may be a mount point.
+fn remove_contents(dir: &Path) {
     for found in fs::read_dir(dir).into_iter().flatten().flatten() {
         let path = found.path();
-        let gone = match path.is_dir() {
+        let removed = match path.is_dir() {
             true => fs::remove_dir_all(&path),
             false => fs::remove_file(&path),
         };
-        if let Err(error) = gone {
-            tracing::warn!(path = %path.display(), %error, "it could not be removed");
+        if let Err(error) = removed {
+            tracing::warn!(path = %path.display(), %error, "failed to clean up after an incomplete restore");
         }
     }
 }

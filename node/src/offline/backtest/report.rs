@@ -1,10 +1,10 @@
-//! What Hale would have seen, decided and done.
+//! The result of a backtest.
 
 use hale_model::{Severity, Timestamp};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// An alert that would have been told.
+/// An alert that would have fired.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Alert {
     pub(crate) at: Timestamp,
@@ -15,19 +15,19 @@ pub(crate) struct Alert {
     pub(crate) value: f64,
     pub(crate) expected: f64,
     pub(crate) seconds_to_limit: Option<f64>,
-    /// Whether it fell into the time that is only learned from.
+    /// Whether it fired during the warm-up period.
     pub(crate) learning: bool,
 }
 
-/// What would have become of an incident.
+/// How an incident would have been handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Outcome {
-    /// A playbook would have run without a human.
+    /// A playbook would have run unattended.
     Acted,
-    /// A human would have been asked.
+    /// Approval would have been requested.
     Asked,
-    /// A human would have been called.
+    /// An operator would have been paged.
     Escalated,
 }
 
@@ -40,8 +40,7 @@ impl Outcome {
         }
     }
 
-    /// Minutes of a person's attention, about: a question is read and answered, a call means
-    /// somebody looks.
+    /// Returns the estimated minutes of operator attention: reviewing a request, or investigating.
     fn minutes(self) -> f64 {
         match self {
             Self::Acted => 0.0,
@@ -53,9 +52,9 @@ impl Outcome {
 
 /// An incident that would have been opened.
 #[derive(Debug, Clone, Serialize)]
-pub(crate) struct Told {
+pub(crate) struct IncidentSummary {
     pub(crate) opened_at: Timestamp,
-    /// None if it was open when the history ended.
+    /// `None` if it was still open when the history ended.
     pub(crate) resolved_at: Option<Timestamp>,
     pub(crate) host: String,
     pub(crate) service: Option<String>,
@@ -67,49 +66,49 @@ pub(crate) struct Told {
     pub(crate) playbook: Option<String>,
     pub(crate) confidence: f64,
     pub(crate) why: String,
-    /// Whether it was opened in the time that is only learned from.
+    /// Whether it opened during the warm-up period.
     pub(crate) learning: bool,
 }
 
-/// One host of the history.
+/// One host in the history.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Host {
     pub(crate) host: String,
     pub(crate) series: usize,
     pub(crate) samples: usize,
     pub(crate) from: Timestamp,
-    /// What came before is only learned from.
+    /// The end of the warm-up period.
     pub(crate) counted_from: Timestamp,
     pub(crate) until: Timestamp,
 }
 
-/// Counts of what came after the time that is only learned from.
+/// Totals after the warm-up period.
 #[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct Counts {
-    /// Weeks of all series together.
+    /// The combined duration of all series, in weeks.
     pub(crate) series_weeks: f64,
     pub(crate) alerts: BTreeMap<String, usize>,
     pub(crate) alerts_per_series_week: f64,
     pub(crate) incidents: BTreeMap<String, usize>,
-    /// Incidents that somebody would have been asked or called about, a week of a host.
+    /// Approval requests and escalations per host and week.
     pub(crate) interruptions_per_host_week: f64,
-    /// Minutes of attention, a week of a host: 3 for a question, 20 for a call.
+    /// Minutes of attention per host and week: 3 per approval request, 20 per escalation.
     pub(crate) minutes_per_host_week: f64,
 }
 
-/// The whole of it.
+/// The complete report.
 #[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct Report {
     pub(crate) hosts: Vec<Host>,
     pub(crate) counts: Counts,
-    pub(crate) incidents: Vec<Told>,
+    pub(crate) incidents: Vec<IncidentSummary>,
     pub(crate) alerts: Vec<Alert>,
 }
 
 const WEEK_MS: f64 = 7.0 * 86_400_000.0;
 
 impl Report {
-    pub(super) fn seen(&mut self, host: Host) {
+    pub(super) fn add_host(&mut self, host: Host) {
         self.hosts.push(host);
     }
 
@@ -117,8 +116,8 @@ impl Report {
         self.alerts.push(alert);
     }
 
-    pub(super) fn incident(&mut self, told: Told) {
-        self.incidents.push(told);
+    pub(super) fn incident(&mut self, incident: IncidentSummary) {
+        self.incidents.push(incident);
     }
 
     pub(super) fn finish(&mut self) {
@@ -133,16 +132,16 @@ impl Report {
         }
         let mut minutes = 0.0;
         let mut interruptions = 0;
-        for told in self.incidents.iter().filter(|i| !i.learning) {
-            let of = c.incidents.entry(told.outcome.as_str().into());
-            *of.or_default() += 1;
-            minutes += told.outcome.minutes();
-            interruptions += usize::from(told.outcome != Outcome::Acted);
+        for incident in self.incidents.iter().filter(|i| !i.learning) {
+            let count = c.incidents.entry(incident.outcome.as_str().into());
+            *count.or_default() += 1;
+            minutes += incident.outcome.minutes();
+            interruptions += usize::from(incident.outcome != Outcome::Acted);
         }
-        let each = |n: f64, weeks: f64| if weeks > 0.0 { n / weeks } else { 0.0 };
+        let per_week = |n: f64, weeks: f64| if weeks > 0.0 { n / weeks } else { 0.0 };
         let alerts: usize = c.alerts.values().sum();
-        c.alerts_per_series_week = each(alerts as f64, c.series_weeks);
-        c.interruptions_per_host_week = each(interruptions as f64, host_weeks);
-        c.minutes_per_host_week = each(minutes, host_weeks);
+        c.alerts_per_series_week = per_week(alerts as f64, c.series_weeks);
+        c.interruptions_per_host_week = per_week(interruptions as f64, host_weeks);
+        c.minutes_per_host_week = per_week(minutes, host_weeks);
     }
 }

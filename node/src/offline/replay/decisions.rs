@@ -1,9 +1,9 @@
-//! `hale decision replay`: the playbooks that are found for recorded incidents, and how long that takes.
+//! `hale decision replay`: ranks playbooks for recorded incidents and measures the latency.
 
 use crate::config::embeddings::{EmbeddingsConfig, EmbeddingsError};
 use crate::config::{Config, ConfigError};
 use crate::library::Library;
-use crate::offline::recorded::{RecordedError, at};
+use crate::offline::recorded::{RecordedError, io_error};
 use hale_decision::actor::{BATCH, Endpoint};
 use hale_decision::external::{Cosines, Unusable, Vectors};
 use hale_decision::query::Query;
@@ -20,67 +20,62 @@ use std::time::Instant;
 /// `hale decision replay`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct DecisionReplayArgs {
-    /// The incidents, one JSON object a line
+    /// Read incidents from this file, one JSON object per line
     #[arg(long, value_name = "FILE")]
     pub(crate) incidents: PathBuf,
-    /// The playbooks, one JSON object a line [default: those in this binary]
+    /// Read playbooks from this file, one JSON object per line [default: the built-in playbooks]
     #[arg(long, value_name = "FILE")]
     pub(crate) playbooks: Option<PathBuf>,
-    /// Decide as a node with this configuration: with its playbooks and its embeddings endpoint
+    /// Use the playbooks and the embeddings endpoint of this node configuration
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// Where the rankings are written
+    /// Write the rankings to this file
     #[arg(value_name = "OUT")]
     pub(crate) output: PathBuf,
 }
 
-/// So many incidents are glanced at before the first is looked at closely.
-const AT_ONCE: usize = 256;
+/// Number of incidents that pass the first stage before any of them enters the second.
+const BATCH_INCIDENTS: usize = 256;
 
-/// Why incidents can't be replayed.
+/// An error in replaying incidents.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DecisionsError {
-    /// A file can't be read or written.
     #[error(transparent)]
     File(#[from] RecordedError),
-    /// What is in them.
-    #[error("the incidents can't be replayed")]
+    #[error("cannot replay the incidents")]
     Content(#[from] replay::ReplayError),
-    /// The configuration.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// What it says of the endpoint.
     #[error(transparent)]
     Embeddings(#[from] EmbeddingsError),
-    /// A node would go on without it; figures of two models would tell of neither.
-    #[error("the embeddings endpoint fails: {0}")]
+    /// A node would fall back to the built-in model, but a replay must not mix results of 2 models.
+    #[error("the request to the embeddings endpoint failed: {0}")]
     Endpoint(String),
-    /// What it answers.
-    #[error("the embeddings endpoint's vectors can't be used")]
+    #[error("the embeddings endpoint returned invalid vectors")]
     Vectors(#[from] Unusable),
 }
 
-/// How many incidents were decided, and how long that took.
+/// The number of replayed incidents and their latencies.
 #[derive(Debug, Default)]
-struct Decided {
+struct Timings {
     incidents: usize,
-    /// Of each first look, and of all that followed where that was not sure, in microseconds.
-    glances: Vec<u64>,
+    /// In microseconds: the first stage of every incident, and both stages where the second ran.
+    first_stage: Vec<u64>,
     both: Vec<u64>,
 }
 
-/// An endpoint that has embedded the playbooks.
-struct Other {
+/// An embeddings endpoint with the playbooks' vectors.
+struct ExternalModel {
     endpoint: Endpoint,
     vectors: Vectors,
 }
 
-/// `hale decision replay --incidents IN [--playbooks CATALOGUE] [--config FILE] OUT`.
+/// Runs `hale decision replay --incidents IN [--playbooks CATALOGUE] [--config FILE] OUT`.
 pub(crate) async fn command(
     args: &DecisionReplayArgs,
     json: bool,
 ) -> Result<ExitCode, DecisionsError> {
-    let read = |path: &Path| fs::read_to_string(path).map_err(at(path));
+    let read = |path: &Path| fs::read_to_string(path).map_err(io_error(path));
     let config = args.config.as_deref().map(Config::read).transpose()?;
     let config = config.unwrap_or_default();
     let entries = match &args.playbooks {
@@ -89,19 +84,19 @@ pub(crate) async fn command(
     };
     let incidents = replay::incidents(&read(&args.incidents)?)?;
     let (replay, bar) = (Replay::new(entries)?, super::bar(json));
-    let other = match &config.decision.embeddings {
-        Some(embeddings) => Some(Other::of(embeddings, replay.ranker(), &bar).await?),
+    let external = match &config.decision.embeddings {
+        Some(embeddings) => Some(ExternalModel::connect(embeddings, replay.ranker(), &bar).await?),
         None => None,
     };
-    let (lines, decided) = decide(&replay, other.as_ref(), &incidents, &bar).await?;
+    let (lines, timings) = decide(&replay, external.as_ref(), &incidents, &bar).await?;
     bar.finish_and_clear();
-    fs::write(&args.output, lines).map_err(at(&args.output))?;
-    tell(decided, &args.output, json);
+    fs::write(&args.output, lines).map_err(io_error(&args.output))?;
+    print_summary(timings, &args.output, json);
     Ok(ExitCode::SUCCESS)
 }
 
-impl Other {
-    async fn of(
+impl ExternalModel {
+    async fn connect(
         config: &EmbeddingsConfig,
         ranker: &Ranker,
         bar: &ProgressBar,
@@ -110,53 +105,54 @@ impl Other {
         let missing = vectors.missing(ranker);
         bar.inc_length(missing.len() as u64);
         for texts in missing.chunks(BATCH) {
-            let answer = (endpoint.embed)(texts.to_vec()).await;
-            vectors.insert(texts.to_vec(), answer.map_err(DecisionsError::Endpoint)?)?;
+            let response = (endpoint.embed)(texts.to_vec()).await;
+            vectors.insert(texts.to_vec(), response.map_err(DecisionsError::Endpoint)?)?;
             bar.inc(texts.len() as u64);
         }
         Ok(Self { endpoint, vectors })
     }
 
     async fn cosines(&self, ranker: &Ranker, query: &Query) -> Result<Cosines, DecisionsError> {
-        let answer = (self.endpoint.embed)(vec![ranker.text_to_embed(query)]).await;
-        let answer = answer.map_err(DecisionsError::Endpoint)?;
-        Ok(self.vectors.cosines(ranker, answer)?)
+        let response = (self.endpoint.embed)(vec![ranker.text_to_embed(query)]).await;
+        let response = response.map_err(DecisionsError::Endpoint)?;
+        Ok(self.vectors.cosines(ranker, response)?)
     }
 }
 
-/// A line for each incident.
+/// Ranks each incident and returns one output line per incident.
 async fn decide(
     replay: &Replay,
-    other: Option<&Other>,
+    external: Option<&ExternalModel>,
     incidents: &[IncidentLine],
     bar: &ProgressBar,
-) -> Result<(String, Decided), DecisionsError> {
+) -> Result<(String, Timings), DecisionsError> {
     bar.inc_length(incidents.len() as u64);
     let mut out = String::new();
-    let mut decided = Decided {
+    let mut timings = Timings {
         incidents: incidents.len(),
-        ..Decided::default()
+        ..Timings::default()
     };
-    for some in incidents.chunks(AT_ONCE) {
-        // First all glances: the network, which needs all the processor's caches, would slow each.
+    for batch in incidents.chunks(BATCH_INCIDENTS) {
+        // Run the first stage for the whole batch first: the embedding model evicts the CPU caches
+        // and would slow it down.
         let timed = |incident| {
-            let began = Instant::now();
-            (replay.glance(incident), micros(began))
+            let started = Instant::now();
+            (replay.glance(incident), micros(started))
         };
-        let glances: Vec<_> = some.iter().map(timed).collect();
-        for (incident, (glance, first)) in some.iter().zip(glances) {
-            let began = Instant::now();
-            let ranked = match other.filter(|_| glance.is_none()) {
-                Some(other) => {
-                    let cosines = other.cosines(replay.ranker(), &incident.into()).await?;
+        let first_stage: Vec<_> = batch.iter().map(timed).collect();
+        for (incident, (glance, first)) in batch.iter().zip(first_stage) {
+            let started = Instant::now();
+            let ranked = match external.filter(|_| glance.is_none()) {
+                Some(external) => {
+                    let cosines = external.cosines(replay.ranker(), &incident.into()).await?;
                     replay.decide_by(incident, &cosines)
                 }
                 None => replay.decide_after(incident, glance),
             };
-            let both = first + micros(began);
-            decided.glances.push(first);
+            let both = first + micros(started);
+            timings.first_stage.push(first);
             if ranked.stage == Stage::Embedding {
-                decided.both.push(both);
+                timings.both.push(both);
             }
             let mut line = serde_json::to_value(&ranked).unwrap_or_default();
             line["glance_us"] = first.into();
@@ -165,25 +161,25 @@ async fn decide(
             bar.inc(1);
         }
     }
-    Ok((out, decided))
+    Ok((out, timings))
 }
 
 fn micros(since: Instant) -> u64 {
     u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX)
 }
 
-/// The median; nothing of nothing.
+/// Returns the median, or `None` if there are no values.
 fn median(mut times: Vec<u64>) -> Option<u64> {
     times.sort_unstable();
     times.get(times.len() / 2).copied()
 }
 
-fn tell(decided: Decided, output: &Path, json: bool) {
-    let at_a_glance = decided.incidents - decided.both.len();
-    let [glance, both] = [decided.glances, decided.both].map(median);
+fn print_summary(timings: Timings, output: &Path, json: bool) {
+    let first_stage_only = timings.incidents - timings.both.len();
+    let [glance, both] = [timings.first_stage, timings.both].map(median);
     let line = if json {
         serde_json::json!({
-            "incidents": decided.incidents, "output": output, "at_a_glance": at_a_glance,
+            "incidents": timings.incidents, "output": output, "at_a_glance": first_stage_only,
             "median_glance_us": glance, "median_both_us": both,
         })
         .to_string()
@@ -194,8 +190,9 @@ fn tell(decided: Decided, output: &Path, json: bool) {
             None => "-".into(),
         };
         format!(
-            "{} incidents replayed into {}\n{at_a_glance} were decided at a glance, which takes {} (median); with the network it takes {}",
-            decided.incidents,
+            "{} incidents replayed into {}\n{first_stage_only} were decided by the first stage; \
+             median latency {} for the first stage, {} with the embedding model",
+            timings.incidents,
             output.display(),
             took(glance),
             took(both)

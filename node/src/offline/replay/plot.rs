@@ -1,4 +1,4 @@
-//! A series as a picture: its values over the band that was normal, and its alerts.
+//! Draws a series as SVG: its values, its normal range and its alerts.
 
 use hale_baseline::replay::Normal;
 use hale_model::{Severity, Timestamp};
@@ -9,27 +9,27 @@ const HEIGHT: f64 = 360.0;
 const LEFT: f64 = 70.0;
 const BOTTOM: f64 = 40.0;
 const TOP: f64 = 30.0;
-/// Columns: more rows than these are drawn by their least and their most.
+/// Number of columns. Rows that share a column are drawn as their minimum and maximum.
 const COLUMNS: usize = 1100;
 
-/// A row to be drawn.
+/// One point of the plot.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Drawn {
+pub(super) struct Point {
     pub(super) at: Timestamp,
     pub(super) value: f64,
     pub(super) normal: Option<Normal>,
     pub(super) alert: Option<Severity>,
 }
 
-/// The least and the most, of the values and of the band, in one column.
+/// The minimum and maximum of the values and of the normal range in one column.
 #[derive(Debug, Clone, Copy)]
 struct Column {
     value: (f64, f64),
     band: Option<(f64, f64)>,
 }
 
-/// The picture.
-pub(super) fn svg(name: &str, rows: &[Drawn]) -> String {
+/// Renders the plot.
+pub(super) fn svg(name: &str, rows: &[Point]) -> String {
     let finite = || rows.iter().filter(|r| r.value.is_finite());
     let Some((first, last)) = finite()
         .map(|r| r.at)
@@ -37,8 +37,8 @@ pub(super) fn svg(name: &str, rows: &[Drawn]) -> String {
         .zip(finite().map(|r| r.at).max())
     else {
         return format!(
-            "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} 60\"><text x=\"10\" \
-             y=\"30\">{}: there is no number in it</text></svg>\n",
+            "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} 60\"><text \
+             x=\"10\" y=\"30\">{}: no numeric values</text></svg>\n",
             escaped(name)
         );
     };
@@ -46,17 +46,17 @@ pub(super) fn svg(name: &str, rows: &[Drawn]) -> String {
     let part = |at: Timestamp| (at.as_millis() - first.as_millis()) as f64 / length;
     let columns = columns(finite(), part);
     let known = || columns.iter().flatten();
-    let least = known().fold(f64::MAX, |a, c| a.min(c.value.0));
-    let most = known().fold(f64::MIN, |a, c| a.max(c.value.1));
-    let room = 0.05 * (most - least).max(1e-9 * most.abs().max(1.0));
-    let (bottom, top) = (least - room, most + room);
+    let min = known().fold(f64::MAX, |a, c| a.min(c.value.0));
+    let max = known().fold(f64::MIN, |a, c| a.max(c.value.1));
+    let margin = 0.05 * (max - min).max(1e-9 * max.abs().max(1.0));
+    let (bottom, top) = (min - margin, max + margin);
     let x = |part: f64| LEFT + part * (WIDTH - LEFT - 10.0);
     let y = |v: f64| {
         let v = v.clamp(bottom, top);
         HEIGHT - BOTTOM - (v - bottom) / (top - bottom) * (HEIGHT - BOTTOM - TOP)
     };
     let mut out = String::new();
-    // Writing to a String can't fail.
+    // Writing to a String cannot fail.
     let _ = write!(
         out,
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" \
@@ -65,7 +65,7 @@ pub(super) fn svg(name: &str, rows: &[Drawn]) -> String {
          <text x=\"{LEFT}\" y=\"18\" font-weight=\"bold\">{0}</text>",
         escaped(name)
     );
-    // As many digits as tell two lines apart.
+    // Use enough digits to distinguish adjacent grid lines.
     let digits = (2.0 - (top - bottom).log10()).ceil().clamp(0.0, 9.0) as usize;
     for n in 0..5 {
         let v = bottom + (top - bottom) * f64::from(n) / 4.0;
@@ -146,7 +146,7 @@ pub(super) fn svg(name: &str, rows: &[Drawn]) -> String {
 }
 
 fn columns<'a>(
-    rows: impl Iterator<Item = &'a Drawn>,
+    rows: impl Iterator<Item = &'a Point>,
     part: impl Fn(Timestamp) -> f64,
 ) -> Vec<Option<Column>> {
     let mut columns: Vec<Option<Column>> = vec![None; COLUMNS];
@@ -176,8 +176,8 @@ fn escaped(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn row(s: i64, value: f64, alert: Option<Severity>) -> Drawn {
-        Drawn {
+    fn row(s: i64, value: f64, alert: Option<Severity>) -> Point {
+        Point {
             at: Timestamp::from_secs(s),
             value,
             normal: Some(Normal {
@@ -190,8 +190,8 @@ mod tests {
     }
 
     #[test]
-    fn each_alert_is_a_mark_and_a_name_is_only_text() {
-        let mut rows: Vec<Drawn> = (0..5000).map(|s| row(s, (s % 3) as f64, None)).collect();
+    fn each_alert_is_marked_and_the_name_is_escaped() {
+        let mut rows: Vec<Point> = (0..5000).map(|s| row(s, (s % 3) as f64, None)).collect();
         rows[4000] = row(4000, 9.0, Some(Severity::Critical));
         rows[10].value = f64::NAN;
         let svg = svg("<a> & b.csv", &rows);
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_and_one_row_can_be_drawn() {
+    fn empty_and_single_row_series_are_plotted() {
         for rows in [
             vec![],
             vec![row(1, f64::NAN, None)],

@@ -1,5 +1,5 @@
-//! How much each playbook may do on this node: the operator's rules, the proof that came with it, and
-//! what the ledger says of how it did in this environment. A demotion holds at once, a promotion once it
+//! Computes each playbook's autonomy level on this node from the operator's rules, its proof level
+//! and its history in this environment. A demotion applies immediately; a promotion applies once it
 //! is signed on the ledger.
 
 use crate::config::Config;
@@ -13,7 +13,7 @@ use hale_model::ledger::{History, LEVEL_SCHEMA, LevelChange};
 use hale_model::{NodeMode, PlaybookName, ServiceName, Timestamp};
 use hale_playbooks::Impact;
 
-/// What levels follow from, as of one moment.
+/// A snapshot of the inputs that determine autonomy levels.
 #[derive(Clone, Copy)]
 pub(crate) struct Levels<'a> {
     pub(crate) config: &'a Config,
@@ -22,13 +22,13 @@ pub(crate) struct Levels<'a> {
 }
 
 impl Levels<'_> {
-    /// How a playbook did, by the text that it has here: what another text earned does not count.
+    /// Returns a playbook's history. The history of another revision does not count.
     pub(crate) fn history(
         &self,
         playbook: &PlaybookName,
         service: Option<&ServiceName>,
     ) -> History {
-        match self.is_of_another_text(playbook) {
+        match self.is_other_revision(playbook) {
             true => History::default(),
             false => self
                 .ledger
@@ -36,14 +36,14 @@ impl Levels<'_> {
         }
     }
 
-    /// Whether the ledger counts for another text of this playbook than the one here.
-    pub(crate) fn is_of_another_text(&self, playbook: &PlaybookName) -> bool {
-        let here = self.library.get(playbook).map(|k| k.playbook.digest);
-        let counted = self.ledger.edition(playbook);
-        counted.is_some() && here.is_some() && counted != here
+    /// Returns whether the ledger tracks a different revision of the playbook than this node has.
+    pub(crate) fn is_other_revision(&self, playbook: &PlaybookName) -> bool {
+        let local = self.library.get(playbook).map(|k| k.playbook.digest);
+        let tracked = self.ledger.edition(playbook);
+        tracked.is_some() && local.is_some() && tracked != local
     }
 
-    /// The level and why, with the thresholds that hold there.
+    /// Returns the level, and the policy with its thresholds and the reason for the level.
     pub(crate) fn of(
         &self,
         playbook: &PlaybookName,
@@ -82,7 +82,7 @@ impl Levels<'_> {
     pub(crate) fn permit(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> Permit {
         let (decision, place) = (&self.config.decision, self.place(playbook, service));
         let is_ruled = autonomy::ruled(&decision.rules, &place).level == Some(Level::Auto);
-        let names_it = |rule: &Rule| {
+        let names_playbook = |rule: &Rule| {
             rule.fits(&place)
                 && rule.playbook.as_deref() == Some(playbook.as_str())
                 && rule.level == Some(Level::Auto)
@@ -91,7 +91,7 @@ impl Levels<'_> {
             mode: decision.mode(),
             // A `change` playbook reaches the guards unattended only with the level to run.
             may_change: decision.mode() == NodeMode::Auto || is_ruled || self.is_change(playbook),
-            may_reverse: is_ruled && decision.rules.iter().any(names_it),
+            may_reverse: is_ruled && decision.rules.iter().any(names_playbook),
         }
     }
 
@@ -112,13 +112,14 @@ impl Levels<'_> {
         known.is_some_and(|k| k.playbook.effective_impact() == Impact::Change)
     }
 
-    /// Below `auto` mode, a change runs unattended only after it has resolved incidents on the service.
+    /// Below `auto` mode, a change runs unattended only after it has resolved incidents on the
+    /// service.
     fn within_safe_mode(
         &self,
         playbook: &PlaybookName,
         service: Option<&ServiceName>,
     ) -> (Level, String) {
-        let (level, why) = self.in_force(playbook, service);
+        let (level, why) = self.effective(playbook, service);
         if level < Level::Auto
             || self.config.decision.mode() == NodeMode::Auto
             || !self.is_change(playbook)
@@ -133,10 +134,11 @@ impl Levels<'_> {
         (level, format!("a change in `safe` mode, {why}"))
     }
 
-    /// The promotions and demotions of a playbook that its evidence calls for, and that are not signed.
+    /// Returns the promotions and demotions that a playbook's history justifies but that are not
+    /// signed yet.
     pub(crate) fn unsigned(&self, playbook: &PlaybookName, at: Timestamp) -> Vec<LevelChange> {
-        let here = self.library.get(playbook).map(|k| k.playbook.digest);
-        let Some(digest) = here.filter(|_| here == self.ledger.edition(playbook)) else {
+        let local = self.library.get(playbook).map(|k| k.playbook.digest);
+        let Some(digest) = local.filter(|_| local == self.ledger.edition(playbook)) else {
             return vec![];
         };
         let change = |service: Option<&ServiceName>| {
@@ -161,7 +163,7 @@ impl Levels<'_> {
         services.into_iter().filter_map(change).collect()
     }
 
-    fn in_force(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> (Level, String) {
+    fn effective(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> (Level, String) {
         let (earned, why) = self.earned(playbook, self.history(playbook, service));
         let signed = self.signed(playbook, service);
         if signed < earned && self.ledger.rules() >= RULES_WITH_LEVELS {
@@ -182,7 +184,7 @@ impl Levels<'_> {
         autonomy::level(&self.config.decision.autonomy, origin, history)
     }
 
-    /// The level that was signed last, or the one that it began with.
+    /// Returns the last signed level, or the initial level.
     fn signed(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> Level {
         let signed = self.ledger.level(playbook, service, self.environment());
         signed.unwrap_or_else(|| self.earned(playbook, History::default()).0)
