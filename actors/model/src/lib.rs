@@ -21,6 +21,7 @@ pub mod ledger;
 pub mod mode;
 pub mod planted;
 pub mod port;
+pub mod products;
 pub mod reading;
 pub mod record;
 pub mod redact;
