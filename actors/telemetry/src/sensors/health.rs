@@ -1,6 +1,6 @@
 //! Health checks of the host's services: HTTP, TCP, Unix sockets, processes.
 
-use super::{Found, event, greeting, https};
+use super::{Found, event, handshake, https};
 use crate::config::{HealthConfig, Probe};
 use crate::error::Error;
 use hale_model::{EventSource, Harm, Level, Sample, SeriesKey, ServiceName, Timestamp};
@@ -186,7 +186,7 @@ async fn ask(probe: &Probe, expect_status: Option<u16>) -> Result<(), String> {
         Probe::Tcp(address, speaks) => {
             let mut stream = TcpStream::connect(address).await.map_err(plain)?;
             match speaks {
-                Some(speaks) => greeting::ask(&mut stream, *speaks).await,
+                Some(speaks) => handshake::ask(&mut stream, *speaks).await,
                 None => Ok(()),
             }
         }

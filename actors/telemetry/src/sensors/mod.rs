@@ -3,7 +3,7 @@
 
 pub mod checks;
 pub mod directories;
-mod greeting;
+mod handshake;
 pub mod health;
 mod https;
 pub mod journal;

@@ -1,12 +1,12 @@
 //! The units of systemd: those that failed, and whether the host's services run.
 
-mod course;
+mod history;
 
 use super::open_files::OpenFiles;
 use super::{Found, event, program};
 use crate::config::ServiceConfig;
-use course::Course;
 use hale_model::{Event, EventSource, Harm, Level, Sample, SeriesKey, ServiceName, Timestamp};
+use history::Course;
 use procfs::FromRead;
 use procfs::process::Stat;
 use std::collections::{BTreeMap, BTreeSet};
