@@ -6,6 +6,7 @@ mod check;
 use crate::error::Error;
 use core::net::SocketAddr;
 use hale_model::ConfigDuration;
+use hale_model::products::{POSTGRESQL_PORT, Protocol, REDIS_PORT};
 use hale_model::{HostName, Level, ServiceName};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -126,7 +127,7 @@ impl Default for PostgresConfig {
             name: None,
             url: None,
             host: "/var/run/postgresql".to_owned(),
-            port: 5432,
+            port: POSTGRESQL_PORT,
             user: "postgres".to_owned(),
             dbname: "postgres".to_owned(),
             password_env: None,
@@ -193,7 +194,7 @@ impl Default for RedisConfig {
     fn default() -> Self {
         Self {
             name: None,
-            address: "127.0.0.1:6379".to_owned(),
+            address: format!("127.0.0.1:{REDIS_PORT}"),
             password_env: None,
             password_file: None,
             service: ServiceName::new("redis").ok(),
@@ -237,7 +238,7 @@ pub struct HealthConfig {
     pub tcp: Option<String>,
     /// What `tcp` is asked once it is connected; found by itself where the software is known.
     #[serde(default)]
-    pub speaks: Option<Speaks>,
+    pub speaks: Option<Protocol>,
     /// The path of a socket: it must accept a connection.
     #[serde(default)]
     pub unix: Option<PathBuf>,
@@ -259,26 +260,14 @@ pub struct HealthConfig {
     pub failures: u32,
 }
 
-/// A protocol in which a server says whether it takes further clients.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Speaks {
-    /// memcached's text protocol.
-    Memcached,
-    /// NATS, which speaks first.
-    Nats,
-    /// RESP, that of Redis.
-    Redis,
-}
-
 impl HealthConfig {
-    /// Connects to `host:port` in each round.
-    pub fn tcp(service: ServiceName, address: String) -> Self {
+    /// Returns a check with default settings. The caller must set exactly one target.
+    pub fn new(service: ServiceName) -> Self {
         Self {
             service,
             name: None,
             http: None,
-            tcp: Some(address),
+            tcp: None,
             speaks: None,
             unix: None,
             pid_file: None,
@@ -398,7 +387,7 @@ pub enum Probe {
     /// An HTTP request over TLS, to this address.
     Https(String),
     /// A TCP connection, and what it is asked.
-    Tcp(String, Option<Speaks>),
+    Tcp(String, Option<Protocol>),
     /// A connection to a Unix socket.
     Unix(PathBuf),
     /// A process.

@@ -9,6 +9,7 @@
 pub mod actor;
 pub mod config;
 pub mod consumers;
+pub mod discovery;
 pub mod error;
 pub mod fold;
 #[cfg(any(test, fuzzing))]

@@ -1,6 +1,6 @@
-//! The sections `breakers` and `redaction`.
+//! The `[breakers]` and `[redaction]` sections.
 
-use super::{ConfigError, field};
+use super::error::{ConfigError, invalid};
 use hale_model::redact::Patterns;
 use serde::Deserialize;
 
@@ -8,7 +8,7 @@ use serde::Deserialize;
 #[derive(Debug, Clone, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct BreakersConfig {
-    /// The unattended runs on this host within an hour; 0 for no limit.
+    /// The maximum number of unattended runs on this host per hour; 0 for no limit.
     pub(crate) runs_per_hour: u32,
     /// The share of one service's hosts that may be changed at once; 100 for no limit.
     pub(crate) hosts_percent: u8,
@@ -27,15 +27,15 @@ impl BreakersConfig {
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         match self.hosts_percent {
             1..=100 => Ok(()),
-            _ => Err(field(
+            _ => Err(invalid(
                 "breakers.hosts_percent",
-                "write a percentage from 1 to 100",
+                "must be a percentage from 1 to 100",
             )),
         }
     }
 }
 
-/// What is redacted in addition to the built-in rules.
+/// Redaction patterns in addition to the built-in rules.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RedactionConfig {
@@ -45,6 +45,6 @@ pub(crate) struct RedactionConfig {
 
 impl RedactionConfig {
     pub(crate) fn compile(&self) -> Result<Patterns, ConfigError> {
-        Patterns::compile(&self.patterns).map_err(|why| field("redaction.patterns", why))
+        Patterns::compile(&self.patterns).map_err(|why| invalid("redaction.patterns", why))
     }
 }

@@ -186,7 +186,7 @@ async fn ask(probe: &Probe, expect_status: Option<u16>) -> Result<(), String> {
         Probe::Tcp(address, speaks) => {
             let mut stream = TcpStream::connect(address).await.map_err(plain)?;
             match speaks {
-                Some(speaks) => handshake::ask(&mut stream, *speaks).await,
+                Some(speaks) => handshake::perform(&mut stream, *speaks).await,
                 None => Ok(()),
             }
         }

@@ -1,14 +1,13 @@
-//! Where a NATS server keeps its streams: it works in `/`, and only its arguments or its configuration say it.
+//! Finds the JetStream store of a NATS server. The server's working directory is `/`, so only its
+//! arguments or its configuration file name the store.
 
+use super::read_config;
 use std::path::{Path, PathBuf};
 
-/// More than a configuration written by hand has.
-const MAX_BYTES: u64 = 1 << 20;
-
-/// The directory that a `nats-server` called like this stores its streams in; none where neither its arguments
-/// nor the file that they name tells one.
-pub(super) fn store_of(command: &[String]) -> Option<PathBuf> {
-    let told = |names: &[&str]| {
+/// Returns the store directory of a `nats-server` that was started with `command`, if the arguments
+/// or the configuration file that they name specify an absolute one.
+pub(super) fn store_dir(command: &[String]) -> Option<PathBuf> {
+    let option = |names: &[&str]| {
         command.iter().enumerate().find_map(|(at, argument)| {
             let (name, value) = match argument.split_once('=') {
                 Some((name, value)) => (name, Some(value)),
@@ -18,21 +17,19 @@ pub(super) fn store_of(command: &[String]) -> Option<PathBuf> {
             value.filter(|_| names.contains(&name))
         })
     };
-    let store = match told(&["sd", "store_dir"]) {
+    let store = match option(&["sd", "store_dir"]) {
         Some(store) => PathBuf::from(store),
-        None => stored_in(&read(Path::new(told(&["c", "config"])?))?)?,
+        None => {
+            let bytes = read_config(Path::new(option(&["c", "config"])?))?;
+            parse_store_dir(&String::from_utf8(bytes).ok()?)?
+        }
     };
     store.is_absolute().then_some(store)
 }
 
-fn read(file: &Path) -> Option<String> {
-    let is_sane = std::fs::metadata(file).is_ok_and(|m| m.is_file() && m.len() <= MAX_BYTES);
-    is_sane.then(|| std::fs::read_to_string(file).ok())?
-}
-
-/// `store_dir: "/srv/nats"`, as NATS reads it: with `:`, `=` or a space, with quotes or without, also in one
-/// line with its block.
-fn stored_in(configuration: &str) -> Option<PathBuf> {
+/// Parses `store_dir: "/srv/nats"` as NATS does: separated by `:`, `=` or a space, quoted or not,
+/// and possibly on the same line as its block.
+fn parse_store_dir(configuration: &str) -> Option<PathBuf> {
     let lines = configuration.lines();
     let code = lines.map(|line| line.split('#').next().unwrap_or_default());
     code.filter(|line| !line.trim_start().starts_with("//"))
@@ -51,10 +48,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_tells_its_store() {
+    fn the_store_is_read_from_arguments_or_the_configuration_file() {
         let store = |line: &str| {
             let command: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            store_of(&command)
+            store_dir(&command)
         };
         let streams = Some(PathBuf::from("/srv/streams"));
         assert_eq!(store("nats-server -js -sd /srv/streams"), streams);

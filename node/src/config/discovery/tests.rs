@@ -1,27 +1,22 @@
 use super::*;
+use hale_model::products::Protocol;
+use std::collections::BTreeSet;
+use std::fs;
+use std::net::SocketAddr;
 use std::path::Path;
 
+fn facts(config: &Config, service: &str) -> BTreeMap<String, Value> {
+    let service = ServiceName::new(service).unwrap();
+    config.executor.services[&service].clone()
+}
+
+fn read(text: &str) -> Config {
+    let config = Config::parse(Path::new("test"), text);
+    config.and_then(|c| c.settled("machine")).unwrap()
+}
+
 #[test]
-fn a_check_by_curl_says_where_a_service_answers() {
-    let page = |line: &str| {
-        let argv: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        page_of(&argv)
-    };
-    let shop = Some("http://127.0.0.1:81/?q=1".to_owned());
-    assert_eq!(page("curl -fsS -m 2 http://127.0.0.1:81/?q=1"), shop);
-    let long = "/usr/bin/curl --fail --silent --output /dev/null http://127.0.0.1:81/?q=1";
-    assert_eq!(page(long), shop);
-    for other in [
-        "curl -s http://127.0.0.1:81/",
-        "curl -f -X POST http://127.0.0.1:81/",
-        "curl -f -H Host:shop http://127.0.0.1:81/",
-        "curl -f http://partner.example/",
-        "curl -f http://[::1]:81/ http://[::1]:82/",
-        "curl",
-        "wget http://127.0.0.1:81/",
-    ] {
-        assert_eq!(page(other), None, "{other}");
-    }
+fn a_curl_check_provides_the_health_url() {
     let config = read(
         r#"
         [services.shop]
@@ -48,7 +43,7 @@ fn a_check_by_curl_says_where_a_service_answers() {
 }
 
 #[test]
-fn a_service_is_what_it_runs_whatever_it_is_called() {
+fn software_is_identified_regardless_of_the_service_name() {
     let text = r#"
         [services.orders-db]
         unit = "postgresql@15-main.service"
@@ -65,14 +60,13 @@ fn a_service_is_what_it_runs_whatever_it_is_called() {
         address = "127.0.0.1:6390"
         service = "basket"
     "#;
-    let config = Config::parse(Path::new("test"), text);
-    let config = config.and_then(|c| c.settled("machine")).unwrap();
+    let config = read(text);
     let software = |name: &str| {
         let facts = config
             .executor
             .services
             .get(&ServiceName::new(name).unwrap())?;
-        facts.get(FACT)?.as_str()
+        facts.get(SOFTWARE)?.as_str()
     };
     assert_eq!(software("orders-db"), Some("postgresql"));
     assert_eq!(software("sessions"), Some("memcached"));
@@ -85,18 +79,9 @@ fn a_service_is_what_it_runs_whatever_it_is_called() {
         (&"127.0.0.1".into(), &6390.into())
     );
 }
-fn facts(config: &Config, service: &str) -> BTreeMap<String, Value> {
-    let service = ServiceName::new(service).unwrap();
-    config.executor.services[&service].clone()
-}
-
-fn read(text: &str) -> Config {
-    let config = Config::parse(Path::new("test"), text);
-    config.and_then(|c| c.settled("machine")).unwrap()
-}
 
 #[test]
-fn a_service_of_which_only_the_port_is_known_is_connected_to() {
+fn a_service_with_only_a_port_gets_a_tcp_check() {
     let config = read(
         r#"
         [services.sessions]
@@ -113,11 +98,11 @@ fn a_service_of_which_only_the_port_is_known_is_connected_to() {
     let checks = &config.telemetry.health;
     let checked: Vec<_> = checks.iter().map(|h| h.tcp.as_deref()).collect();
     assert_eq!(checked, [None, Some("127.0.0.1:11212")]);
-    assert_eq!(checks[1].speaks, Some(Speaks::Memcached));
+    assert_eq!(checks[1].speaks, Some(Protocol::Memcached));
 }
 
 #[test]
-fn what_watches_a_service_says_where_it_answers() {
+fn sensors_provide_the_address_of_a_service() {
     let config = read(
         r#"
         [[telemetry.postgres]]
@@ -149,7 +134,6 @@ fn what_watches_a_service_says_where_it_answers() {
         "http://127.0.0.1:8080/"
     );
     assert_eq!(facts(&config, "shop")["url"], "http://127.0.0.1:8080");
-    assert_eq!(base_of("https://m:1/prom/-/healthy"), "https://m:1/prom");
     assert!(!facts(&config, "mariadb").contains_key("port"));
     let till = ServiceName::new("till").unwrap();
     let known = config.executor.services.get(&till);
@@ -157,7 +141,7 @@ fn what_watches_a_service_says_where_it_answers() {
 }
 
 #[test]
-fn several_servers_of_a_kind_are_services_of_their_own() {
+fn each_instance_of_a_product_is_a_separate_service() {
     let config = read(
         r#"
         [[telemetry.redis]]
@@ -173,14 +157,14 @@ fn several_servers_of_a_kind_are_services_of_their_own() {
     assert_eq!(facts(&config, "redis")["port"], 6379);
     let second = facts(&config, "redis-6380");
     assert_eq!(
-        (&second["port"], &second[FACT]),
+        (&second["port"], &second[SOFTWARE]),
         (&json!(6380), &json!("redis"))
     );
     assert_eq!(facts(&config, "postgresql-5433")["port"], 5433);
 }
 
 #[test]
-fn what_is_left_out_is_found_on_the_host() {
+fn missing_facts_are_discovered_from_running_units() {
     let mut config = read(
         r#"
         [[telemetry.postgres]]
@@ -214,7 +198,7 @@ fn what_is_left_out_is_found_on_the_host() {
         directories: BTreeSet::from([format!("/srv/{name}").into()]),
         ..RunningUnit::default()
     };
-    // It brought its own server.
+    // A job that started a server of its own.
     let mut tests = unit("tests.service", "postgres", 5434);
     tests.programs.insert("pytest".into());
     config.complete(
@@ -243,12 +227,12 @@ fn what_is_left_out_is_found_on_the_host() {
     );
     let pages = facts(&config, "pages");
     assert_eq!(
-        (&pages[FACT], &pages["port"]),
+        (&pages[SOFTWARE], &pages["port"]),
         (&json!("memcached"), &json!(11_300))
     );
     let shop = facts(&config, "shop");
     assert_eq!(shop["unit"], "shop.service");
-    assert!(!shop.contains_key(FACT));
+    assert!(!shop.contains_key(SOFTWARE));
     assert!(!shop.contains_key("data_dir"));
     assert!(!facts(&config, "scratch").contains_key("unit"));
     let restart = facts(&config, "wiki")["restart_command"].clone();
@@ -263,16 +247,16 @@ fn what_is_left_out_is_found_on_the_host() {
         "--socket=/run/mysqld/mariadb@reports.service.sock"
     );
     let [server] = config.telemetry.mysql.as_slice() else {
-        panic!("it is asked for its locks: {:?}", config.telemetry.mysql);
+        panic!("expected one MySQL sensor: {:?}", config.telemetry.mysql);
     };
     assert_eq!(json!(server.connect), reports["mysql_connect"]);
-    assert!(server.is_found, "nobody said that it can be asked");
-    let watched = config.telemetry.services.iter();
-    assert_eq!(watched.filter(|s| s.unit.is_some()).count(), 5);
+    assert!(server.is_found, "the sensor was discovered, not configured");
+    let monitored = config.telemetry.services.iter();
+    assert_eq!(monitored.filter(|s| s.unit.is_some()).count(), 5);
 }
 
 #[test]
-fn a_service_is_asked_where_it_listens() {
+fn a_tcp_check_uses_the_bound_address() {
     let config = |listens: [u8; 4]| {
         let mut config = read("[services.resolver]\nunit = \"unbound.service\"\nport = 53");
         let unit = RunningUnit {
@@ -282,9 +266,111 @@ fn a_service_is_asked_where_it_listens() {
         };
         config.complete(&[unit], true);
         let checks = config.telemetry.health.iter();
-        let asked: Vec<_> = checks.filter_map(|check| check.tcp.clone()).collect();
-        asked.concat()
+        let probed: Vec<_> = checks.filter_map(|check| check.tcp.clone()).collect();
+        probed.concat()
     };
     assert_eq!(config([127, 0, 1, 1]), "127.0.1.1:53");
     assert_eq!(config([0, 0, 0, 0]), "127.0.0.1:53");
+}
+
+#[test]
+fn databases_of_several_services_need_no_names() {
+    let database = |service: &str, port: u16| {
+        format!(
+            "[[telemetry.postgres]]\nservice = \"{service}\"\n\
+                 url = \"postgres://hale@127.0.0.1:{port}/postgres\"\n"
+        )
+    };
+    let text = database("orders", 5432) + &database("stock", 5433);
+    let config = read(&text);
+    let [orders, stock] = &config.telemetry.postgres[..] else {
+        panic!("expected two sensors");
+    };
+    assert_eq!(orders.name, None);
+    assert_eq!(stock.name.as_deref(), Some("5433"));
+    assert_eq!(stock.service.as_ref().unwrap().as_str(), "stock");
+}
+
+#[test]
+fn a_mysql_replica_is_named_after_its_service() {
+    let text = "[[telemetry.mysql]]\n[[telemetry.mysql]]\nservice = \"replica\"\n";
+    let config = read(text);
+    let names = config.telemetry.mysql.iter().map(|m| m.name.as_deref());
+    assert_eq!(names.collect::<Vec<_>>(), [None, Some("replica")]);
+}
+
+#[test]
+fn a_monitored_cache_belongs_to_the_matching_declared_service() {
+    let service = |services: &str| {
+        let text = format!("{services}\n[[telemetry.redis]]\naddress = \"127.0.0.1:6380\"");
+        let config = read(&text);
+        config.telemetry.redis[0]
+            .service
+            .as_ref()
+            .unwrap()
+            .to_string()
+    };
+    assert_eq!(service("[services.cache]\nport = 6380"), "cache");
+    assert_eq!(
+        service("[services.cache]\nunit = \"redis-server\""),
+        "cache"
+    );
+    let second = "[services.redis]\nunit = \"redis-server\"\n[services.cache]\nport = 6380";
+    assert_eq!(service(second), "cache");
+    for other in [
+        "",
+        "[services.redis]\nunit = \"redis-server\"",
+        "[services.cache]\nport = 6379",
+        "[services.shop]\nunit = \"shop\"",
+        "[services.a]\nunit = \"redis-a\"\n[services.b]\nunit = \"redis-b\"",
+    ] {
+        assert_eq!(service(other), "redis", "{other}");
+    }
+}
+
+#[test]
+fn a_proxy_is_not_behind_itself() {
+    let dir = tempfile::tempdir().unwrap();
+    let conf = dir.path().join("nginx.conf");
+    fs::write(&conf, "location / { proxy_pass http://127.0.0.1:8081; }").unwrap();
+    let behind = |unit: &str| {
+        let text = format!(
+            "[services.web]\nunit = \"nginx.service\"\nsoftware = \"nginx\"\nnginx_conf = {conf:?}"
+        );
+        let mut config = read(&text);
+        config.know_upstreams(&[RunningUnit {
+            name: unit.to_owned(),
+            listens: [([127, 0, 0, 1], 8081).into()].into(),
+            ..RunningUnit::default()
+        }]);
+        let mut facts = config.executor.services.into_values();
+        facts.next().unwrap().remove("upstream_unit")
+    };
+    assert_eq!(behind("shop.service"), Some("shop.service".into()));
+    assert_eq!(behind("nginx.service"), None);
+}
+
+#[test]
+fn a_service_behind_a_proxy_gets_a_front_url() {
+    let dir = tempfile::tempdir().unwrap();
+    let conf = dir.path().join("nginx.conf");
+    fs::write(&conf, "location / { proxy_pass http://127.0.0.1:8081; }").unwrap();
+    let text = format!(
+        "[services.web]\nunit = \"nginx.service\"\nsoftware = \"nginx\"\nnginx_conf = {conf:?}\n\
+             health_url = \"http://127.0.0.1/\"\n[services.shop]\nunit = \"shop.service\"\n\
+             [services.blog]\nunit = \"blog.service\"\n"
+    );
+    let mut config = read(&text);
+    config.know_upstreams(&[RunningUnit {
+        name: "shop.service".to_owned(),
+        listens: [([127, 0, 0, 1], 8081).into()].into(),
+        ..RunningUnit::default()
+    }]);
+    let facts = config.executor.services;
+    let front = |service: &str| {
+        let service = ServiceName::new(service).unwrap();
+        facts[&service].get("front_url").cloned()
+    };
+    assert_eq!(front("shop"), Some("http://127.0.0.1/".into()));
+    assert_eq!((front("blog"), front("web")), (None, None));
 }

@@ -1,0 +1,231 @@
+//! Connects the `[services]`, `[telemetry]` and `[executor]` sections, so that the operator
+//! specifies each fact only once.
+
+use super::error::{ConfigError, invalid};
+use super::{Config, Facts, SecretSource};
+use hale_executor::config::DatabaseConfig;
+use hale_model::ledger::MAX_SERVICES;
+use hale_model::{ConfigDuration, Level, ServiceName};
+use hale_telemetry::config::{
+    DirectoryConfig, HealthConfig, LogConfig, ServiceConfig, TelemetryConfig,
+};
+use hale_telemetry::discovery::addresses::curl_health_url;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+impl Config {
+    /// Returns the configured services of this host, sorted and without duplicates. Budgets that
+    /// are a percentage of a service's hosts count these.
+    pub(crate) fn services_here(&self) -> Vec<ServiceName> {
+        let declared = self
+            .services
+            .keys()
+            .filter_map(|n| ServiceName::new(n.clone()).ok());
+        let t = &self.telemetry;
+        let monitored = t.services.iter().map(|s| s.name.clone());
+        let databases = t.postgres.iter().filter_map(|p| p.service.clone());
+        let servers = t.mysql.iter().filter_map(|m| m.service.clone());
+        let caches = t.redis.iter().filter_map(|r| r.service.clone());
+        let checked = t.health.iter().map(|h| h.service.clone());
+        let all: BTreeSet<ServiceName> = declared
+            .chain(monitored)
+            .chain(databases)
+            .chain(servers)
+            .chain(caches)
+            .chain(checked)
+            .collect();
+        all.into_iter().take(MAX_SERVICES).collect()
+    }
+
+    /// Adds the sensors that the facts of each declared service imply, unless they already exist.
+    pub(super) fn add_service_sensors(&mut self) -> Result<(), ConfigError> {
+        for (name, facts) in &self.services {
+            DeclaredSensors::parse(name, facts)?.add_to(&mut self.telemetry);
+        }
+        Ok(())
+    }
+
+    /// Makes the monitored servers and the facts of declared services available to playbooks.
+    pub(super) fn share_with_executor(&mut self) {
+        self.share_databases();
+        for sensor in &self.telemetry.redis {
+            let (Some(service), Some(source)) = (
+                &sensor.service,
+                secret_source(&sensor.password_env, &sensor.password_file),
+            ) else {
+                continue;
+            };
+            let secret = format!("cache.{service}");
+            self.secrets.entry(secret.clone()).or_insert(source);
+            let passwords = &mut self.executor.passwords;
+            passwords.entry(service.clone()).or_insert(secret);
+        }
+        for sensor in &self.telemetry.mysql {
+            if let (Some(service), false) = (&sensor.service, sensor.connect.is_empty()) {
+                let known = self.executor.services.entry(service.clone()).or_default();
+                known.insert("mysql_connect".into(), sensor.connect.clone().into());
+                known.insert("mysql_client".into(), sensor.client.clone().into());
+            }
+        }
+        for (name, facts) in &self.services {
+            if let Ok(service) = ServiceName::new(name.clone()) {
+                let known = self.executor.services.entry(service).or_default();
+                for (fact, value) in facts {
+                    known.entry(fact.clone()).or_insert_with(|| value.clone());
+                }
+            }
+        }
+    }
+
+    fn share_databases(&mut self) {
+        for (n, sensor) in self.telemetry.postgres.iter().enumerate() {
+            let service = sensor
+                .service
+                .as_ref()
+                .map_or("postgresql", ServiceName::as_str);
+            let name = sensor.name.clone().unwrap_or_else(|| match n {
+                0 => service.to_owned(),
+                n => format!("{service}-{n}"),
+            });
+            let secret = format!("database.{name}");
+            let source = secret_source(&sensor.password_env, &sensor.password_file);
+            let url = match &sensor.url {
+                Some(url) => url.reveal().to_owned(),
+                None => format!(
+                    "host={} port={} user={} dbname={}",
+                    sensor.host, sensor.port, sensor.user, sensor.dbname
+                ),
+            };
+            self.executor
+                .databases
+                .entry(name)
+                .or_insert(DatabaseConfig {
+                    url,
+                    password_secret: source.is_some().then(|| secret.clone()),
+                    service: sensor.service.clone(),
+                });
+            if let Some(source) = source {
+                self.secrets.entry(secret).or_insert(source);
+            }
+        }
+    }
+
+    /// Makes PostgreSQL sensors report a query as soon as the playbook would terminate it. An
+    /// invalid parameter is rejected when the playbook is loaded.
+    pub(super) fn inherit_query_limit(&mut self) {
+        let params = self.playbooks.params.get("postgres_long_query_terminate");
+        let limit = params.and_then(|p| match p.get("query_seconds")? {
+            Value::String(text) => text.parse().ok(),
+            seconds => seconds.as_u64().map(ConfigDuration::secs),
+        });
+        for sensor in &mut self.telemetry.postgres {
+            sensor.longest_query = sensor.longest_query.or(limit);
+        }
+    }
+}
+
+/// Returns the source of a sensor's password, if one is configured.
+fn secret_source(env: &Option<String>, file: &Option<PathBuf>) -> Option<SecretSource> {
+    let (env, file) = (env.clone(), file.clone());
+    (env.is_some() || file.is_some()).then_some(SecretSource { env, file })
+}
+
+/// The facts of a declared service that imply sensors.
+struct DeclaredSensors {
+    service: ServiceName,
+    health_url: Option<String>,
+    pid_file: Option<PathBuf>,
+    log_path: Option<String>,
+    log_dir: Option<PathBuf>,
+    unit: Option<String>,
+}
+
+impl DeclaredSensors {
+    /// Extracts the facts, and checks the types of all facts that Hale itself interprets.
+    fn parse(name: &str, facts: &Facts) -> Result<Self, ConfigError> {
+        let error = |fact: &str, why: &str| invalid(format!("services.{name}.{fact}"), why);
+        let service = ServiceName::new(name).map_err(|e| error("", &e.to_string()))?;
+        let text = |fact: &str| match facts.get(fact) {
+            None => Ok(None),
+            Some(Value::String(s)) => Ok(Some(s.clone())),
+            Some(_) => Err(error(fact, "must be a quoted string")),
+        };
+        text("software")?;
+        if facts.get("keep_running").is_some_and(|v| !v.is_boolean()) {
+            return Err(error(
+                "keep_running",
+                "must be true or false, without quotes",
+            ));
+        }
+        let is_argv = |v: &Value| {
+            v.as_array()
+                .is_some_and(|a| !a.is_empty() && a.iter().all(Value::is_string))
+        };
+        for command in ["restart_command", "reload_command"] {
+            if facts.get(command).is_some_and(|v| !is_argv(v)) {
+                let why =
+                    r#"must be a list of strings, e.g. ["/usr/sbin/service", "shop", "restart"]"#;
+                return Err(error(command, why));
+            }
+        }
+        Ok(Self {
+            service,
+            health_url: text("health_url")?,
+            pid_file: text("pid_file")?.map(PathBuf::from),
+            log_path: text("log_path")?,
+            log_dir: text("log_dir")?.map(PathBuf::from),
+            unit: text("unit")?,
+        })
+    }
+
+    fn add_to(self, telemetry: &mut TelemetryConfig) {
+        if telemetry.health.iter().all(|h| h.service != self.service) {
+            let check = self.health_check(telemetry);
+            telemetry.health.extend(check);
+        }
+        if let Some(path) = self.log_path
+            && !telemetry.logs.iter().any(|l| l.path == path)
+        {
+            telemetry.logs.push(LogConfig {
+                path,
+                service: Some(self.service.clone()),
+                min_level: Level::Warning,
+                from_beginning: false,
+            });
+        }
+        if let Some(path) = self.log_dir
+            && !telemetry.directories.iter().any(|d| d.path == path)
+        {
+            telemetry.directories.push(DirectoryConfig {
+                path,
+                service: Some(self.service.clone()),
+            });
+        }
+        match telemetry
+            .services
+            .iter_mut()
+            .find(|s| s.name == self.service)
+        {
+            Some(monitored) => monitored.unit = monitored.unit.take().or(self.unit),
+            None => telemetry.services.push(ServiceConfig {
+                name: self.service,
+                processes: Vec::new(),
+                unit: self.unit,
+            }),
+        }
+    }
+
+    /// Returns a check of the health URL, else of the URL in a `curl` check, else of the PID file.
+    fn health_check(&self, telemetry: &TelemetryConfig) -> Option<HealthConfig> {
+        let checks = telemetry.checks.iter();
+        let mut own = checks.filter(|c| c.service.as_ref() == Some(&self.service));
+        let curl_url = own.find_map(|c| curl_health_url(&c.argv));
+        let mut check = HealthConfig::new(self.service.clone());
+        match self.health_url.clone().or(curl_url) {
+            Some(url) => check.http = Some(url),
+            None => check.pid_file = Some(self.pid_file.clone()?),
+        }
+        Some(check)
+    }
+}
