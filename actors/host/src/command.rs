@@ -1,0 +1,438 @@
+//! Runs a program without a shell, in its own process group, with a controlled environment and
+//! bounded output. A timeout, a stop request or dropping the future kills the whole group.
+
+use crate::Stop;
+use hale_model::ConfigDuration;
+use rustix::fs::{MemfdFlags, memfd_create};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::future::pending;
+use std::io::{self, Read, Seek, Write};
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+/// The default search path for programs.
+pub const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// The default limit for each of stdout and stderr.
+pub const MAX_OUTPUT_BYTES: usize = 64 << 10;
+/// Delay between SIGTERM and SIGKILL after a stop request.
+const KILL_DELAY: Duration = Duration::from_millis(800);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Bounds the wait for output after the program has exited: a child may still hold the pipe.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// Why a program produced no usable result.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The argument list or the program name is empty.
+    #[error("the command is empty")]
+    Empty,
+    /// The program could not be started.
+    #[error("failed to start `{program}`: {source}")]
+    Spawn {
+        /// The program.
+        program: String,
+        /// The cause.
+        source: io::Error,
+    },
+    /// Passing input to the program, or collecting its result, failed.
+    #[error("failed to communicate with `{program}`: {source}")]
+    Io {
+        /// The program.
+        program: String,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The program exceeded its timeout and was killed.
+    #[error("`{program}` timed out after {}", ConfigDuration(*timeout))]
+    Timeout {
+        /// The program.
+        program: String,
+        /// The timeout.
+        timeout: Duration,
+    },
+    /// The program did not exit with status 0. See [`Output::checked`].
+    #[error("{}", .0.summary())]
+    Failed(Box<Output>),
+}
+
+/// The result of a program that was started.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Output {
+    /// The program, as named in the command.
+    pub program: String,
+    /// The exit status; `None` if a signal terminated the program.
+    pub exit: Option<i32>,
+    /// The signal that terminated the program.
+    pub signal: Option<i32>,
+    /// The start of standard output. Invalid UTF-8 is replaced.
+    pub stdout: String,
+    /// The start of standard error. Invalid UTF-8 is replaced.
+    pub stderr: String,
+    /// The bytes of both streams that exceeded the output limit.
+    pub dropped_bytes: u64,
+    /// Whether a stop request terminated the program.
+    pub was_stopped: bool,
+}
+
+impl Output {
+    /// Returns the output if the program exited with status 0 before any stop request.
+    ///
+    /// # Errors
+    /// [`Error::Failed`] otherwise.
+    pub fn checked(self) -> Result<Self, Error> {
+        match self.exit {
+            Some(0) if !self.was_stopped => Ok(self),
+            _ => Err(Error::Failed(Box::new(self))),
+        }
+    }
+
+    /// Returns how the program ended, with the last line of standard error.
+    fn summary(&self) -> String {
+        let ending = match (self.was_stopped, self.exit, self.signal) {
+            (false, Some(code), _) => format!("exited with status {code}"),
+            (false, None, Some(signal)) => format!("was killed by signal {signal}"),
+            _ => "was stopped".to_owned(),
+        };
+        match self.stderr.trim_end().lines().next_back() {
+            Some(line) => format!("`{}` {ending}: {line}", self.program),
+            None => format!("`{}` {ending}", self.program),
+        }
+    }
+}
+
+/// The environment and the limits with which programs run.
+#[derive(Debug, Clone)]
+pub struct Runner {
+    env: BTreeMap<String, String>,
+    cwd: Option<PathBuf>,
+    max_output_bytes: usize,
+    timeout: Option<Duration>,
+    stop: Option<Stop>,
+    /// Whether processes that the program started may outlive its normal exit.
+    allows_daemons: bool,
+}
+
+/// Returns `PATH`, `LANG` and `HOME` of this process. `PATH` defaults to [`PATH`].
+pub fn inherited_env() -> BTreeMap<String, String> {
+    let inherited = |name: &str| Some((name.to_owned(), std::env::var(name).ok()?));
+    let mut env = BTreeMap::from([("PATH".to_owned(), PATH.to_owned())]);
+    env.extend(["PATH", "LANG", "HOME"].into_iter().filter_map(inherited));
+    env
+}
+
+impl Runner {
+    /// Returns a runner for sensors and filters. The program gets only a fixed `PATH` and `LANG`.
+    /// Its output is read to the end, and then its process group is killed.
+    pub fn isolated() -> Self {
+        let env = [("PATH", PATH), ("LANG", "C.UTF-8")];
+        Self {
+            env: env.map(|(k, v)| (k.to_owned(), v.to_owned())).into(),
+            cwd: None,
+            max_output_bytes: MAX_OUTPUT_BYTES,
+            timeout: None,
+            stop: None,
+            allows_daemons: false,
+        }
+    }
+
+    /// Returns a runner for playbook steps. The program runs in `/` with [`inherited_env`]. A
+    /// daemon that it starts keeps running after it has exited normally.
+    pub fn inherited() -> Self {
+        Self {
+            env: inherited_env(),
+            cwd: Some("/".into()),
+            allows_daemons: true,
+            ..Self::isolated()
+        }
+    }
+
+    /// Replaces the whole environment.
+    #[must_use]
+    pub fn env(mut self, env: BTreeMap<String, String>) -> Self {
+        self.env = env;
+        self
+    }
+
+    /// Sets the working directory.
+    #[must_use]
+    pub fn cwd(mut self, cwd: impl Into<PathBuf>) -> Self {
+        self.cwd = Some(cwd.into());
+        self
+    }
+
+    /// Sets how much of each stream is kept. The rest is read, counted and discarded, so that the
+    /// program never blocks on a full pipe.
+    #[must_use]
+    pub fn max_output_bytes(mut self, bytes: usize) -> Self {
+        self.max_output_bytes = bytes;
+        self
+    }
+
+    /// Kills each program's process group after this time.
+    #[must_use]
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = Some(timeout);
+        self
+    }
+
+    /// Terminates each program's process group on this request: SIGTERM, then SIGKILL.
+    #[must_use]
+    pub fn stop(mut self, stop: Stop) -> Self {
+        self.stop = Some(stop);
+        self
+    }
+
+    /// Runs a program with empty standard input. A non-zero exit status is not an error.
+    ///
+    /// # Errors
+    /// If the program cannot be started or times out.
+    pub async fn run(&self, argv: &[impl AsRef<str>]) -> Result<Output, Error> {
+        self.execute(argv, Stdio::null(), Stdio::piped()).await
+    }
+
+    /// Runs a program that reads `input` from standard input.
+    ///
+    /// # Errors
+    /// Like [`Self::run`], or if the input cannot be buffered.
+    pub async fn run_with_input(
+        &self,
+        argv: &[impl AsRef<str>],
+        input: &[u8],
+    ) -> Result<Output, Error> {
+        let program = program(argv)?;
+        let stdin = memory_file(input).map_err(|e| io_error(program, e))?;
+        self.execute(argv, stdin.into(), Stdio::piped()).await
+    }
+
+    /// Runs a program that reads one file and writes another.
+    ///
+    /// # Errors
+    /// Like [`Self::run`].
+    pub async fn run_with_files(
+        &self,
+        argv: &[impl AsRef<str>],
+        stdin: File,
+        stdout: File,
+    ) -> Result<Output, Error> {
+        self.execute(argv, stdin.into(), stdout.into()).await
+    }
+
+    /// Passes bytes through a filter such as `gzip` and blocks until it exits. The caller bounds
+    /// the work by the size of the input: timeout, stop request and output limit do not apply.
+    ///
+    /// # Errors
+    /// If the program cannot be started or does not exit with status 0.
+    pub fn filter_blocking(
+        &self,
+        argv: &[impl AsRef<str>],
+        input: &[u8],
+    ) -> Result<Vec<u8>, Error> {
+        let program = program(argv)?;
+        let mut command = self.command(program, argv);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let spawned = command.stderr(Stdio::null()).spawn();
+        let mut child = spawned.map_err(|e| spawn_error(program, e))?;
+        let (stdin, stdout) = (child.stdin.take(), child.stdout.take());
+        let filtered = std::thread::scope(|scope| {
+            let writer = scope.spawn(move || stdin.map_or(Ok(()), |mut to| to.write_all(input)));
+            let mut bytes = vec![];
+            let read = stdout.map_or(Ok(0), |mut from| from.read_to_end(&mut bytes));
+            let written = writer.join().unwrap_or(Ok(()));
+            read.and(written).map(|()| bytes)
+        });
+        let status = child.wait().map_err(|e| io_error(program, e))?;
+        let output = Output {
+            program: program.to_owned(),
+            exit: status.code(),
+            signal: status.signal(),
+            ..Output::default()
+        };
+        output.checked()?;
+        filtered.map_err(|e| io_error(program, e))
+    }
+
+    fn command(&self, program: &str, argv: &[impl AsRef<str>]) -> Command {
+        let mut command = Command::new(program);
+        command.args(argv.iter().skip(1).map(AsRef::as_ref));
+        command.env_clear().envs(&self.env).process_group(0);
+        if let Some(cwd) = &self.cwd {
+            command.current_dir(cwd);
+        }
+        command
+    }
+
+    async fn execute(
+        &self,
+        argv: &[impl AsRef<str>],
+        stdin: Stdio,
+        stdout: Stdio,
+    ) -> Result<Output, Error> {
+        let program = program(argv)?;
+        let mut child = tokio::process::Command::from(self.command(program, argv))
+            .stdin(stdin)
+            .stdout(stdout)
+            .stderr(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .map_err(|e| spawn_error(program, e))?;
+        let mut group = Group(child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)));
+        let mut readers = JoinSet::new();
+        let stdout = Capture::start(child.stdout.take(), self.max_output_bytes, &mut readers);
+        let stderr = Capture::start(child.stderr.take(), self.max_output_bytes, &mut readers);
+        let exited = async {
+            if !self.allows_daemons {
+                drain(&mut readers).await;
+            }
+            child.wait().await
+        };
+        let (status, was_stopped) = tokio::select! {
+            status = exited => (status, false),
+            timeout = self.timed_out() => {
+                let program = program.to_owned();
+                return Err(Error::Timeout { program, timeout });
+            }
+            stop = self.stop_requested() => {
+                group.terminate(stop).await;
+                (child.wait().await, true)
+            }
+        };
+        let status = status.map_err(|e| io_error(program, e))?;
+        if self.allows_daemons {
+            group.0 = None;
+        }
+        drop(group);
+        let _ = timeout(DRAIN_TIMEOUT, drain(&mut readers)).await;
+        let (stdout, stderr) = (stdout.finish(), stderr.finish());
+        Ok(Output {
+            program: program.to_owned(),
+            exit: status.code(),
+            signal: status.signal(),
+            stdout: stdout.0,
+            stderr: stderr.0,
+            dropped_bytes: stdout.1 + stderr.1,
+            was_stopped,
+        })
+    }
+
+    async fn timed_out(&self) -> Duration {
+        let Some(timeout) = self.timeout else {
+            return pending().await;
+        };
+        sleep(timeout).await;
+        timeout
+    }
+
+    async fn stop_requested(&self) -> Stop {
+        let Some(mut stop) = self.stop.clone() else {
+            return pending().await;
+        };
+        stop.requested().await;
+        stop
+    }
+}
+
+fn program(argv: &[impl AsRef<str>]) -> Result<&str, Error> {
+    let program = argv.first().map(AsRef::as_ref);
+    program.filter(|p| !p.is_empty()).ok_or(Error::Empty)
+}
+
+fn spawn_error(program: &str, source: io::Error) -> Error {
+    let program = program.to_owned();
+    Error::Spawn { program, source }
+}
+
+fn io_error(program: &str, source: io::Error) -> Error {
+    let program = program.to_owned();
+    Error::Io { program, source }
+}
+
+/// Returns an in-memory file with the bytes. Unlike a pipe, a file holds all of them at once.
+fn memory_file(bytes: &[u8]) -> io::Result<File> {
+    let mut file = File::from(memfd_create("stdin", MemfdFlags::CLOEXEC)?);
+    file.write_all(bytes)?;
+    file.rewind()?;
+    Ok(file)
+}
+
+/// A process group, identified by its leader. Dropping it kills the group.
+struct Group(Option<Pid>);
+
+impl Group {
+    /// Sends SIGTERM, waits for the leader to exit, then sends SIGKILL. The leader is not reaped
+    /// in between, so the group's ID cannot be reused.
+    async fn terminate(&mut self, mut stop: Stop) {
+        let Some(leader) = self.0 else { return };
+        let _ = kill_process_group(leader, Signal::TERM);
+        let exited = async {
+            let peek = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
+            while let Ok(None) = waitid(WaitId::Pid(leader), peek) {
+                sleep(EXIT_POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            () = exited => {}
+            () = sleep(KILL_DELAY) => {}
+            () = stop.immediate() => {}
+        }
+        self.kill();
+    }
+
+    fn kill(&mut self) {
+        if let Some(leader) = self.0.take() {
+            // This fails only if the group is already empty.
+            let _ = kill_process_group(leader, Signal::KILL);
+        }
+    }
+}
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+/// The start of an output stream, and the number of bytes dropped after it.
+struct Capture(Arc<Mutex<(Vec<u8>, u64)>>);
+
+impl Capture {
+    fn start(
+        pipe: Option<impl AsyncRead + Unpin + Send + 'static>,
+        max_bytes: usize,
+        readers: &mut JoinSet<()>,
+    ) -> Self {
+        let captured = Arc::new(Mutex::new((vec![], 0)));
+        let shared = Arc::clone(&captured);
+        readers.spawn(async move {
+            let Some(mut pipe) = pipe else { return };
+            let mut buffer = vec![0; 8192];
+            while let Ok(n @ 1..) = pipe.read(&mut buffer).await {
+                let mut captured = shared.lock().unwrap_or_else(PoisonError::into_inner);
+                let kept = max_bytes.saturating_sub(captured.0.len()).min(n);
+                captured.0.extend_from_slice(&buffer[..kept]);
+                captured.1 += (n - kept) as u64;
+            }
+        });
+        Self(captured)
+    }
+
+    fn finish(self) -> (String, u64) {
+        let captured = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let text = String::from_utf8_lossy(&captured.0).into_owned();
+        (text, captured.1)
+    }
+}
+
+async fn drain(readers: &mut JoinSet<()>) {
+    while readers.join_next().await.is_some() {}
+}
+
+#[cfg(test)]
+mod tests;

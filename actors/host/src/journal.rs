@@ -1,0 +1,144 @@
+//! The journal client, built on `journalctl`.
+
+use crate::{Error, Runner};
+use hale_model::Timestamp;
+use serde_json::Value;
+use std::time::Duration;
+
+/// Matches systemd's message that a unit is starting (`sd-messages.h`).
+pub const UNIT_STARTING: &str = "MESSAGE_ID=7d4958e842da4a758f6c1cdc7b36dcc5";
+/// Matches systemd's message that a unit has started, or that a one-shot unit has finished.
+pub const UNIT_STARTED: &str = "MESSAGE_ID=39f53479d3a045ac8e11786248231fbf";
+/// Matches systemd's message that a unit is stopping.
+pub const UNIT_STOPPING: &str = "MESSAGE_ID=de5b426a63be47a7b6ac3eaac82e2f6f";
+/// Matches systemd's message that a unit's process has exited.
+pub const UNIT_PROCESS_EXITED: &str = "MESSAGE_ID=98e322203f7a4ed290d09fe03c09fe15";
+
+/// Selects journal entries. They are returned oldest first by default.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Query(Vec<String>);
+
+impl Query {
+    /// Selects the latest `count` entries.
+    pub fn latest(count: usize) -> Self {
+        Self(vec![format!("--lines={count}")])
+    }
+
+    /// Selects the unit's latest starting, started or stopping message in this boot.
+    pub fn last_transition(unit: &str) -> Self {
+        let query = Self::latest(1).this_boot().unit(unit);
+        query.matching(&[UNIT_STARTING, UNIT_STARTED, UNIT_STOPPING])
+    }
+
+    /// Restricts the query to the current boot.
+    #[must_use]
+    pub fn this_boot(self) -> Self {
+        self.matching(&["--boot"])
+    }
+
+    /// Restricts the query to a unit's own messages and systemd's messages about it.
+    #[must_use]
+    pub fn unit(self, unit: &str) -> Self {
+        self.matching(&["--unit", unit])
+    }
+
+    /// Adds `FIELD=value` matches. Matches on one field are alternatives; all fields must match.
+    #[must_use]
+    pub fn matching(mut self, matches: &[&str]) -> Self {
+        self.0.extend(matches.iter().map(|m| (*m).to_owned()));
+        self
+    }
+
+    /// Restricts the query to entries of at most this age, and returns them newest first. In the
+    /// default order, some systemd versions would return the oldest entries of the period.
+    #[must_use]
+    pub fn newest_first_within(self, age: Duration) -> Self {
+        self.matching(&[&format!("--since=-{}s", age.as_secs()), "--reverse"])
+    }
+}
+
+/// A journal entry with named fields.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entry(Value);
+
+impl Entry {
+    /// Parses `journalctl --output=json`. Skips a line that the output limit truncated.
+    pub fn parse_all(text: &str) -> Vec<Self> {
+        let values = text.lines().filter_map(|l| serde_json::from_str(l).ok());
+        values.map(Self).collect()
+    }
+
+    /// Returns a field; `None` if it is absent or not text.
+    pub fn field(&self, name: &str) -> Option<&str> {
+        self.0.get(name)?.as_str()
+    }
+
+    /// Returns the time at which the journal received the entry.
+    pub fn time(&self) -> Option<Timestamp> {
+        let micros: i64 = self.field("__REALTIME_TIMESTAMP")?.parse().ok()?;
+        Some(Timestamp::from_millis(micros / 1000))
+    }
+}
+
+/// The client. A method fails if `journalctl` does not exit with status 0.
+#[derive(Debug, Clone)]
+pub struct Journal(Runner);
+
+impl Journal {
+    /// Returns a client that runs `journalctl` with `runner`.
+    pub fn new(runner: Runner) -> Self {
+        Self(runner)
+    }
+
+    /// Returns the messages without metadata.
+    pub async fn messages(&self, query: &Query) -> Result<String, Error> {
+        self.journalctl(query, &["--output=cat"]).await
+    }
+
+    /// Returns lines such as `1766540000.123456 host systemd[1]: Stopping shop.service...`.
+    pub async fn timestamped(&self, query: &Query) -> Result<String, Error> {
+        self.journalctl(query, &["--output=short-unix"]).await
+    }
+
+    /// Returns the entries with their time and the comma-separated `fields`.
+    pub async fn entries(&self, query: &Query, fields: &str) -> Result<Vec<Entry>, Error> {
+        let format = ["--output=json", &format!("--output-fields={fields}")];
+        Ok(Entry::parse_all(&self.journalctl(query, &format).await?))
+    }
+
+    async fn journalctl(&self, query: &Query, format: &[&str]) -> Result<String, Error> {
+        let mut argv = vec!["journalctl", "--quiet", "--no-pager"];
+        argv.extend(format);
+        argv.extend(query.0.iter().map(String::as_str));
+        Ok(self.0.run(&argv).await?.checked()?.stdout)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_query_with_an_age_limit_reads_backwards() {
+        let query = Query::latest(80).unit("shop.service");
+        let query = query.newest_first_within(Duration::from_secs(30));
+        let expected = "--lines=80 --unit shop.service --since=-30s --reverse";
+        assert_eq!(query.0.join(" "), expected);
+    }
+
+    #[test]
+    fn json_entries_are_parsed_and_a_truncated_one_is_skipped() {
+        let entries = Entry::parse_all(concat!(
+            r#"{"__REALTIME_TIMESTAMP":"1766540000123456","JOB_TYPE":"stop","MESSAGE":[27,91]}"#,
+            "\n",
+            r#"{"__REALTIME_TIMESTAMP":"17665"#,
+        ));
+        let [entry] = &entries[..] else {
+            panic!("{entries:?}");
+        };
+        let time = Timestamp::from_millis(1_766_540_000_123);
+        assert_eq!(entry.time(), Some(time));
+        assert_eq!(entry.field("JOB_TYPE"), Some("stop"));
+        assert_eq!(entry.field("MESSAGE"), None);
+    }
+}

@@ -1,0 +1,15 @@
+//! The client for the local host. Sensors, playbook steps and guards start programs, query
+//! systemd and read the journal only through this crate.
+//!
+//! A [`Runner`] holds the environment and the limits of child processes. The [`Systemd`] and
+//! [`Journal`] clients run their tools with the runner that they are given.
+
+pub mod command;
+pub mod journal;
+pub mod stop;
+pub mod systemd;
+
+pub use command::{Error, Output, Runner};
+pub use journal::Journal;
+pub use stop::Stop;
+pub use systemd::{Properties, Systemd};
