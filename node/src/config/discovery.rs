@@ -17,10 +17,6 @@ use std::collections::BTreeMap;
 /// The fact that names a service's software, whether configured or discovered.
 const SOFTWARE: &str = "software";
 
-/// The prefix that runs a restart command in a scope of its own. Otherwise the restarted service
-/// would join the node's unit, share its memory limit and stop with it.
-const OWN_SCOPE: [&str; 5] = ["systemd-run", "--scope", "--quiet", "--collect", "--"];
-
 /// Facts that follow from the configuration alone.
 impl Config {
     /// Returns the software of each service for which it is known. A configured value takes
@@ -147,7 +143,9 @@ impl Config {
             } else if node_is_unit
                 && let Some(Value::Array(command)) = facts.get_mut("restart_command")
             {
-                command.splice(0..0, OWN_SCOPE.map(Value::from));
+                // Without a scope of its own, the restarted service would join the node's unit,
+                // share its memory limit and stop with it.
+                command.splice(0..0, units::scope_prefix().map(Value::from));
             }
         }
         // For other software the unit state is sufficient. RabbitMQ's unit runs the Erlang runtime,

@@ -112,7 +112,6 @@ impl EmbeddingsConfig {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::config::Config;
 
     fn error(fields: &str) -> Option<String> {

@@ -26,9 +26,9 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout, timeout_at}
 /// they tell does not wait.
 const QUICK: Duration = Duration::from_secs(5);
 /// How long a round waits for its sensors, at most.
-const PATIENCE: Duration = Duration::from_millis(750);
+const SENSOR_TIMEOUT: Duration = Duration::from_millis(750);
 /// How long the next actor may take with a batch before the round gives it up.
-const HAND_ON_PATIENCE: Duration = Duration::from_secs(60);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Rounds for which a silent sensor's last values stay in the snapshot.
 const STALE_ROUNDS: u64 = 5;
 
@@ -141,7 +141,7 @@ impl Rounds {
         }
         let mut awaited = self.start(quick, at);
         let mut gathered = Gathered::default();
-        let deadline = Instant::now() + PATIENCE.min(self.interval / 2);
+        let deadline = Instant::now() + SENSOR_TIMEOUT.min(self.interval / 2);
         while !awaited.is_empty() {
             match timeout_at(deadline, self.running.join_next_with_id()).await {
                 Ok(Some(done)) => {
@@ -196,7 +196,7 @@ impl Rounds {
         let (id, found) = match done {
             Ok((id, found)) => (id, Some(found)),
             Err(e) => {
-                tracing::error!(error = %e, "a sensor failed; it is tried again in the next round");
+                tracing::error!(error = %e, "sensor failed; retrying in the next collection cycle");
                 (e.id(), None)
             }
         };
@@ -246,13 +246,13 @@ impl Rounds {
             snapshot,
             dropped,
         };
-        if timeout(HAND_ON_PATIENCE, (self.hand_on)(batch))
+        if timeout(DELIVERY_TIMEOUT, (self.hand_on)(batch))
             .await
             .is_err()
         {
             tracing::error!(
-                "nobody took a batch of telemetry within {} s; it is lost",
-                HAND_ON_PATIENCE.as_secs()
+                "dropped a telemetry batch: delivery timed out after {} s",
+                DELIVERY_TIMEOUT.as_secs()
             );
             lock(&self.shared.stats).drops.add("batch_not_taken", 1);
             return;
@@ -324,7 +324,7 @@ async fn sources(
         // At once, so that what is sent in the first interval is not lost. A taken address is
         // told in each round, and is no reason to keep the node from starting.
         if let Err(e) = statsd.listen().await {
-            tracing::warn!(error = %e, "StatsD does not listen yet");
+            tracing::warn!(error = %e, "failed to start the StatsD listener; will retry");
         }
         all.push(Source::Statsd(statsd));
     }
@@ -348,7 +348,7 @@ async fn sources(
             config.interval.0,
         )));
     }
-    if config.systemd.unwrap_or_else(units::is_booted) {
+    if config.systemd.unwrap_or_else(hale_host::systemd::is_booted) {
         let checked = config.health.iter().map(|h| h.service.clone());
         all.push(Source::Units(units::Units::new(
             config.services.clone(),

@@ -68,7 +68,7 @@ pub(super) fn is_local_host(host: &str) -> bool {
 
 /// Returns the local URL that a `curl` command requests, if the command acts as a health check: it
 /// sends no data and fails on an HTTP error.
-pub(super) fn curl_health_url(argv: &[String]) -> Option<String> {
+pub fn curl_health_url(argv: &[String]) -> Option<String> {
     let (program, options) = argv.split_first()?;
     if program.rsplit('/').next() != Some("curl") {
         return None;

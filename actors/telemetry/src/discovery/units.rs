@@ -5,6 +5,8 @@ use crate::sensors::running::RunningUnit;
 use hale_model::products::{self, Product};
 use std::collections::BTreeSet;
 
+pub use hale_host::systemd::scope_prefix;
+
 /// The unit types of systemd.unit(5).
 const UNIT_TYPES: [&str; 11] = [
     "automount",

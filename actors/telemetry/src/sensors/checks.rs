@@ -7,9 +7,9 @@ use hale_model::{EventSource, Harm, Level, Sample, SeriesKey, Timestamp};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// How often a check runs of which nobody has said how often.
-const LEAST_USUAL: Duration = Duration::from_secs(1);
-const MOST_USUAL: Duration = Duration::from_secs(10);
+/// Bounds for the interval of a check that has none configured.
+const MIN_DEFAULT_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// All checks of the host.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ struct Check {
 impl Checks {
     /// The configured checks, on a host that is read at this interval.
     pub fn new(configs: &[CheckConfig], interval: Duration) -> Self {
-        let usual = interval.clamp(LEAST_USUAL, MOST_USUAL);
+        let usual = interval.clamp(MIN_DEFAULT_INTERVAL, MAX_DEFAULT_INTERVAL);
         let check = |config: &CheckConfig| Check {
             config: config.clone(),
             interval: config.interval.map_or(usual, |own| own.0),
@@ -73,7 +73,7 @@ impl Check {
     fn tell(
         &mut self,
         at: Timestamp,
-        said: Result<program::Said, String>,
+        said: Result<program::ProgramOutput, String>,
         took: Duration,
         found: &mut Found,
     ) {
@@ -87,7 +87,7 @@ impl Check {
                 let line = complaint.map_or(line, str::to_owned);
                 let state = State::of(said.exit, &said.text, said.is_silent);
                 // A script that says what does not work mostly leaves it to its programs to say why.
-                let line = match said.complaint.as_str() {
+                let line = match said.last_error.as_str() {
                     "" if line.is_empty() => silence(&self.config.argv, said.exit),
                     "" => line,
                     why if line.contains(why) => line,
@@ -100,7 +100,7 @@ impl Check {
         };
         let name = self.config.name.as_str();
         // From its beginning, as the rounds are counted: else what takes a tenth of a second would miss the next.
-        let soon = (took * 4).max(LEAST_USUAL).min(self.interval);
+        let soon = (took * 4).max(MIN_DEFAULT_INTERVAL).min(self.interval);
         let soon = soon.mul_f64(0.9).saturating_sub(took);
         let series = |metric: &str| SeriesKey::new(metric).with("check", name);
         let of = |sample: Sample| match &self.config.service {
@@ -127,7 +127,7 @@ impl Check {
             State::Critical => (2.0, Some(Level::Critical)),
             State::Unknown => {
                 if !std::mem::replace(&mut self.is_unknown, true) {
-                    tracing::warn!(check = name, "the check could not find out: {line}");
+                    tracing::warn!(check = name, "check result is unknown: {line}");
                 }
                 found.drops.add("check_unknown", 1);
                 return;

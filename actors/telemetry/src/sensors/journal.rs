@@ -1,16 +1,18 @@
 //! What a service has said to systemd's journal shortly before its trouble was told. It is asked for
 //! only then, so that a host in good health pays nothing for it.
 
-use super::{event, program, units};
+use super::event;
 use crate::config::TelemetryConfig;
 use crate::severity;
+use hale_host::journal::Query;
+use hale_host::{Runner, systemd};
 use hale_model::{Event, EventSource, Level, ServiceName, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// How far back it is read, at least.
-const LEAST_SPAN: Duration = Duration::from_secs(30);
+/// The minimum period of the journal that is read.
+const MIN_LOOKBACK: Duration = Duration::from_secs(30);
 /// The trouble itself is told without it when it takes longer.
 const TIMEOUT: Duration = Duration::from_millis(700);
 const MAX_LINES: usize = 50;
@@ -47,14 +49,14 @@ impl Journal {
     pub fn new(config: &TelemetryConfig) -> Self {
         let logs = config.logs.iter().filter_map(|l| l.service.as_ref());
         let followed: BTreeSet<_> = logs.collect();
-        let is_there = config.systemd.unwrap_or_else(units::is_booted);
+        let is_there = config.systemd.unwrap_or_else(systemd::is_booted);
         let services = config.services.iter().filter(|_| is_there);
         let silent = services.filter(|s| !followed.contains(&s.name));
         Self {
             units: silent
                 .filter_map(|s| Some((s.name.clone(), s.unit.clone()?)))
                 .collect(),
-            span: LEAST_SPAN.max(config.interval.0 * 2),
+            span: MIN_LOOKBACK.max(config.interval.0 * 2),
             asked: BTreeMap::new(),
         }
     }
@@ -63,32 +65,20 @@ impl Journal {
     pub async fn explain(&mut self, told: &[Event], at: Timestamp) -> Vec<Event> {
         let mut running = JoinSet::new();
         for (service, (unit, ended_badly)) in self.due(told) {
-            let since = format!("--since=-{}s", self.span.as_secs());
-            // With `--since` alone the first lines are told, not the last.
-            let lines = format!("--lines={MAX_LINES}");
-            // What systemd itself says of a unit is known already.
-            let of_unit = format!("_SYSTEMD_UNIT={unit}");
-            let argv = [
-                "journalctl",
-                "--quiet",
-                "--no-pager",
-                "--output=cat",
-                "--reverse",
-            ];
-            let mut argv: Vec<String> = argv.map(str::to_owned).into();
-            argv.extend([since, lines, of_unit]);
+            // systemd's own messages about the unit are already known.
+            let query = Query::latest(MAX_LINES)
+                .matching(&[&format!("_SYSTEMD_UNIT={unit}")])
+                .newest_first_within(self.span);
             running.spawn(async move {
-                let said = program::run(&argv, TIMEOUT).await;
-                (service, unit, ended_badly, said)
+                let journal = hale_host::Journal::new(Runner::isolated().timeout(TIMEOUT));
+                (service, unit, ended_badly, journal.messages(&query).await)
             });
         }
         let mut events = vec![];
         while let Some(done) = running.join_next().await {
             match done {
-                Ok((service, unit, ended_badly, Ok(said)))
-                    if said.exit == Some(0) && !said.is_silent =>
-                {
-                    let mut text: Vec<&str> = said.text.lines().collect();
+                Ok((service, unit, ended_badly, Ok(messages))) => {
+                    let mut text: Vec<&str> = messages.lines().collect();
                     text.reverse();
                     let text = text.join("\n");
                     let mut complaints = complaints(&text);
@@ -101,8 +91,10 @@ impl Journal {
                         event(at, EventSource::Log, Some(&service), level, line, &unit)
                     }));
                 }
-                Ok((service, _, _, Err(why))) => tracing::debug!(%service, "no journal: {why}"),
-                _ => {}
+                Ok((service, _, _, Err(error))) => {
+                    tracing::debug!(%service, %error, "failed to read the journal")
+                }
+                Err(_) => {}
             }
         }
         events

@@ -4,15 +4,15 @@ use procfs::process::{LimitValue, Process};
 use std::path::Path;
 
 const GROUPS: &str = "/sys/fs/cgroup";
-/// So many processes of a unit are looked at, the main one first.
-const MOST: usize = 16;
+/// Limit on the processes of a unit that are inspected, starting with the main process.
+const MAX_PROCESSES: usize = 16;
 
 /// The process of a unit that has used up the most of its limit.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct OpenFiles {
     pub(super) pid: i32,
     pub(super) open: u64,
-    pub(super) most: u64,
+    pub(super) limit: u64,
 }
 
 impl OpenFiles {
@@ -22,23 +22,23 @@ impl OpenFiles {
         let list = std::fs::read_to_string(list.join("cgroup.procs")).unwrap_or_default();
         let others = list.lines().filter_map(|pid| pid.parse().ok());
         let others = others.filter(|pid| *pid != main_pid);
-        let all = std::iter::once(main_pid).chain(others).take(MOST);
+        let all = std::iter::once(main_pid).chain(others).take(MAX_PROCESSES);
         let known = all.filter_map(Self::of_process);
         known.max_by(|a, b| a.percent().total_cmp(&b.percent()))
     }
 
     fn of_process(pid: i32) -> Option<Self> {
         let process = (pid > 0).then(|| Process::new(pid).ok())??;
-        let LimitValue::Value(most) = process.limits().ok()?.max_open_files.soft_limit else {
+        let LimitValue::Value(limit) = process.limits().ok()?.max_open_files.soft_limit else {
             return None;
         };
         let open = process.fd_count().ok()? as u64;
-        (most > 0).then_some(Self { pid, open, most })
+        (limit > 0).then_some(Self { pid, open, limit })
     }
 
     /// The share of the limit, at most 100.
     pub(super) fn percent(&self) -> f64 {
-        (100.0 * self.open as f64 / self.most as f64).min(100.0)
+        (100.0 * self.open as f64 / self.limit as f64).min(100.0)
     }
 
     /// Whether the next connection or file may be refused.
@@ -56,7 +56,7 @@ mod tests {
         let own = i32::try_from(std::process::id()).unwrap();
         let before = OpenFiles::of_unit("/no/such.service", own).unwrap();
         assert_eq!(before.pid, own);
-        assert!(before.open >= 3 && before.open <= before.most);
+        assert!(before.open >= 3 && before.open <= before.limit);
         assert!(!before.are_used_up());
         assert_eq!(OpenFiles::of_unit("/no/such.service", 0), None);
     }

@@ -8,8 +8,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How long a host with very many processes is looked at; what was found by then is told.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// Time limit for scanning processes. The units found until then are returned.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A systemd service that has processes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub struct RunningUnit {
 /// The services of systemd that have processes now, as far as this process may see them. None where
 /// systemd does not run: a container's processes may be in a group that is called after its host's unit.
 pub fn running_units() -> Vec<RunningUnit> {
-    if !super::units::is_booted() {
+    if !hale_host::systemd::is_booted() {
         return vec![];
     }
     let began = Instant::now();
@@ -40,8 +40,8 @@ pub fn running_units() -> Vec<RunningUnit> {
     let mut units: HashMap<String, RunningUnit> = HashMap::new();
     let all = procfs::process::all_processes().into_iter().flatten();
     for process in all.flatten() {
-        if began.elapsed() > PATIENCE {
-            tracing::warn!("looking for what runs here took too long; some of it may be unknown");
+        if began.elapsed() > SCAN_TIMEOUT {
+            tracing::warn!("unit discovery timed out; some units may be missing");
             break;
         }
         let Some(name) = unit_of(&process) else {
@@ -89,7 +89,7 @@ pub fn behind_alias(unit: &str) -> Option<String> {
 
 /// Whether this process is a service of this host's systemd, and may have it start others.
 pub fn is_a_unit() -> bool {
-    let may_ask = super::units::is_booted() && rustix::process::geteuid().is_root();
+    let may_ask = hale_host::systemd::is_booted() && rustix::process::geteuid().is_root();
     may_ask && Process::myself().is_ok_and(|own| unit_of(&own).is_some())
 }
 

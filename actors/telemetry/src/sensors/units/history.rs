@@ -1,71 +1,76 @@
-//! What a unit was seen to do over many looks: what one look can't tell.
+//! Tracks a unit across polls to detect restart loops, lasting stops and stuck shutdowns.
 
-use super::{A_WHILE, Down, MOST_RESTS, Unit};
+use super::{Down, MAX_INACTIVE_POLLS, STABLE_POLLS, Unit};
 use std::time::{Duration, Instant};
 
-/// Whoever was started so often again since he last ran for a while is in a loop.
-const MOST_STARTS: f64 = 3.0;
-/// Who stops for longer than this is told of. Most have their time from systemd, which ends them then; some have all
-/// the time in the world.
-const LONG_STOP: Duration = Duration::from_secs(60);
+/// Restarts since the last stable period at which a unit counts as being in a restart loop.
+const MAX_RESTARTS: f64 = 3.0;
+/// A unit that deactivates for longer than this is reported. systemd kills most units after their
+/// stop timeout, but some have none.
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What a watched unit was seen to do.
+/// The observed history of a monitored unit.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Course {
-    /// For how many looks it has been at rest; unknown if it was never seen running.
-    pub(super) rest: Option<u32>,
-    /// For how many looks it has run without a new start.
-    calm: u32,
+pub(super) struct History {
+    /// Consecutive polls at which the unit was not active; `None` if it was never seen active.
+    pub(super) inactive_polls: Option<u32>,
+    /// Consecutive polls at which the unit was active and had not restarted.
+    stable_polls: u32,
     restarts: f64,
-    /// How often systemd had started it again when it last ran for a while.
-    restarts_then: Option<f64>,
-    /// Whether it ended by itself when it last ended, where the journal was asked.
-    pub(super) has_left: Option<bool>,
-    /// Since when it has been on its way down.
-    stops: Option<Instant>,
-    /// How it last ended badly: systemd forgets it with each start.
+    /// The restart count at the last stable period.
+    restarts_when_stable: Option<f64>,
+    /// Whether the last exit happened without a stop request, if the journal was queried.
+    pub(super) has_exited: Option<bool>,
+    /// When the unit started deactivating.
+    stopping_since: Option<Instant>,
+    /// The result of the last failure. systemd resets it at each start.
     result: String,
     status: String,
 }
 
-impl Course {
-    /// Takes note of a look, and says of the unit what one look can't tell.
-    pub(super) fn follow(&mut self, unit: &mut Unit) {
-        let runs = unit.active == "active";
-        // Whoever wants an enabled unit not to run disables it, or says that the host is in maintenance;
-        // what was never seen running is missed by nobody.
-        self.rest = match (runs, self.rest) {
+impl History {
+    /// Records a poll and updates `unit` with the conclusions that need several polls.
+    pub(super) fn update(&mut self, unit: &mut Unit) {
+        let is_active = unit.active == "active";
+        // To keep an enabled unit stopped, the operator disables it or sets maintenance mode. A
+        // unit that was never seen running is not reported.
+        self.inactive_polls = match (is_active, self.inactive_polls) {
             (true, _) => Some(0),
-            (false, looks) => looks.map(|n| n.saturating_add(1)),
+            (false, polls) => polls.map(|n| n.saturating_add(1)),
         };
-        self.has_left = self.has_left.filter(|_| !runs);
-        let stops = unit.active == "deactivating";
-        self.stops = stops.then(|| self.stops.unwrap_or_else(Instant::now));
-        if self.stops.is_some_and(|since| since.elapsed() > LONG_STOP) {
+        self.has_exited = self.has_exited.filter(|_| !is_active);
+        let is_stopping = unit.active == "deactivating";
+        self.stopping_since = is_stopping.then(|| self.stopping_since.unwrap_or_else(Instant::now));
+        if self
+            .stopping_since
+            .is_some_and(|since| since.elapsed() > STOP_TIMEOUT)
+        {
             unit.down = Some(Down::Stopping);
         }
-        if unit.down == Some(Down::Stopped) && self.rest.is_none_or(|n| n < MOST_RESTS) {
+        if unit.down == Some(Down::Stopped)
+            && self.inactive_polls.is_none_or(|n| n < MAX_INACTIVE_POLLS)
+        {
             unit.down = None;
         }
-        let is_calm = runs && unit.restarts == self.restarts;
-        self.calm = if is_calm {
-            self.calm.saturating_add(1)
+        let is_stable = is_active && unit.restarts == self.restarts;
+        self.stable_polls = if is_stable {
+            self.stable_polls.saturating_add(1)
         } else {
             0
         };
         self.restarts = unit.restarts;
-        let then = *self.restarts_then.get_or_insert(unit.restarts);
-        // Somebody who starts it himself begins anew.
-        if self.calm >= A_WHILE || unit.restarts < then {
-            self.restarts_then = Some(unit.restarts);
+        let baseline = *self.restarts_when_stable.get_or_insert(unit.restarts);
+        // A manual start resets the restart count.
+        if self.stable_polls >= STABLE_POLLS || unit.restarts < baseline {
+            self.restarts_when_stable = Some(unit.restarts);
         }
         if !matches!(unit.result.as_str(), "" | "success") {
             (self.result, self.status) = (unit.result.clone(), unit.status.clone());
         }
-        let again = unit.restarts - self.restarts_then.unwrap_or_default();
-        if again >= MOST_STARTS && !self.result.is_empty() && unit.active != "failed" {
+        let recent_restarts = unit.restarts - self.restarts_when_stable.unwrap_or_default();
+        if recent_restarts >= MAX_RESTARTS && !self.result.is_empty() && unit.active != "failed" {
             (unit.result, unit.status) = (self.result.clone(), self.status.clone());
-            unit.down = Some(Down::InALoop);
+            unit.down = Some(Down::RestartLoop);
         }
     }
 }
@@ -75,20 +80,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_does_not_come_to_his_end_is_told_after_a_minute() {
-        let mut course = Course::default();
-        let mut told = |active: &str, earlier: Duration| {
-            course.stops = course.stops.and_then(|since| since.checked_sub(earlier));
+    fn a_unit_stuck_deactivating_is_reported_after_the_timeout() {
+        let mut history = History::default();
+        let mut reported = |active: &str, earlier: Duration| {
+            history.stopping_since = history
+                .stopping_since
+                .and_then(|since| since.checked_sub(earlier));
             let mut unit = Unit {
                 active: active.into(),
                 ..Unit::default()
             };
-            course.follow(&mut unit);
+            history.update(&mut unit);
             unit.down
         };
-        assert_eq!(told("deactivating", Duration::ZERO), None);
-        assert_eq!(told("deactivating", LONG_STOP), Some(Down::Stopping));
-        assert_eq!(told("active", Duration::ZERO), None);
-        assert_eq!(told("deactivating", Duration::ZERO), None, "a new stop");
+        assert_eq!(reported("deactivating", Duration::ZERO), None);
+        assert_eq!(reported("deactivating", STOP_TIMEOUT), Some(Down::Stopping));
+        assert_eq!(reported("active", Duration::ZERO), None);
+        assert_eq!(reported("deactivating", Duration::ZERO), None, "a new stop");
     }
 }
