@@ -190,13 +190,13 @@ fn set_tag(shared: &Shared, name: String, value: Option<String>) {
     let longest = name.len().max(value.as_ref().map_or(0, String::len));
     match value {
         Some(_) if longest > MAX_LABEL_BYTES => {
-            tracing::warn!("a tag or its value is longer than {MAX_LABEL_BYTES} bytes; shorten it");
+            tracing::warn!("ignored a tag: its name or value exceeds {MAX_LABEL_BYTES} bytes");
         }
         Some(value) if tags.len() < MAX_TAGS || tags.contains_key(&name) => {
             tags.insert(name, value);
         }
         Some(_) => {
-            tracing::warn!(tag = %name, "the host has {MAX_TAGS} tags already; remove one first")
+            tracing::warn!(tag = %name, "ignored a tag: the host already has {MAX_TAGS} tags; remove one first")
         }
         None => {
             tags.remove(&name);

@@ -1,38 +1,38 @@
-//! What can be wrong, each with what to do about it.
+//! Telemetry errors. Each message includes the corrective action.
 
 use std::path::PathBuf;
 
-/// Why telemetry can't start or go on as it was told.
+/// The reason why telemetry cannot start or continue as configured.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A value of the configuration that makes no sense.
-    #[error("telemetry.{field}: {problem}; write {instead}")]
+    /// A configuration value is invalid.
+    #[error("telemetry.{field}: {problem}; expected {expected}")]
     Config {
-        /// The field, as it is reached from `telemetry`: `postgres[0].url`.
+        /// The path of the field within `telemetry`: `postgres[0].url`.
         field: String,
-        /// What is wrong with it.
+        /// The problem.
         problem: String,
-        /// What to write instead.
-        instead: String,
+        /// A description or an example of a valid value.
+        expected: String,
     },
-    /// The host's own name is no valid host name.
-    #[error("this machine's name can't be used; set telemetry.host in the configuration")]
+    /// The machine's name is not a valid host name.
+    #[error("this machine's host name is invalid; set telemetry.host in the configuration")]
     Host(#[source] hale_model::id::InvalidId),
-    /// The positions in the followed logs can't be read or written.
-    #[error("the log positions in {path} can't be kept; check its directory and its free space")]
+    /// The positions in the followed logs cannot be read or written.
+    #[error("failed to store log positions in {path}; check the directory and its free space")]
     Positions {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
-    /// A socket that can't be bound.
+    /// The StatsD socket cannot be bound. This text is also the message of a sensor event.
     #[error("StatsD can't listen on {address}; set telemetry.statsd to a free address")]
     Bind {
-        /// Where.
+        /// The listen address.
         address: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
@@ -42,12 +42,12 @@ impl Error {
     pub(crate) fn config(
         field: impl Into<String>,
         problem: impl Into<String>,
-        instead: impl Into<String>,
+        expected: impl Into<String>,
     ) -> Self {
         Self::Config {
             field: field.into(),
             problem: problem.into(),
-            instead: instead.into(),
+            expected: expected.into(),
         }
     }
 }

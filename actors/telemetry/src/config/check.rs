@@ -25,7 +25,7 @@ pub(super) fn all(config: &TelemetryConfig) -> Result<(), Error> {
     if config.environment.is_empty() || config.environment.len() > 64 {
         return Err(Error::config(
             "environment",
-            "it is empty or longer than 64 bytes",
+            "empty or longer than 64 bytes",
             "a short name such as \"production\"",
         ));
     }
@@ -45,7 +45,7 @@ pub(super) fn all(config: &TelemetryConfig) -> Result<(), Error> {
             return Err(Error::config(
                 format!("health[{i}].name"),
                 "another check has this name",
-                "a name of its own for each check of a service",
+                "a unique name for each check of a service",
             ));
         }
     }
@@ -55,7 +55,7 @@ pub(super) fn all(config: &TelemetryConfig) -> Result<(), Error> {
             return Err(Error::config(
                 format!("checks[{i}].name"),
                 "another check has this name",
-                "a name of its own for each check",
+                "a unique name for each check",
             ));
         }
         own_check(i, check)?;
@@ -64,7 +64,7 @@ pub(super) fn all(config: &TelemetryConfig) -> Result<(), Error> {
         if !directory.path.is_absolute() {
             return Err(Error::config(
                 format!("directories[{i}].path"),
-                "it is relative",
+                "the path is relative",
                 "an absolute path such as \"/var/spool\"",
             ));
         }
@@ -73,32 +73,28 @@ pub(super) fn all(config: &TelemetryConfig) -> Result<(), Error> {
 }
 
 fn own_check(i: usize, check: &CheckConfig) -> Result<(), Error> {
-    let wrong = |field: &str, why: &str, instead: &str| {
-        Err(Error::config(format!("checks[{i}].{field}"), why, instead))
+    let wrong = |field: &str, why: &str, expected: &str| {
+        Err(Error::config(format!("checks[{i}].{field}"), why, expected))
     };
     let program = check.argv.first().map(String::as_str).unwrap_or_default();
     if check.name.is_empty() || check.name.len() > 100 {
-        return wrong(
-            "name",
-            "it is empty or longer than 100 bytes",
-            "a short name",
-        );
+        return wrong("name", "empty or longer than 100 bytes", "a short name");
     }
     // A program's name alone is looked up where the system keeps its programs.
     let is_relative = program.contains('/') && !program.starts_with('/');
     if program.is_empty() || is_relative || check.argv.iter().any(|a| a.contains('\0')) {
         return wrong(
             "argv",
-            "its first is neither a program's name nor its absolute path",
+            "the first element is not a program name or an absolute path",
             "[\"/usr/lib/nagios/plugins/check_load\", \"-w\", \"5\"]",
         );
     }
     let is_range = |i: ConfigDuration| (MIN_INTERVAL..=ConfigDuration::secs(86_400)).contains(&i);
     if check.interval.is_some_and(|i| !is_range(i)) {
-        return wrong("interval", "it is out of range", "a duration up to \"1d\"");
+        return wrong("interval", "out of range", "a duration up to \"1d\"");
     }
     if check.timeout < MIN_INTERVAL || check.timeout > ConfigDuration::secs(60) {
-        return wrong("timeout", "it is out of range", "a duration up to \"1m\"");
+        return wrong("timeout", "out of range", "a duration up to \"1m\"");
     }
     Ok(())
 }
@@ -118,7 +114,7 @@ fn counts(config: &TelemetryConfig) -> Result<(), Error> {
         if n > max {
             return Err(Error::config(
                 field,
-                format!("{n} are too many"),
+                format!("too many entries ({n})"),
                 format!("at most {max}"),
             ));
         }
@@ -164,7 +160,7 @@ fn postgres(all: &[PostgresConfig]) -> Result<(), Error> {
         if !(url.starts_with("postgres://") || url.starts_with("postgresql://")) {
             return Err(Error::config(
                 format!("postgres[{i}].url"),
-                "it is no PostgreSQL address",
+                "not a PostgreSQL URL",
                 "\"postgres://user@host:5432/dbname\"",
             ));
         }
@@ -174,7 +170,7 @@ fn postgres(all: &[PostgresConfig]) -> Result<(), Error> {
         {
             return Err(Error::config(
                 format!("postgres[{i}].url"),
-                "TLS to PostgreSQL is not supported: a node watches the servers of its own host",
+                "TLS to PostgreSQL is not supported: a node monitors only the servers on its own host",
                 "the server's Unix socket directory as host, or a loopback address",
             ));
         }
@@ -189,8 +185,8 @@ fn instances<'a>(field: &str, names: impl Iterator<Item = Option<&'a str>>) -> R
         if !seen.insert(name.unwrap_or_default()) {
             return Err(Error::config(
                 format!("{field}[{i}].name"),
-                "another server has this name, or none either",
-                "a name of its own for each, such as name = \"orders\"",
+                "another server has the same name or is also unnamed",
+                "a unique name for each server, such as name = \"orders\"",
             ));
         }
     }
@@ -201,7 +197,7 @@ fn log_path(i: usize, log: &LogConfig) -> Result<(), Error> {
     if !log.path.starts_with('/') || log.path.contains("**") || log.path.len() > 1024 {
         return Err(Error::config(
             format!("logs[{i}].path"),
-            "it is relative, holds ** or is too long",
+            "the path is relative, contains ** or is too long",
             "an absolute path such as \"/var/log/nginx/*.log\"",
         ));
     }
@@ -218,29 +214,27 @@ impl HealthConfig {
         if self.timeout > ConfigDuration::secs(60)
             || self.timeout < ConfigDuration(std::time::Duration::from_millis(10))
         {
-            return Err(Error::config(
-                at("timeout"),
-                "it is out of range",
-                "10ms to 60s",
-            ));
+            return Err(Error::config(at("timeout"), "out of range", "10ms to 60s"));
         }
         match (&self.http, &self.tcp, &self.unix, &self.pid_file) {
             (Some(url), None, None, None) => http(url).ok_or_else(|| {
                 Error::config(
                     at("http"),
-                    "it is no http or https address",
+                    "not an HTTP or HTTPS URL",
                     "\"http://127.0.0.1:8080/healthz\"",
                 )
             }),
             (None, Some(address), None, None) => Some(address)
                 .filter(|a| has_port(a))
                 .map(|a| Probe::Tcp(a.clone(), self.speaks))
-                .ok_or_else(|| Error::config(at("tcp"), "it has no port", "\"127.0.0.1:5432\"")),
+                .ok_or_else(|| {
+                    Error::config(at("tcp"), "the port is missing", "\"127.0.0.1:5432\"")
+                }),
             (None, None, Some(path), None) => Ok(Probe::Unix(path.clone())),
             (None, None, None, Some(path)) => Ok(Probe::PidFile(path.clone())),
             _ => Err(Error::config(
                 format!("health[{i}]"),
-                "it needs exactly one target",
+                "the check needs exactly one target",
                 "one of http, tcp, unix and pid_file",
             )),
         }
@@ -338,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn every_error_says_what_to_write() {
+    fn every_error_names_the_expected_value() {
         check(
             r#"{"intervall": "1s"}"#,
             expect![
@@ -354,61 +348,61 @@ mod tests {
         check(
             r#"{"interval": "50ms"}"#,
             expect![[
-                r#"telemetry.interval: 50ms is out of range; write a duration from "100ms" to "1h""#
+                r#"telemetry.interval: 50ms is out of range; expected a duration from "100ms" to "1h""#
             ]],
         );
         check(
             r#"{"postgres": [{}, {}]}"#,
             expect![[
-                r#"telemetry.postgres[1].name: another server has this name, or none either; write a name of its own for each, such as name = "orders""#
+                r#"telemetry.postgres[1].name: another server has the same name or is also unnamed; expected a unique name for each server, such as name = "orders""#
             ]],
         );
         check(
             r#"{"postgres": [{"url": "mysql://x"}]}"#,
             expect![[
-                r#"telemetry.postgres[0].url: it is no PostgreSQL address; write "postgres://user@host:5432/dbname""#
+                r#"telemetry.postgres[0].url: not a PostgreSQL URL; expected "postgres://user@host:5432/dbname""#
             ]],
         );
         check(
             r#"{"logs": [{"path": "var/log/x"}]}"#,
             expect![[
-                r#"telemetry.logs[0].path: it is relative, holds ** or is too long; write an absolute path such as "/var/log/nginx/*.log""#
+                r#"telemetry.logs[0].path: the path is relative, contains ** or is too long; expected an absolute path such as "/var/log/nginx/*.log""#
             ]],
         );
         check(
             r#"{"health": [{"service": "x"}]}"#,
             expect![
-                "telemetry.health[0]: it needs exactly one target; write one of http, tcp, unix and pid_file"
+                "telemetry.health[0]: the check needs exactly one target; expected one of http, tcp, unix and pid_file"
             ],
         );
         check(
             r#"{"health": [{"service": "x", "http": "ftp://x/"}]}"#,
             expect![[
-                r#"telemetry.health[0].http: it is no http or https address; write "http://127.0.0.1:8080/healthz""#
+                r#"telemetry.health[0].http: not an HTTP or HTTPS URL; expected "http://127.0.0.1:8080/healthz""#
             ]],
         );
         check(
             r#"{"health": [{"service": "x", "tcp": "a:1"}, {"service": "x", "tcp": "a:2"}]}"#,
             expect![
-                "telemetry.health[1].name: another check has this name; write a name of its own for each check of a service"
+                "telemetry.health[1].name: another check has this name; expected a unique name for each check of a service"
             ],
         );
         check(
             r#"{"checks": [{"name": "load", "argv": ["plugins/check_load"]}]}"#,
             expect![[
-                r#"telemetry.checks[0].argv: its first is neither a program's name nor its absolute path; write ["/usr/lib/nagios/plugins/check_load", "-w", "5"]"#
+                r#"telemetry.checks[0].argv: the first element is not a program name or an absolute path; expected ["/usr/lib/nagios/plugins/check_load", "-w", "5"]"#
             ]],
         );
         check(
             r#"{"checks": [{"name": "a", "argv": ["/x"]}, {"name": "a", "argv": ["/y"]}]}"#,
             expect![
-                "telemetry.checks[1].name: another check has this name; write a name of its own for each check"
+                "telemetry.checks[1].name: another check has this name; expected a unique name for each check"
             ],
         );
         check(
             r#"{"limits": {"series": 1}}"#,
             expect![
-                "telemetry.limits.series: 1 is out of range; write a number from 100 to 1000000"
+                "telemetry.limits.series: 1 is out of range; expected a number from 100 to 1000000"
             ],
         );
         check(

@@ -14,9 +14,9 @@ const BUDGET: Budget = Budget {
 };
 
 /// A directory that grows by less has not changed: a block or a short log is no trouble.
-const LEAST_BYTES: f64 = 4_194_304.0;
+const MIN_GROWTH_BYTES: f64 = 4_194_304.0;
 /// The same in files.
-const LEAST_FILES: f64 = 100.0;
+const MIN_GROWTH_FILES: f64 = 100.0;
 /// A walk that took a second is not done again for this many: at most 2 % of a core are spent.
 const REST: u32 = 50;
 
@@ -77,8 +77,8 @@ impl Watched {
         };
         let path = self.config.path.to_string_lossy();
         for (name, value, grain) in [
-            ("disk.directory_bytes", bytes, LEAST_BYTES),
-            ("disk.directory_files", files, LEAST_FILES),
+            ("disk.directory_bytes", bytes, MIN_GROWTH_BYTES),
+            ("disk.directory_files", files, MIN_GROWTH_FILES),
         ] {
             let series = SeriesKey::new(name).with("path", path.as_ref());
             let sample = Sample::gauge(series, value as f64)

@@ -15,7 +15,7 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::task::JoinSet;
 
 /// A status line and the first headers; more is not read.
-const MAX_ANSWER_BYTES: usize = 1_024;
+const MAX_RESPONSE_BYTES: usize = 1_024;
 
 /// Less of a difference, in seconds, is the machine and not the service.
 const LATENCY_GRAIN_S: f64 = 0.005;
@@ -237,8 +237,8 @@ async fn http(address: &str, host: &str, path: &str) -> io::Result<u16> {
         "GET {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: hale\r\nAccept: */*\r\nConnection: close\r\n\r\n"
     );
     stream.write_all(request.as_bytes()).await?;
-    let mut answer = Vec::with_capacity(MAX_ANSWER_BYTES);
-    while answer.len() < MAX_ANSWER_BYTES && !answer.contains(&b'\n') {
+    let mut answer = Vec::with_capacity(MAX_RESPONSE_BYTES);
+    while answer.len() < MAX_RESPONSE_BYTES && !answer.contains(&b'\n') {
         let mut chunk = [0; 256];
         match stream.read(&mut chunk).await? {
             0 => break,

@@ -19,7 +19,7 @@ fn client(any_certificate: bool) -> Option<Client> {
         .tls_danger_accept_invalid_certs(any_certificate);
     let client = client.build();
     client
-        .inspect_err(|e| tracing::warn!("no client for https can be made: {}", causes(e)))
+        .inspect_err(|e| tracing::warn!("failed to create the HTTPS client: {}", causes(e)))
         .ok()
 }
 

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 /// The most records read in one round; the kernel keeps more than that only in a flood.
 const MAX_RECORDS: usize = 1_000;
 /// What is told whatever level the kernel gave it.
-const GRAVE: [&str; 9] = [
+const SEVERE_PHRASES: [&str; 9] = [
     "Out of memory",
     "out of memory",
     "oom-kill",
@@ -36,7 +36,7 @@ impl Kernel {
     /// Listens from now on. A host (or container) where /dev/kmsg may not be read tells nothing.
     pub fn new(services: Vec<ServiceConfig>) -> Self {
         let log = open(Path::new("/dev/kmsg")).inspect_err(
-            |e| tracing::info!(error = %e, "the kernel's messages can't be read here"),
+            |e| tracing::info!(error = %e, "kernel log is not readable; kernel events are disabled"),
         );
         Self {
             log: Arc::new(Mutex::new(log.ok())),
@@ -105,7 +105,7 @@ pub(crate) fn record(text: &str) -> Option<(Level, String)> {
         return None;
     }
     let message = message.lines().next()?.trim();
-    let grave = GRAVE.iter().any(|g| message.contains(g));
+    let grave = SEVERE_PHRASES.iter().any(|g| message.contains(g));
     let level = syslog_level(priority);
     let level = if grave {
         level.max(Level::Error)

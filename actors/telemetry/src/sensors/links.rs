@@ -13,9 +13,9 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 /// A link that was up for so many looks was in use.
-const A_WHILE: u32 = 3;
+const MIN_UP_POLLS: u32 = 3;
 /// Whoever configures a link anew sets it down for a moment.
-const MOST_DOWNS: u32 = 2;
+const MAX_DOWN_POLLS: u32 = 2;
 /// Its address is looked for again after so many looks.
 const ADDRESS_EVERY: u32 = 10;
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -71,7 +71,7 @@ impl Links {
         let down = self.follow(&seen(), &routes().unwrap_or_default());
         for name in &down {
             if let Some(link) = self.by_name.get_mut(name)
-                && link.downs % ADDRESS_EVERY == MOST_DOWNS
+                && link.downs % ADDRESS_EVERY == MAX_DOWN_POLLS
             {
                 link.has_address = has_address(name).await;
             }
@@ -94,7 +94,7 @@ impl Links {
                 continue;
             }
             link.downs = link.downs.saturating_add(1);
-            let was_in_use = link.ups >= A_WHILE && (name == "lo" || !link.routes.is_empty());
+            let was_in_use = link.ups >= MIN_UP_POLLS && (name == "lo" || !link.routes.is_empty());
             if was_in_use {
                 down.push(name.clone());
             }
@@ -114,7 +114,7 @@ impl Links {
                 let sample = Sample::gauge(series, 1.0);
                 found.samples.push(sample.harm(Harm::Neither));
             }
-            if link.downs < MOST_DOWNS || !link.has_address {
+            if link.downs < MAX_DOWN_POLLS || !link.has_address {
                 continue;
             }
             let message = format!(
@@ -150,7 +150,7 @@ impl Link {
     /// route that goes while its link stays was taken away on purpose.
     fn miss(&mut self, changes: u64, reached: &BTreeSet<String>) {
         let has_flapped = std::mem::replace(&mut self.changes, changes) != changes;
-        if self.ups >= A_WHILE && (has_flapped || self.downs > 0) {
+        if self.ups >= MIN_UP_POLLS && (has_flapped || self.downs > 0) {
             let room = MAX_ROUTES.saturating_sub(self.lost.len());
             let had = self.routes.iter().filter(|route| route.gateway.is_some());
             self.lost
@@ -243,7 +243,7 @@ mod tests {
     #[test]
     fn a_link_that_was_in_use_and_is_set_down_is_told_with_its_routes() {
         let mut links = Links::default();
-        for _ in 0..A_WHILE {
+        for _ in 0..MIN_UP_POLLS {
             assert!(look(&mut links, Some(0x1043), true).is_empty());
         }
         let mut tell = |has_address| {
@@ -272,7 +272,7 @@ mod tests {
         let (all, on_link) = (&routes[..], &routes[1..]);
         let lost_after = |looks: &[(u64, &[RouteEntry])]| {
             let mut links = Links::default();
-            for (changes, routes) in [(2, all); A_WHILE as usize].iter().chain(looks) {
+            for (changes, routes) in [(2, all); MIN_UP_POLLS as usize].iter().chain(looks) {
                 let (flags, changes) = (0x1043, *changes);
                 links.follow(&[("lan0".into(), Seen { flags, changes })].into(), routes);
                 links.missed();

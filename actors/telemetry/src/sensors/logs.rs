@@ -94,7 +94,7 @@ impl Follower {
                 folder.take(origin, line, at)
             });
             if let Err(e) = read {
-                tracing::warn!(file = %origin.path, error = %e, "a log file can't be read");
+                tracing::warn!(file = %origin.path, error = %e, "failed to read log file");
             }
         }
         self.bid_farewell(at);
@@ -160,7 +160,7 @@ impl Follower {
                     },
                 );
             }
-            Err(e) => tracing::warn!(file = %path, error = %e, "a log file can't be opened"),
+            Err(e) => tracing::warn!(file = %path, error = %e, "failed to open log file"),
         }
     }
 
@@ -215,7 +215,7 @@ impl Follower {
         match now.save(path) {
             Ok(()) => self.saved = now,
             Err(e) => {
-                tracing::warn!(error = %super::chain(&e), "after a restart, log lines may be read twice")
+                tracing::warn!(error = %super::chain(&e), "failed to save log positions; lines may be read twice after a restart")
             }
         }
     }

@@ -175,7 +175,7 @@ where
     let state = Arc::clone(state);
     tokio::task::spawn_blocking(move || read(&mut lock(&state)))
         .await
-        .inspect_err(|e| tracing::error!(error = %e, "a sensor's read ended early"))
+        .inspect_err(|e| tracing::error!(error = %e, "sensor read was aborted"))
         .ok()
 }
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
 /// How long a round waits for the file systems. A healthy one takes microseconds.
-const PATIENCE: Duration = Duration::from_millis(500);
+const STAT_TIMEOUT: Duration = Duration::from_millis(500);
 /// One that has not answered for so long is told of.
 const STUCK: Duration = Duration::from_secs(2);
 /// The most file systems told of.
@@ -78,7 +78,7 @@ impl Mounts {
         let mut found = Found::default();
         let mounts = tokio::task::spawn_blocking(list).await.unwrap_or_default();
         self.asked.retain(|_, (_, asked)| !asked.is_finished());
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + STAT_TIMEOUT;
         for mount in &mounts {
             self.tell_read_only(mount, at, &mut found);
             if !self.asked.contains_key(&mount.point) {

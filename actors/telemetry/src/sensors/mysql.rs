@@ -8,8 +8,8 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 /// How often it is asked, whatever the interval: each question starts a program.
-const LEAST_GAP: Duration = Duration::from_secs(2);
-const MOST_GAP: Duration = Duration::from_secs(10);
+const MIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// Whoever waits for a lock for less than this, in seconds, gets it in the ordinary course of work.
 const LOCK_WAIT_GRAIN_S: f64 = 1.0;
 /// The name of the first column of the first answer.
@@ -46,7 +46,9 @@ impl Mysql {
         Self {
             origin: name.or(service).unwrap_or("mysql").to_owned(),
             // A little early rather than a round late.
-            gap: interval.clamp(LEAST_GAP, MOST_GAP).mul_f64(0.9),
+            gap: interval
+                .clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)
+                .mul_f64(0.9),
             due: Instant::now(),
             config,
         }
@@ -132,7 +134,7 @@ impl Mysql {
             let message = format!("the database can't be read: {why}");
             found.events.push(self.event(at, Level::Critical, &message));
         } else {
-            tracing::debug!(server = self.origin, "the database can't be read: {why}");
+            tracing::debug!(server = self.origin, "failed to query MySQL: {why}");
         }
         found
     }

@@ -396,7 +396,7 @@ async fn connect(config: &PostgresConfig) -> Result<Client, Failure> {
     // It ends when the client is dropped or the server closes.
     tokio::spawn(async move {
         if let Err(e) = connection.await {
-            tracing::debug!(error = %chain(&e), "a connection to PostgreSQL ended");
+            tracing::debug!(error = %chain(&e), "PostgreSQL connection closed");
         }
     });
     Ok(client)

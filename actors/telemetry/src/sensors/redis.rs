@@ -13,7 +13,7 @@ use tokio::time::timeout;
 /// The longest answer read; a real one has some 6 kB.
 const MAX_INFO_BYTES: usize = 256 << 10;
 /// A master lets a replica that has just come wait five seconds for others (`repl-diskless-sync-delay`).
-const LINKS_WITHIN: Duration = Duration::from_secs(7);
+const MASTER_LINK_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// One server.
 #[derive(Debug)]
@@ -85,7 +85,7 @@ impl Redis {
         self.unlinked_since = is_down.then(|| self.unlinked_since.unwrap_or(at));
         let is_lost = self
             .unlinked_since
-            .is_some_and(|since| at.since(since) >= LINKS_WITHIN);
+            .is_some_and(|since| at.since(since) >= MASTER_LINK_TIMEOUT);
         if says("role:slave") {
             let up = self.sample("master_link_up", f64::from(u8::from(!is_lost)));
             found.samples.push(up.up_to(1.0).harm(Harm::Low));

@@ -82,7 +82,7 @@ async fn receive(socket: UdpSocket, aggregate: Arc<Mutex<Aggregate>>) {
             Ok(n) => lock(&aggregate).datagram(&buffer[..n]),
             // An unconnected socket only fails if the host is in trouble; the next read binds anew.
             Err(e) => {
-                tracing::warn!(error = %e, "the StatsD socket failed; it is opened again");
+                tracing::warn!(error = %e, "StatsD socket failed; reopening");
                 return;
             }
         }

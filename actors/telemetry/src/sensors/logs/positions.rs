@@ -48,12 +48,12 @@ impl Positions {
             Ok(text) if !too_large => text,
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Self::default(),
             _ => {
-                tracing::warn!(file = %path.display(), "the log positions can't be read; each log is followed from its end");
+                tracing::warn!(file = %path.display(), "failed to read log positions; following each log from its end");
                 return Self::default();
             }
         };
         serde_json::from_slice(&text).unwrap_or_else(|e| {
-            tracing::warn!(file = %path.display(), error = %e, "the log positions are spoilt; each log is followed from its end");
+            tracing::warn!(file = %path.display(), error = %e, "log positions are corrupt; following each log from its end");
             Self::default()
         })
     }
