@@ -266,7 +266,7 @@ async fn a_configuration_that_makes_no_sense_is_refused_with_what_to_write() {
         .map(|_| ())
         .unwrap_err();
     assert!(
-        refused.to_string().contains("write a duration from"),
+        refused.to_string().contains("expected a duration from"),
         "{refused}"
     );
 }

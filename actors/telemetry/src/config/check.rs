@@ -342,7 +342,7 @@ mod tests {
         check(
             r#"{"interval": "5"}"#,
             expect![
-                "`5` is not a duration; write it like 100ms, 30s, 5m, 2h or 7d at line 1 column 17"
+                "`5` is not a duration; use a number and a unit, such as 100ms, 30s, 1m30s, 2h or 7d at line 1 column 17"
             ],
         );
         check(
