@@ -1,6 +1,6 @@
 //! Health checks of the host's services: HTTP, TCP, Unix sockets, processes.
 
-use super::{Found, event, greeting, https};
+use super::{Found, event, handshake, https};
 use crate::config::{HealthConfig, Probe};
 use crate::error::Error;
 use hale_model::{EventSource, Harm, Level, Sample, SeriesKey, ServiceName, Timestamp};
@@ -15,7 +15,7 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::task::JoinSet;
 
 /// A status line and the first headers; more is not read.
-const MAX_ANSWER_BYTES: usize = 1_024;
+const MAX_RESPONSE_BYTES: usize = 1_024;
 
 /// Less of a difference, in seconds, is the machine and not the service.
 const LATENCY_GRAIN_S: f64 = 0.005;
@@ -186,7 +186,7 @@ async fn ask(probe: &Probe, expect_status: Option<u16>) -> Result<(), String> {
         Probe::Tcp(address, speaks) => {
             let mut stream = TcpStream::connect(address).await.map_err(plain)?;
             match speaks {
-                Some(speaks) => greeting::ask(&mut stream, *speaks).await,
+                Some(speaks) => handshake::perform(&mut stream, *speaks).await,
                 None => Ok(()),
             }
         }
@@ -237,8 +237,8 @@ async fn http(address: &str, host: &str, path: &str) -> io::Result<u16> {
         "GET {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: hale\r\nAccept: */*\r\nConnection: close\r\n\r\n"
     );
     stream.write_all(request.as_bytes()).await?;
-    let mut answer = Vec::with_capacity(MAX_ANSWER_BYTES);
-    while answer.len() < MAX_ANSWER_BYTES && !answer.contains(&b'\n') {
+    let mut answer = Vec::with_capacity(MAX_RESPONSE_BYTES);
+    while answer.len() < MAX_RESPONSE_BYTES && !answer.contains(&b'\n') {
         let mut chunk = [0; 256];
         match stream.read(&mut chunk).await? {
             0 => break,

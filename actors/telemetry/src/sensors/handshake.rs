@@ -1,0 +1,110 @@
+//! Checks whether a server accepts another client. A TCP connection alone does not show this: the
+//! kernel also accepts connections for a server that hangs or that rejects all clients.
+
+use hale_model::products::Protocol;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+/// Limit on the bytes read from a response.
+const MAX_RESPONSE_BYTES: usize = 4096;
+/// Time to wait for more data after the first line. NATS sends its banner before a rejection.
+const REJECTION_TIMEOUT: Duration = Duration::from_millis(5);
+
+/// Returns the request to send. It is empty if the server sends first.
+fn request(protocol: Protocol) -> &'static [u8] {
+    match protocol {
+        Protocol::Memcached => b"version\r\n",
+        Protocol::Nats => b"",
+        Protocol::Redis => b"PING\r\n",
+    }
+}
+
+/// Returns the phrases with which a server rejects a client. Any other response counts as healthy.
+fn rejections(protocol: Protocol) -> &'static [&'static str] {
+    match protocol {
+        Protocol::Memcached => &["Too many open connections"],
+        Protocol::Nats => &["maximum connections exceeded"],
+        Protocol::Redis => &["max number of clients", "-BUSY"],
+    }
+}
+
+/// Performs the handshake on an open connection. A server that closes the connection without a
+/// response may expect TLS, and counts as healthy.
+pub(super) async fn perform(stream: &mut TcpStream, protocol: Protocol) -> Result<(), String> {
+    // The server may have closed the connection after a rejection, which is still readable.
+    let _ = stream.write_all(request(protocol)).await;
+    let mut response = Vec::with_capacity(MAX_RESPONSE_BYTES);
+    let mut chunk = [0; 256];
+    while response.len() < MAX_RESPONSE_BYTES {
+        let has_line = response.contains(&b'\n');
+        let read = match (has_line, protocol) {
+            (false, _) => stream.read(&mut chunk).await,
+            (true, Protocol::Nats) => {
+                match timeout(REJECTION_TIMEOUT, stream.read(&mut chunk)).await {
+                    Ok(read) => read,
+                    Err(_) => break,
+                }
+            }
+            (true, _) => break,
+        };
+        match read {
+            Ok(0) | Err(_) => break,
+            Ok(n) => response.extend_from_slice(&chunk[..n]),
+        }
+    }
+    check_response(&response, protocol)
+}
+
+fn check_response(response: &[u8], protocol: Protocol) -> Result<(), String> {
+    let response = String::from_utf8_lossy(response);
+    let is_rejection = |line: &&str| {
+        rejections(protocol)
+            .iter()
+            .any(|phrase| line.contains(phrase))
+    };
+    match response.lines().find(is_rejection) {
+        Some(line) => Err(format!("it says `{}`", line.trim_start_matches('-'))),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::net::TcpListener;
+
+    #[test]
+    fn only_a_rejection_fails_the_check() {
+        let redis = |response: &str| check_response(response.as_bytes(), Protocol::Redis);
+        assert_eq!(redis("+PONG\r\n"), Ok(()));
+        assert_eq!(redis("-NOAUTH Authentication required.\r\n"), Ok(()));
+        assert_eq!(redis("-LOADING Redis is loading\r\n"), Ok(()));
+        assert_eq!(redis(""), Ok(()));
+        let full = redis("-ERR max number of clients reached\r\n");
+        assert_eq!(
+            full.unwrap_err(),
+            "it says `ERR max number of clients reached`"
+        );
+        let nats = b"INFO {\"server_id\":\"N\"}\r\n-ERR 'maximum connections exceeded'\r\n";
+        let nats = check_response(nats, Protocol::Nats).unwrap_err();
+        assert_eq!(nats, "it says `ERR 'maximum connections exceeded'`");
+        assert_eq!(check_response(&[0xff; 300], Protocol::Memcached), Ok(()));
+    }
+
+    #[tokio::test]
+    async fn a_rejection_is_read_after_the_server_has_closed_the_connection() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let server = tokio::spawn(async move {
+            let (mut client, _) = listener.accept().await.unwrap();
+            let rejection = b"ERROR Too many open connections\r\n";
+            client.write_all(rejection).await.unwrap();
+        });
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        server.await.unwrap();
+        let error = perform(&mut stream, Protocol::Memcached).await.unwrap_err();
+        assert!(error.contains("Too many open connections"));
+    }
+}

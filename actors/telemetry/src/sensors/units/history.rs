@@ -1,0 +1,101 @@
+//! Tracks a unit across polls to detect restart loops, lasting stops and stuck shutdowns.
+
+use super::{Down, MAX_INACTIVE_POLLS, STABLE_POLLS, Unit};
+use std::time::{Duration, Instant};
+
+/// Restarts since the last stable period at which a unit counts as being in a restart loop.
+const MAX_RESTARTS: f64 = 3.0;
+/// A unit that deactivates for longer than this is reported. systemd kills most units after their
+/// stop timeout, but some have none.
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The observed history of a monitored unit.
+#[derive(Debug, Clone, Default)]
+pub(super) struct History {
+    /// Consecutive polls at which the unit was not active; `None` if it was never seen active.
+    pub(super) inactive_polls: Option<u32>,
+    /// Consecutive polls at which the unit was active and had not restarted.
+    stable_polls: u32,
+    restarts: f64,
+    /// The restart count at the last stable period.
+    restarts_when_stable: Option<f64>,
+    /// Whether the last exit happened without a stop request, if the journal was queried.
+    pub(super) has_exited: Option<bool>,
+    /// When the unit started deactivating.
+    stopping_since: Option<Instant>,
+    /// The result of the last failure. systemd resets it at each start.
+    result: String,
+    status: String,
+}
+
+impl History {
+    /// Records a poll and updates `unit` with the conclusions that need several polls.
+    pub(super) fn update(&mut self, unit: &mut Unit) {
+        let is_active = unit.active == "active";
+        // To keep an enabled unit stopped, the operator disables it or sets maintenance mode. A
+        // unit that was never seen running is not reported.
+        self.inactive_polls = match (is_active, self.inactive_polls) {
+            (true, _) => Some(0),
+            (false, polls) => polls.map(|n| n.saturating_add(1)),
+        };
+        self.has_exited = self.has_exited.filter(|_| !is_active);
+        let is_stopping = unit.active == "deactivating";
+        self.stopping_since = is_stopping.then(|| self.stopping_since.unwrap_or_else(Instant::now));
+        if self
+            .stopping_since
+            .is_some_and(|since| since.elapsed() > STOP_TIMEOUT)
+        {
+            unit.down = Some(Down::Stopping);
+        }
+        if unit.down == Some(Down::Stopped)
+            && self.inactive_polls.is_none_or(|n| n < MAX_INACTIVE_POLLS)
+        {
+            unit.down = None;
+        }
+        let is_stable = is_active && unit.restarts == self.restarts;
+        self.stable_polls = if is_stable {
+            self.stable_polls.saturating_add(1)
+        } else {
+            0
+        };
+        self.restarts = unit.restarts;
+        let baseline = *self.restarts_when_stable.get_or_insert(unit.restarts);
+        // A manual start resets the restart count.
+        if self.stable_polls >= STABLE_POLLS || unit.restarts < baseline {
+            self.restarts_when_stable = Some(unit.restarts);
+        }
+        if !matches!(unit.result.as_str(), "" | "success") {
+            (self.result, self.status) = (unit.result.clone(), unit.status.clone());
+        }
+        let recent_restarts = unit.restarts - self.restarts_when_stable.unwrap_or_default();
+        if recent_restarts >= MAX_RESTARTS && !self.result.is_empty() && unit.active != "failed" {
+            (unit.result, unit.status) = (self.result.clone(), self.status.clone());
+            unit.down = Some(Down::RestartLoop);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_unit_stuck_deactivating_is_reported_after_the_timeout() {
+        let mut history = History::default();
+        let mut reported = |active: &str, earlier: Duration| {
+            history.stopping_since = history
+                .stopping_since
+                .and_then(|since| since.checked_sub(earlier));
+            let mut unit = Unit {
+                active: active.into(),
+                ..Unit::default()
+            };
+            history.update(&mut unit);
+            unit.down
+        };
+        assert_eq!(reported("deactivating", Duration::ZERO), None);
+        assert_eq!(reported("deactivating", STOP_TIMEOUT), Some(Down::Stopping));
+        assert_eq!(reported("active", Duration::ZERO), None);
+        assert_eq!(reported("deactivating", Duration::ZERO), None, "a new stop");
+    }
+}
