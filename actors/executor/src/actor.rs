@@ -257,7 +257,9 @@ impl State {
     async fn take(&mut self, myself: &ActorRef<Message>, said: Early) {
         match (&mut self.early, said) {
             (Some(early), said) if early.len() < MAX_EARLY => early.push(said),
-            (Some(_), _) => tracing::warn!("the journal is still being read and enough waits"),
+            (Some(_), _) => tracing::warn!(
+                "dropping a message: the queue is full while the journal is being recovered"
+            ),
             (None, Early::Decided(incident, decision)) => {
                 self.decided(myself, incident, decision);
             }

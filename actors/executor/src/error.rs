@@ -7,14 +7,14 @@ use hale_model::canonical::NotCanonical;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// There is no such playbook.
-    #[error("there is no playbook `{0}`; `hale playbook ls` lists those there are")]
+    #[error("playbook `{0}` not found; `hale playbook ls` lists the playbooks")]
     UnknownPlaybook(PlaybookName),
     /// There is no such incident, or it is over.
-    #[error("there is no open incident `{0}`; `hale incidents` lists those there are")]
+    #[error("no open incident `{0}`; `hale incidents` lists the open incidents")]
     UnknownIncident(String),
     /// A parameter can't be settled.
     #[error(
-        "`{playbook}` can't be planned: {why}; give the value with `--param NAME=VALUE`, or see \
+        "failed to plan `{playbook}`: {why}; set the value with `--param NAME=VALUE`, or see \
          `hale playbook show {playbook}`"
     )]
     Parameters {
@@ -24,7 +24,7 @@ pub enum Error {
         why: String,
     },
     /// A value has no canonical form.
-    #[error("the plan of `{playbook}` can't be signed")]
+    #[error("failed to sign the plan of `{playbook}`")]
     NotCanonical {
         /// Of which playbook.
         playbook: PlaybookName,
@@ -34,7 +34,7 @@ pub enum Error {
     },
     /// A plan that is too large to be shown to a human or put on the chain.
     #[error(
-        "the plan of `{playbook}` has {bytes} bytes, {limit} are allowed; shorten its parameters"
+        "the plan of `{playbook}` is {bytes} bytes, but the limit is {limit}; shorten its parameters"
     )]
     TooLarge {
         /// Of which playbook.
@@ -45,9 +45,9 @@ pub enum Error {
         limit: usize,
     },
     /// Enough waits already.
-    #[error("{0} runs wait already; `hale leases` shows what is running")]
+    #[error("the run queue is full ({0} waiting); `hale leases` shows what is running")]
     Busy(usize),
     /// This incident is being worked on.
-    #[error("`{0}` is being worked on already; `hale leases` shows what is running")]
+    #[error("a run is already handling `{0}`; `hale leases` shows what is running")]
     Underway(String),
 }

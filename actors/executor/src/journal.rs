@@ -162,7 +162,7 @@ pub fn read(rows: &[(String, Vec<u8>)]) -> Found {
             }
             (None, Ok(_)) => found
                 .unreadable
-                .push((key.clone(), "its key has no number".into())),
+                .push((key.clone(), "the key has no sequence number".into())),
             (_, Err(e)) => found.unreadable.push((key.clone(), e.to_string())),
         }
     }
@@ -276,9 +276,9 @@ pub fn abandoned(
     let touched = progressed.touched(None);
     let Progressed { intent, ended, .. } = progressed;
     let left = if touched {
-        "what was done was left as it is: look at the host before anything else is run there"
+        "its changes were not rolled back: inspect the host before running anything else on it"
     } else {
-        "nothing had been changed"
+        "nothing was changed"
     };
     let outcome = Outcome {
         status: OutcomeStatus::Abandoned,
@@ -338,7 +338,7 @@ pub fn orphan(lease: &Lease, environment: &str, host: &HostName, at: Timestamp) 
         state: IncidentState::Open,
         severity: Severity::Warning,
         title: format!(
-            "run {} of {} left no journal",
+            "run {} of {} has no journal",
             lease.execution, lease.playbook
         ),
         anomalies: vec![],
@@ -348,8 +348,8 @@ pub fn orphan(lease: &Lease, environment: &str, host: &HostName, at: Timestamp) 
         recurrence_30d: 0,
     };
     let reason = format!(
-        "the node holds a grant for {} of {}, and its journal does not know of it: what was done \
-         is not known, look at the host",
+        "the node holds a lease for run {} of {}, but has no journal for it; its changes are \
+         unknown, so inspect the host",
         lease.execution, lease.playbook
     );
     let mut finished = without_run(

@@ -1,6 +1,6 @@
-//! Decisions → executions. [`Run`] is the protocol machine of one run; [`journal`] is what it
-//! writes down before it acts; [`plan`] is what is leased, signed and approved; `actions/` has one
-//! file a step type; [`actor`] drives it all.
+//! Turns decisions into executions. [`Run`] is the state machine of one run, [`journal`] is its
+//! write-ahead log, and [`plan`] is what is leased, signed and approved. `actions/` has one file
+//! per step type, `guards/` one per safety rule, and [`actor`] drives them.
 
 pub mod actions;
 pub mod actor;

@@ -309,7 +309,7 @@ impl Run {
             State::Acting { cursor, .. } => ("is being stopped", Some(cursor)),
             State::Guarding { cursor, .. } => ("waits for the guards", Some(cursor)),
             State::Pausing { cursor, .. } => ("waits for the next attempt", Some(cursor)),
-            State::Regaining { cursor, .. } => ("has lost its lease and asks again", Some(cursor)),
+            State::Regaining { cursor, .. } => ("is reacquiring its lease", Some(cursor)),
         };
         let plan = &self.setup.intent.plan;
         Running {
@@ -376,7 +376,7 @@ impl Run {
             (Then::Perform(cursor), Ok(())) => self.perform(cursor),
             (Then::Lease | Then::Perform(_), Err(why)) => {
                 let why = format!(
-                    "the journal can't be written, so nothing more was started: {why}; check the \
+                    "failed to write the journal, so no further step was started: {why}; check the \
                      disk that holds the node's data directory"
                 );
                 self.conclude(OutcomeStatus::Escalated, why);
@@ -419,7 +419,10 @@ impl Run {
             }
             State::Pausing { cursor, until } if self.now >= until => self.go(cursor),
             State::Guarding { ticket, since, .. } if self.now >= since + guarding::PATIENCE => {
-                self.guarded(ticket, Verdict::Refused("the guards did not answer".into()));
+                self.guarded(
+                    ticket,
+                    Verdict::Refused("the safety checks timed out".into()),
+                );
             }
             State::Leasing { since } => self.mind_the_queue(since),
             State::Regaining { since, .. } => self.mind_the_regaining(since),

@@ -69,7 +69,7 @@ async fn what_nothing_fits_is_handed_to_a_human_once() {
     assert!(
         finished
             .iter()
-            .any(|f| f.report.outcome.reason.contains("no playbook `gone`"))
+            .any(|f| f.report.outcome.reason.contains("`gone` no longer exists"))
     );
     assert!(noted(&file).is_empty());
 }
@@ -412,7 +412,10 @@ async fn probes_that_would_change_nothing_are_not_waited_for() {
     assert_eq!(told.found[0].1[0].found, Some(true));
     let left_out = &told.found[1].1[0];
     assert_eq!(left_out.found, None);
-    assert!(left_out.saw.contains("not waited for"), "{left_out:?}");
+    assert!(
+        left_out.saw.contains("could not change the decision"),
+        "{left_out:?}"
+    );
     assert!(world.outside.lock().unwrap().looks.is_empty(), "given back");
     tokio::time::sleep(Duration::from_millis(2200)).await;
     assert!(noted(&file).is_empty(), "it was stopped");

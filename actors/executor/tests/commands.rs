@@ -76,7 +76,7 @@ async fn a_command_reads_what_it_is_given_and_nothing_else() {
     assert_eq!(stdout(&read(json!("x".repeat(1 << 16))).await), "65536");
     let too_much = read(json!("x".repeat((1 << 16) + 1))).await;
     assert!(
-        too_much.message.contains("65536 are allowed"),
+        too_much.message.contains("the limit is 65536"),
         "{}",
         too_much.message
     );
@@ -249,7 +249,7 @@ async fn a_secret_is_given_to_the_command_and_masked_in_all_it_says() {
     assert_eq!(stdout(&done), "***");
     let done = act(&tools, command(&["echo", "${secret.nowhere}"])).await;
     assert!(
-        done.message.contains("no secret `nowhere`"),
+        done.message.contains("secret `nowhere`"),
         "{}",
         done.message
     );
@@ -267,14 +267,14 @@ async fn a_unit_that_cannot_be_restarted_is_a_clear_error() {
     let done = act(&tools, action(unit)).await;
     assert_eq!(done.status, StepStatus::Failed, "{}", done.message);
     assert_eq!(
-        done.message.contains("systemd does not run this host"),
+        done.message.contains("not managed by systemd"),
         !Path::new("/run/systemd/system").exists(),
         "{}",
         done.message
     );
     let done = act(&tools, action("--now")).await;
     assert!(
-        done.message.contains("not a unit's name"),
+        done.message.contains("invalid unit name"),
         "{}",
         done.message
     );
@@ -366,7 +366,11 @@ async fn the_first_process_and_this_one_are_never_signalled() {
             ..ProcessMatch::default()
         };
         let done = act(&tools, signal(matching, true)).await;
-        assert!(done.message.contains("never touched"), "{}", done.message);
+        assert!(
+            done.message.contains("protected process"),
+            "{}",
+            done.message
+        );
     }
 }
 

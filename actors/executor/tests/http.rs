@@ -104,7 +104,7 @@ async fn what_is_no_web_address_or_does_not_answer_is_a_clear_error() {
     let _ = server().await;
     let r = get(&format!("http://127.0.0.1:{free}/"), None).await;
     assert!(
-        r.message.contains("does not answer") && r.message.contains("refused"),
+        r.message.contains("failed: ") && r.message.contains("refused"),
         "{}",
         r.message
     );

@@ -100,7 +100,7 @@ async fn values_are_bound_typed_and_rows_come_back_as_json() {
     assert_eq!(first(&r), &expected);
     let r = with(&tools, json!({}), "SELECT $1::int", &[]).await;
     assert!(
-        r.message.contains("1 parameters, 0 values"),
+        r.message.contains("1 parameters, but 0 values"),
         "{}",
         r.message
     );
@@ -308,7 +308,7 @@ async fn a_server_that_is_gone_or_not_configured_is_a_clear_error() {
     );
     cluster.stop();
     let r = act(&tools, sql("SELECT 1", &[])).await;
-    assert!(r.message.contains("can't be reached"), "{}", r.message);
+    assert!(r.message.contains("failed to connect"), "{}", r.message);
 }
 
 #[tokio::test]

@@ -78,7 +78,11 @@ impl Wanted {
                         match item {
                             Value::String(s) => arguments.push(s),
                             Value::Number(_) | Value::Bool(_) => arguments.push(item.to_string()),
-                            other => return Err(format!("{other} can't be an argument")),
+                            other => {
+                                return Err(format!(
+                                    "invalid command argument {other}: expected a string, number or boolean"
+                                ));
+                            }
                         }
                     }
                 }
@@ -116,7 +120,7 @@ impl Wanted {
         if text.len() > MAX_TEXT_BYTES {
             let len = text.len();
             return Err(format!(
-                "its `stdin` has {len} bytes, {MAX_TEXT_BYTES} are allowed"
+                "`stdin` is {len} bytes, but the limit is {MAX_TEXT_BYTES}"
             ));
         }
         self.stdin = Some(text);

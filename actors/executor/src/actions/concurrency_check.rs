@@ -22,7 +22,7 @@ pub(super) fn run(
         Ok(leases) => leases,
         Err(why) => {
             let message =
-                format!("the leases can't be read: {why}; `hale status` shows the ledger");
+                format!("failed to read the leases: {why}; `hale status` shows the Raft group");
             return ActionResult::failed(Value::Null, message);
         }
     };
@@ -35,9 +35,8 @@ pub(super) fn run(
     };
     if let (Some(line), false) = (installed, matches!(scope, Scope::Custom(_))) {
         let line: String = line.chars().take(MAX_TOLD_CHARS).collect();
-        let message = format!(
-            "packages are being installed on this host, which stops and starts services by itself: {line}"
-        );
+        let message =
+            format!("a package installation is in progress and may stop or start services: {line}");
         return ActionResult::failed(json!({"installing": line}), message);
     }
     let own = leases
@@ -52,10 +51,10 @@ pub(super) fn run(
         .collect();
     let result = json!({"others": others, "count": others.len()});
     if others.len() <= max as usize {
-        ActionResult::success(result, format!("{} others on {scope}", others.len()))
+        ActionResult::success(result, format!("{} other runs on {scope}", others.len()))
     } else {
         let message = format!(
-            "{max} others may run on {scope}, there are: {}",
+            "too many other runs on {scope} (limit {max}): {}",
             others.join(", ")
         );
         ActionResult::failed(result, message)

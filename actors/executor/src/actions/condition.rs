@@ -10,7 +10,7 @@ pub(super) fn run(condition: &Expr, env: &Env) -> Tried {
     let result = json!({ "holds": holds });
     let text = condition.as_str();
     Ok(match holds {
-        true => ActionResult::success(result, format!("`{text}` holds")),
-        false => ActionResult::failed(result, format!("`{text}` does not hold")),
+        true => ActionResult::success(result, format!("`{text}` is true")),
+        false => ActionResult::failed(result, format!("`{text}` is false")),
     })
 }

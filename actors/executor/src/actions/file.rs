@@ -54,7 +54,7 @@ pub(super) async fn run(wanted: Wanted, protected: &[PathBuf], stop: Stop) -> Tr
     let walked = tokio::task::spawn_blocking(move || walk::walk(&real, &pattern, &own, &asked));
     let mut walked = walked
         .await
-        .map_err(|e| format!("the walk broke off: {e}"))??;
+        .map_err(|e| format!("the directory scan failed: {e}"))??;
     let now = super::now().as_millis() / 1000;
     walked.files.retain(|f| {
         let age = now.saturating_sub(f.stat.st_mtime).max(0) as u64;
@@ -68,7 +68,8 @@ pub(super) async fn run(wanted: Wanted, protected: &[PathBuf], stop: Stop) -> Tr
         return Ok(ActionResult::failed(
             json!({"count": walked.files.len()}),
             format!(
-                "{} files match, {} may be touched: nothing was done; narrow the path or raise its `limit`",
+                "{} files match, but the limit is {}; nothing was changed. Narrow the path or \
+                 raise `limit`",
                 walked.files.len(),
                 wanted.limit
             ),
@@ -80,7 +81,8 @@ pub(super) async fn run(wanted: Wanted, protected: &[PathBuf], stop: Stop) -> Tr
         operation => {
             let asked = stop.clone();
             let work = tokio::task::spawn_blocking(move || each(walked.files, &operation, &asked));
-            work.await.map_err(|e| format!("it broke off: {e}"))?
+            work.await
+                .map_err(|e| format!("the file operation failed: {e}"))?
         }
     };
     Ok(tell(done, left_alone, stop.is_asked()))
@@ -179,7 +181,9 @@ fn delete(file: &Found) -> io::Result<u64> {
         AtFlags::SYMLINK_NOFOLLOW,
     )?;
     if (now.st_dev, now.st_ino) != (file.stat.st_dev, file.stat.st_ino) {
-        return Err(io::Error::other("it was replaced meanwhile and left alone"));
+        return Err(io::Error::other(
+            "skipped: the file was replaced after the scan",
+        ));
     }
     unlinkat(file.directory.as_fd(), &file.name, AtFlags::empty())?;
     // The room of a file with other names, or held open by a process, is not free yet.
@@ -192,12 +196,12 @@ fn open(file: &Found, flags: OFlags) -> io::Result<File> {
     let fd = openat(file.directory.as_fd(), &file.name, flags, Mode::empty())?;
     let now = fstat(&fd)?;
     if (now.st_dev, now.st_ino) != (file.stat.st_dev, file.stat.st_ino) {
-        return Err(io::Error::other("it was replaced meanwhile and left alone"));
+        return Err(io::Error::other(
+            "skipped: the file was replaced after the scan",
+        ));
     }
     if now.st_nlink != 1 {
-        return Err(io::Error::other(
-            "it has further names (hard links) and was left alone",
-        ));
+        return Err(io::Error::other("skipped: the file has other hard links"));
     }
     Ok(File::from(fd))
 }
@@ -237,7 +241,7 @@ async fn compress_all(files: Vec<Found>, stop: &Stop) -> Done {
     // What is written after it was compressed would be lost.
     let written = tokio::task::spawn_blocking(process::written_files);
     let Ok(Ok(written)) = tokio::time::timeout(LOOK_WITHIN, written).await else {
-        let why = "who writes to the files can't be found out in time: a file system may hang";
+        let why = "timed out listing the open files; a file system may be hung";
         done.failed.push(why.to_owned());
         return done;
     };

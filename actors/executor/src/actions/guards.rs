@@ -1,5 +1,8 @@
-//! The guards that every run passes, whichever playbook it is: maintenance, impact, withdrawals,
-//! work in progress and the hourly circuit breaker. They read the host and change nothing.
+//! Safety rules, one per file. They read the host and change nothing.
+//!
+//! [`Guards`] applies to every run, whatever its playbook: maintenance, impact, withdrawals, work
+//! in progress and the hourly circuit breaker. The other rules back the `systemd_unit` and
+//! `concurrency_check` steps.
 
 mod attribution;
 mod disruption;
@@ -51,7 +54,7 @@ pub struct Checks {
     pub passed_at: Option<Timestamp>,
 }
 
-/// What the guards ask the node.
+/// The queries that the guards send to the node.
 #[derive(Clone)]
 pub struct Ports {
     /// What a playbook may do on a service.
@@ -85,7 +88,7 @@ impl Ports {
 pub struct Guards<'a> {
     /// The node's tools.
     pub tools: &'a Tools,
-    /// The node's answers.
+    /// The node's query ports.
     pub ports: &'a Ports,
     /// The host's services.
     pub services: &'a Services,
@@ -93,9 +96,9 @@ pub struct Guards<'a> {
     pub intent: &'a Intent,
     /// Its playbook.
     pub playbook: &'a Playbook,
-    /// What its expressions see.
+    /// The environment of its expressions.
     pub env: &'a Env,
-    /// Ends the commands that the guards run.
+    /// Stops the commands that the guards run.
     pub stop: Stop,
 }
 

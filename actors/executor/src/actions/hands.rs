@@ -100,7 +100,7 @@ fn look(unit: &str, shown: &str) -> Look {
 fn told(unit: &str, pid: i32, line: &str, does: &str) -> ActionResult {
     let line: String = line.chars().take(MAX_TOLD_CHARS).collect();
     let why = format!(
-        "{unit} does not run, and somebody has it in hand: `{line}` {does}. Start it when that is done"
+        "{unit} is down for manual work: `{line}` {does}. Start the unit when that work is finished"
     );
     ActionResult {
         is_for_a_person: process::age(pid).is_none_or(|age| age >= MAY_END_SOON),

@@ -31,7 +31,7 @@ impl Http {
             .user_agent("hale")
             .tls_danger_accept_invalid_certs(is_here)
             .build()
-            .map_err(|e| format!("no HTTP client can be made: {}", causes(&e)))?;
+            .map_err(|e| format!("failed to create the HTTP client: {}", causes(&e)))?;
         Ok(made.get_or_init(|| client))
     }
 
@@ -43,15 +43,21 @@ impl Http {
         expect_body: Option<&str>,
         timeout: Duration,
     ) -> Tried {
-        let parsed = Url::parse(url).map_err(|e| format!("`{url}` is not a URL: {e}"))?;
+        let parsed = Url::parse(url).map_err(|e| format!("invalid URL `{url}`: {e}"))?;
         if !matches!(parsed.scheme(), "http" | "https") {
-            return Err(format!("`{url}` is neither http nor https"));
+            return Err(format!(
+                "invalid URL `{url}`: the scheme must be http or https"
+            ));
         }
         let method = match method {
             "GET" => Method::GET,
             "HEAD" => Method::HEAD,
             "POST" => Method::POST,
-            other => return Err(format!("`{other}` is not one of GET, HEAD, POST")),
+            other => {
+                return Err(format!(
+                    "unsupported method `{other}`; use GET, HEAD or POST"
+                ));
+            }
         };
         let begun = Instant::now();
         let answer = self
@@ -63,7 +69,7 @@ impl Http {
         let mut answer = match answer {
             Ok(answer) => answer,
             Err(e) => {
-                let message = format!("{url} does not answer: {}", causes(&e));
+                let message = format!("request to {url} failed: {}", causes(&e));
                 return Ok(ActionResult::failed(Value::Null, message));
             }
         };
@@ -74,7 +80,7 @@ impl Http {
                 Ok(Some(chunk)) => body.extend_from_slice(&chunk),
                 Ok(None) => break,
                 Err(e) => {
-                    let message = format!("{url} broke off its answer: {}", causes(&e));
+                    let message = format!("failed to read the response from {url}: {}", causes(&e));
                     return Ok(ActionResult::failed(json!({"status": status}), message));
                 }
             }
@@ -90,18 +96,18 @@ impl Http {
             some => (some.contains(&status), format!("{some:?}")),
         };
         Ok(if !is_expected {
-            let message = format!("{url} answered {status}, expected is {expected}: {short}");
+            let message = format!("{url} returned {status}, expected {expected}: {short}");
             ActionResult::failed(result, message)
         } else if !has_body {
             let wanted = expect_body.unwrap_or_default();
             ActionResult::failed(
                 result,
-                format!("{url} answered without `{wanted}`: {short}"),
+                format!("{url} returned a body without `{wanted}`: {short}"),
             )
         } else {
             ActionResult::success(
                 result,
-                format!("{url} answered {status} in {latency_ms} ms"),
+                format!("{url} returned {status} in {latency_ms} ms"),
             )
         })
     }

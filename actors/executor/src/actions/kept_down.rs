@@ -29,16 +29,14 @@ pub(super) async fn why(unit: &str, shown: &str, stop: Stop) -> Option<String> {
         "masked" | "masked-runtime" => return Some("it is masked".into()),
         "disabled" => match last_done(unit, stop.clone()).await {
             Last::Nothing if !has_run => {
-                return Some(
-                    "it is disabled, and was not started since the host was booted".into(),
-                );
+                return Some("it is disabled and has not been started since boot".into());
             }
             Last::Stopped(at) if was_enabled_changed_since(Path::new(ENABLED), at) => {
-                return Some("it was stopped and disabled at once".into());
+                return Some("it was stopped and disabled".into());
             }
             Last::Unknown => {
                 return Some(
-                    "it is disabled, and the journal doesn't tell when it last ran".into(),
+                    "it is disabled, and the journal does not show when it last ran".into(),
                 );
             }
             // The journal may no longer reach so far back.
@@ -113,7 +111,7 @@ fn unmet<'a>(said: impl Iterator<Item = &'a str>) -> Option<String> {
     };
     let line = said.into_iter().find(|line| is_its(line))?;
     let condition = line.find("Condition").map_or(line, |at| &line[at..]);
-    Some(format!("its own condition does not hold: {condition}"))
+    Some(format!("its start condition is not met: {condition}"))
 }
 
 #[cfg(test)]
@@ -148,8 +146,7 @@ mod tests {
         let of = |said: &'static str| unmet(said.lines());
         let file =
             "shop.service: ConditionPathExists=!/etc/shop/standby failed.\nConditions failed.\n";
-        let told =
-            "its own condition does not hold: ConditionPathExists=!/etc/shop/standby failed.";
+        let told = "its start condition is not met: ConditionPathExists=!/etc/shop/standby failed.";
         assert_eq!(of(file).as_deref(), Some(told));
         assert_eq!(
             of("x: ConditionCapability=CAP_SYS_TIME failed.\nConditions failed.\n"),

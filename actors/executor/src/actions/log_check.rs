@@ -59,7 +59,7 @@ pub(super) fn path_of(named: Option<String>, env: &Env) -> Result<PathBuf, Strin
         .and_then(|s| s.get("log_path"))
         .and_then(Value::as_str);
     let path = named.or_else(|| known.map(str::to_owned)).ok_or(
-        "the service has no `log_path`: add it to `[services.NAME]`, or name a `path` in the check",
+        "the service has no `log_path`; add it to `[services.NAME]`, or set `path` in the check",
     )?;
     match Path::new(&path).is_absolute() {
         true => Ok(path.into()),
@@ -78,7 +78,7 @@ pub(super) async fn run(
         .case_insensitive(true)
         .size_limit(MAX_REGEX_BYTES)
         .build()
-        .map_err(|e| format!("`{pattern}` is no regular expression: {e}"))?;
+        .map_err(|e| format!("invalid regular expression `{pattern}`: {e}"))?;
     let since = {
         let mut offsets = lock(&context.offsets);
         offsets.remember(&path);
@@ -86,16 +86,19 @@ pub(super) async fn run(
     };
     let from = path.clone();
     let counted = tokio::task::spawn_blocking(move || count(&from, since, &pattern)).await;
-    let counted = counted.map_err(|e| format!("reading {} broke off: {e}", path.display()))?;
-    let (count, example) = counted.map_err(|e| format!("{} can't be read: {e}", path.display()))?;
+    let counted = counted.map_err(|e| format!("failed to scan {}: {e}", path.display()))?;
+    let (count, example) =
+        counted.map_err(|e| format!("failed to read {}: {e}", path.display()))?;
     let result = json!({"count": count, "example": example, "path": path});
     Ok(match count {
-        n if n < min => ActionResult::failed(result, format!("{n} lines match, {min} are needed")),
+        n if n < min => {
+            ActionResult::failed(result, format!("{n} lines match, expected at least {min}"))
+        }
         n if n > max => {
             let example = example.unwrap_or_default();
             ActionResult::failed(
                 result,
-                format!("{n} lines match, {max} are allowed: {example}"),
+                format!("{n} lines match, expected at most {max}: {example}"),
             )
         }
         n => ActionResult::success(result, format!("{n} lines match")),

@@ -1,5 +1,5 @@
-//! Whether a restart of a unit would do harm or be in vain: it holds what would be lost, somebody is at it, or it
-//! waits for something that a restart does not change.
+//! Detects when a restart would be harmful or ineffective: the unit holds data that would be lost,
+//! an operator is working on it, or it is blocked on something that a restart does not change.
 
 mod answers;
 mod data;
@@ -12,34 +12,35 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-/// Between two looks: what is over by then was in passing.
+/// The interval between two samples. A condition that clears meanwhile was transient.
 const BETWEEN: Duration = Duration::from_millis(500);
 const SECOND: Duration = Duration::from_secs(1);
-/// How often it is looked.
+/// The number of samples in which a condition must hold.
 const LOOKS: u32 = 3;
-/// Whoever began so shortly before the trouble may be the cause of it: he gets ready, and does not listen yet.
+/// A process that started this shortly before the incident may have caused it by not listening yet.
 const SHORTLY_BEFORE: Duration = Duration::from_secs(60);
-/// What copies the files of a service that is held still for it.
+/// Programs that copy the files of a service while it is suspended.
 const COPIERS: [&str; 14] = [
     "borg", "bsdtar", "cp", "cpio", "criu", "dd", "ddrescue", "lvcreate", "mv", "rclone", "restic",
     "rsync", "tar", "xfsdump",
 ];
 
-/// Why a unit is not to be restarted.
+/// Why a unit must not be restarted.
 #[derive(Debug, PartialEq)]
 enum Why {
-    /// A debugger holds this process.
+    /// A debugger has stopped this process.
     Debugged(i32),
-    /// It is held still while this command copies.
+    /// The unit is suspended while this command copies files.
     Copied(String),
-    /// It writes to this deleted file.
+    /// The unit writes to this deleted file.
     Unsaved(String),
-    /// It waits for another's lock on this file.
+    /// The unit waits for another process's lock on this file.
     Locked(String),
 }
 
 impl Why {
-    /// Whether it is the same as a moment ago. A copy may be made by one command after the other.
+    /// Returns whether this is the same condition as in the previous sample. One copy may consist
+    /// of several commands.
     fn lasts(&self, before: &Self) -> bool {
         matches!((self, before), (Self::Copied(_), Self::Copied(_))) || self == before
     }
@@ -50,33 +51,33 @@ impl fmt::Display for Why {
         match self {
             Self::Debugged(pid) => write!(
                 f,
-                "somebody holds its process {pid} in a debugger, and would lose what he looks for"
+                "a debugger is attached to its process {pid}, and the session would be lost"
             ),
             Self::Copied(line) => {
                 write!(
                     f,
-                    "it is held still while `{line}` runs, whose copy would be torn"
+                    "it is suspended while `{line}` runs, and the copy would be inconsistent"
                 )
             }
             Self::Unsaved(file) => write!(
                 f,
-                "it writes to {file}, which somebody deleted: what is in it can be copied from there while the \
-                 process lives, and is lost when it ends"
+                "it writes to the deleted file {file}, whose contents can be recovered only while the \
+                 process is running"
             ),
             Self::Locked(file) => write!(
                 f,
-                "it waits for a lock that another program has on {file}, and would after a restart as well"
+                "it is waiting for another program's lock on {file}, which a restart does not release"
             ),
         }
     }
 }
 
-/// Why a unit is not to be restarted, in words; `None` if nothing speaks against it.
+/// Returns why a unit must not be restarted, if there is a reason.
 pub(super) async fn why_not(unit: &str) -> Option<String> {
     would_lose(pids_of(unit), true).await
 }
 
-/// Returns why these processes must not be ended. Waiting for a lock speaks only against a restart.
+/// Returns why these processes must not be terminated. Waiting for a lock rules out only a restart.
 pub(super) async fn would_lose(pids: Vec<i32>, restarts: bool) -> Option<String> {
     let mut before: Option<Why> = None;
     for look in 0..LOOKS {
@@ -94,15 +95,15 @@ pub(super) async fn would_lose(pids: Vec<i32>, restarts: bool) -> Option<String>
     before.map(|why| why.to_string())
 }
 
-/// A file that a process has open may lie where nobody answers any more.
+/// Runs a scan off the async threads: a process may have a file open on a hung mount.
 async fn blocking<T: Send + 'static>(
     look: impl FnOnce() -> Option<T> + Send + 'static,
 ) -> Option<T> {
     tokio::task::spawn_blocking(look).await.ok().flatten()
 }
 
-/// For whom or what a unit waits: hosts that owe it an answer, by address and port, and who has locked what it asks
-/// PostgreSQL for. `None` if that can't be seen.
+/// Returns what a unit is blocked on: the addresses of servers that have not responded, or the
+/// holder of a PostgreSQL lock. Returns `None` if the connections cannot be listed.
 pub(super) async fn waits_for(unit: &str, stop: Stop) -> Option<BTreeSet<String>> {
     let its: BTreeSet<i32> = pids_of(unit).into_iter().collect();
     if its.is_empty() {
@@ -113,7 +114,7 @@ pub(super) async fn waits_for(unit: &str, stop: Stop) -> Option<BTreeSet<String>
     if found.is_empty()
         && let Some(user) = postgres::locked_by(unit, stop).await
     {
-        found.insert(format!("a lock of {user} in PostgreSQL"));
+        found.insert(format!("a PostgreSQL lock held by {user}"));
     }
     Some(found)
 }
@@ -124,7 +125,8 @@ pub(super) async fn requests(its: &BTreeSet<i32>, stop: Stop) -> answers::Reques
     answers::requests(its, &connections, process::cmdline)
 }
 
-/// How many bytes a unit moves for its clients in a second; `None` if that can't be seen.
+/// Returns the bytes per second that a unit exchanges with its clients; `None` if the connections
+/// cannot be listed.
 pub(super) async fn serves(unit: &str, stop: Stop) -> Option<u64> {
     let its: BTreeSet<i32> = pids_of(unit).into_iter().collect();
     let before = sockets::all(stop.clone()).await?;
@@ -135,8 +137,8 @@ pub(super) async fn serves(unit: &str, stop: Stop) -> Option<u64> {
     Some(answers::moved(&its, &before, &sockets::all(stop).await?))
 }
 
-/// The file with data that a unit is changing, if it began after the trouble or shortly before; `trouble` is
-/// how long ago that was seen first.
+/// Returns a data file that the unit is rewriting, if the unit started after the incident opened or
+/// shortly before.
 pub(super) async fn converts(unit: &str, trouble: Duration) -> Option<String> {
     let its = pids_of(unit);
     let is_new = |pid: &i32| process::age(*pid).is_none_or(|age| age <= trouble + SHORTLY_BEFORE);
@@ -167,7 +169,7 @@ fn why(its: &[i32]) -> Option<Why> {
         .or_else(|| locks::waited_for(its).map(Why::Locked))
 }
 
-/// Whether a command line is that of a program that copies files. A server for copies waits for others.
+/// Returns whether a command line copies files. A copy daemon only waits for clients.
 fn copies(line: &str) -> bool {
     let program = line.split(' ').next().unwrap_or_default();
     let program = program.rsplit('/').next().unwrap_or_default();

@@ -46,7 +46,7 @@ pub(super) fn run(
         .collect();
     if found.is_empty() {
         let message =
-            format!("no series is called `{pattern}`; `hale metrics` lists those that are watched");
+            format!("no series matches `{pattern}`; `hale metrics` lists the collected series");
         return ActionResult::failed(json!({"series": []}), message);
     }
     let told: Vec<Value> = found.iter().take(MAX_TOLD).map(|r| tell(r)).collect();
@@ -58,7 +58,10 @@ pub(super) fn run(
         Some(why) => ActionResult::failed(result, why),
         None => {
             let text = condition.as_str();
-            ActionResult::success(result, format!("`{text}` holds for {} series", found.len()))
+            ActionResult::success(
+                result,
+                format!("`{text}` is true for {} series", found.len()),
+            )
         }
     }
 }
@@ -78,7 +81,7 @@ fn judge(
     let age = now.since(reading.at);
     if age > max_age {
         return Err(format!(
-            "{series} is {} s old, {} s are allowed",
+            "the latest sample of {series} is {} s old, but the limit is {} s",
             age.as_secs(),
             max_age.as_secs()
         ));
@@ -90,7 +93,7 @@ fn judge(
     match condition.holds(&env) {
         Ok(true) => Ok(()),
         Ok(false) => Err(format!(
-            "`{}` does not hold: {series} is {}",
+            "`{}` is false: {series} is {}",
             condition.as_str(),
             reading.value
         )),

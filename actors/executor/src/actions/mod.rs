@@ -1,5 +1,5 @@
-//! What a check or step does to the host: one file a type. Each returns what it found or did;
-//! none decides whether the run goes on.
+//! The implementations of checks and steps, one file per type. Each returns its result; none
+//! decides whether the run continues.
 
 mod command;
 mod concurrency_check;
@@ -48,17 +48,17 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// The largest text that one output or body keeps, in bytes.
+/// The limit for one captured output stream or response body, in bytes.
 pub const MAX_TEXT_BYTES: usize = 64 << 10;
 
-/// Redis' own client, and where it looks for the password.
+/// The Redis client, and the variable from which it reads the password.
 const REDIS_CLIENT: &str = "redis-cli";
 const REDIS_PASSWORD: &str = "REDISCLI_AUTH";
 
-/// Where actions ask for what they don't know themselves.
+/// The queries that actions send to the node.
 #[derive(Clone)]
 pub struct Lookups {
-    /// The leases of the cluster that are not closed.
+    /// The cluster's open leases.
     pub leases: Port<(), Result<Vec<Lease>, String>>,
     /// The latest readings of the series that [`series_matches`] the pattern.
     pub readings: Port<String, Vec<Reading>>,
@@ -68,7 +68,7 @@ pub struct Lookups {
     pub tags: Port<(), BTreeMap<String, String>>,
 }
 
-/// What all actions of a node share.
+/// State shared by all actions of a node.
 pub struct Tools {
     pub(crate) lookups: Lookups,
     pub(crate) databases: Databases,
@@ -79,23 +79,23 @@ pub struct Tools {
     commands: transient::Runner,
 }
 
-/// What the actions of one run share.
+/// State shared by the actions of one run.
 #[derive(Clone)]
 pub struct Context {
     /// The run.
     pub execution: ExecutionId,
-    /// Where it runs.
+    /// Its host.
     pub host: HostName,
-    /// For which service.
+    /// Its service.
     pub service: Option<ServiceName>,
-    /// How long the logs were when it began.
+    /// The sizes of the logs when the run started.
     pub offsets: Arc<Mutex<Offsets>>,
-    /// The secrets it has used: masked in everything it says from then on.
+    /// The secrets that the run has used. They are masked in all later output.
     pub secrets: Arc<Mutex<Secrets>>,
 }
 
 impl ActionResult {
-    /// It ended like this, and no person has to look at it at once.
+    /// Returns a result that does not force an escalation.
     pub fn new(status: StepStatus, result: Value, message: impl Into<String>) -> Self {
         Self {
             status,
@@ -117,16 +117,16 @@ impl ActionResult {
         Self::new(
             StepStatus::Interrupted,
             Value::Null,
-            "it did not end in time",
+            "did not finish in time",
         )
     }
 }
 
-/// What keeps an action from being tried: a text that has no value, a name that is not there.
+/// A result, or why the action could not be attempted, such as a template without a value.
 pub(crate) type Tried = Result<ActionResult, String>;
 
 impl Tools {
-    /// The tools of a node.
+    /// Creates the tools of a node.
     pub fn new(config: &ExecutorConfig, lookups: Lookups) -> Self {
         Self {
             databases: Databases::new(config.databases.clone(), lookups.secrets.clone()),
@@ -139,7 +139,7 @@ impl Tools {
         }
     }
 
-    /// Performs a check or step. When this returns, nothing of it runs any more.
+    /// Performs a check or step. Nothing of it is still running when this returns.
     pub async fn perform(&self, context: &Context, perform: Perform, stop: Stop) -> ActionResult {
         let result = match self.reveal(context, &perform).await {
             Ok(env) => self.act(context, &perform, &env, stop).await,
@@ -154,7 +154,7 @@ impl Tools {
         }
     }
 
-    /// The environment with the secrets that the action's texts name, and those alone.
+    /// Returns the environment with only the secrets that the action's templates name.
     async fn reveal(&self, context: &Context, perform: &Perform) -> Result<Env, String> {
         let names: Vec<String> = templates(&perform.step.action)
             .iter()
@@ -170,11 +170,11 @@ impl Tools {
         Ok(env)
     }
 
-    /// A secret's value, which is masked from now on.
+    /// Returns a secret's value and masks it in all later output.
     async fn secret(&self, context: &Context, name: &str) -> Result<String, String> {
         let value = (self.lookups.secrets)(name.to_owned()).await;
         let value = value.map_err(|why| {
-            format!("there is no secret `{name}`: {why}; name where it is in `[secrets]`")
+            format!("failed to read secret `{name}`: {why}; configure its source in `[secrets]`")
         })?;
         lock(&context.secrets).add(name.to_owned(), value.clone());
         Ok(value)
@@ -189,7 +189,7 @@ impl Tools {
             }
         }
         match &step.action {
-            // These three end their own work before they return, stopped or not.
+            // These four handle stop requests themselves and clean up before they return.
             Action::Command {
                 argv,
                 expect_exit,
@@ -261,7 +261,7 @@ impl Tools {
                 let expect_state = expect_state.as_deref();
                 systemd_unit::run(&unit, *operation, expect_state, seen_for(env), stop).await
             }
-            // The others can be dropped at any moment.
+            // The others are safe to cancel at any point.
             _ => {
                 let mut stop = stop;
                 tokio::select! {
@@ -342,17 +342,19 @@ impl Tools {
             Action::SqlQuery { .. }
             | Action::Command { .. }
             | Action::File { .. }
-            | Action::SystemdUnit { .. } => Err("it was given to the wrong hands".into()),
+            | Action::SystemdUnit { .. } => {
+                Err("internal error: step type dispatched to the wrong handler".into())
+            }
         }
     }
 }
 
-/// Whether a dry run may perform it: it changes nothing.
+/// Returns whether a dry run may perform the action, because it changes nothing.
 pub fn only_looks(perform: &Perform) -> bool {
     matches!(perform.phase, Phase::PreChecks) && !rollback::touches(&perform.step)
 }
 
-/// Every text of an action that is rendered before it runs.
+/// Returns every template that is rendered before the action runs.
 pub(crate) fn templates(action: &Action) -> Vec<&Template> {
     match action {
         Action::SqlQuery { database, bind, .. } => database.iter().chain(bind).collect(),
@@ -388,14 +390,14 @@ pub(crate) fn text(template: &Template, env: &Env) -> Result<String, String> {
     template.render_text(env).map_err(|e| e.to_string())
 }
 
-/// A lock whose holder panicked is still a lock: what it holds are plain values.
+/// Locks a mutex, ignoring poisoning: the protected values have no invariants.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex
         .lock()
         .unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
-/// For how long the incident is open that a run is for.
+/// Returns how long the run's incident has been open.
 fn seen_for(env: &Env) -> Duration {
     let opened = env
         .get("incident")
@@ -403,7 +405,7 @@ fn seen_for(env: &Env) -> Duration {
     opened.map_or(Duration::ZERO, |at| now().since(at))
 }
 
-/// The wall clock.
+/// Returns the wall-clock time.
 pub(crate) fn now() -> Timestamp {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     Timestamp::from_millis(since.map_or(0, |d| d.as_millis() as i64))

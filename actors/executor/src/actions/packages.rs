@@ -1,37 +1,38 @@
-//! Whether somebody installs or removes packages on this host. That stops services, converts their data
-//! and starts them again by itself: what is done to them meanwhile is done to half of them.
+//! Detects a running package installation or removal. A package manager stops services, migrates
+//! their data and starts them again, so a remediation would act on a half-updated service.
 
 use super::process;
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-/// Where package managers keep what is installed.
+/// The databases of installed packages.
 const DATABASES: &[&str] = &[
     "/var/lib/dpkg/status",
     "/var/lib/rpm/rpmdb.sqlite",
     "/usr/lib/sysimage/rpm/rpmdb.sqlite",
     "/var/lib/rpm/Packages",
 ];
-/// Services that were started at the end of it take so long to answer, and `apt` so long at most from one
-/// `dpkg` to the next.
+/// An installation counts as running for this long after the database changed. This covers the
+/// startup of restarted services, and the gap between two `dpkg` runs of `apt`.
 const SETTLES: Duration = Duration::from_secs(10);
 
-/// Who installs packages, or did a moment ago.
+/// Describes an installation that is running or has just finished.
 pub(super) fn being_installed() -> Option<String> {
     let changed = |database: &&&str| is_fresh(Path::new(database), SystemTime::now());
     let changed = DATABASES.iter().find(changed);
-    installer().or_else(|| changed.map(|database| format!("{database} changed a moment ago")))
+    installer().or_else(|| changed.map(|database| format!("{database} was just modified")))
 }
 
-/// Whether a file was changed shortly before; never if that is to come, by a clock that was set back.
+/// Returns whether a file was modified recently. A future time, after the clock was set back, does
+/// not count.
 fn is_fresh(file: &Path, now: SystemTime) -> bool {
     let changed = fs::metadata(file).and_then(|m| m.modified());
     let age = changed.ok().and_then(|at| now.duration_since(at).ok());
     age.is_some_and(|age| age < SETTLES)
 }
 
-/// The command line of who does it now, on this host itself.
+/// Returns the command line of a package manager that is running on the host itself.
 pub(super) fn installer() -> Option<String> {
     let command = |pid: i32| Some(process::cmdline(pid)).filter(|line| installs(line));
     process::pids()
@@ -39,14 +40,14 @@ pub(super) fn installer() -> Option<String> {
         .find_map(|(pid, line)| process::is_here(pid).then_some(line))
 }
 
-/// Whether a command line is that of a package manager that changes what is installed.
+/// Returns whether a command line installs, upgrades or removes packages.
 fn installs(line: &str) -> bool {
     let base = |word: &str| word.rsplit('/').next().unwrap_or_default().to_owned();
     let mut words = line.split(' ');
     let Some(mut program) = words.next().map(base) else {
         return false;
     };
-    // Some are scripts: their interpreter comes first, with options of its own.
+    // Some package managers are scripts, preceded by their interpreter and its options.
     if program.starts_with("python") || program == "platform-python" {
         let script = words.find(|w| !w.starts_with('-'));
         program = script.map(base).unwrap_or_default();
@@ -64,7 +65,7 @@ fn installs(line: &str) -> bool {
             "--purge",
             "--triggers-only",
         ]),
-        // Its letters may follow each other: `rpm -Uvh`.
+        // Short options can be combined, as in `rpm -Uvh`.
         "rpm" => words.next().is_some_and(|w| {
             let letters = ["-U", "-F", "-i", "-e"];
             let verbs = ["--upgrade", "--freshen", "--install", "--erase"];

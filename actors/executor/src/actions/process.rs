@@ -1,5 +1,5 @@
-//! `process`: counts, signals or renices processes. A process is held by its pidfd while it is
-//! decided on, so that a pid used anew is never hit.
+//! `process`: counts, signals or renices processes, and reads `/proc` for the guards. A process is
+//! pinned by its pidfd before it is signalled, so that a reused PID is never hit.
 
 use super::{Tried, text};
 use crate::run::ActionResult;
@@ -22,11 +22,11 @@ use tokio::time::{Instant, sleep};
 const TICKS_PER_SECOND: f64 = 100.0;
 /// How long CPU use is measured.
 const MEASURE: Duration = Duration::from_secs(1);
-/// How long a killed process has to be gone.
+/// How long a process has to exit after SIGKILL.
 const AFTER_KILL: Duration = Duration::from_secs(2);
-/// The most of a command line that is matched, in bytes.
+/// The longest prefix of a command line that is matched, in bytes.
 const MAX_CMDLINE_BYTES: usize = 16 << 10;
-/// The most pids that are told.
+/// The maximum number of PIDs in a result.
 const MAX_TOLD: usize = 100;
 const MAX_REGEX_BYTES: usize = 1 << 20;
 /// The flag of a kernel thread in /proc/PID/stat (PF_KTHREAD).
@@ -41,11 +41,11 @@ pub(super) struct Process {
     state: char,
     flags: u64,
     cpu_ticks: u64,
-    /// Since boot; with the pid it names one process for as long as the host is up.
+    /// The start time since boot. With the PID, it identifies a process until the next boot.
     started_ticks: u64,
 }
 
-/// What to look for, with its texts rendered.
+/// The match criteria, with their templates rendered.
 #[derive(Default)]
 struct Wanted {
     name: Option<String>,
@@ -72,12 +72,16 @@ pub(super) async fn run(matching: &ProcessMatch, operation: &ProcessOperation, e
         ));
     }
     if let Some(p) = found.iter().find(|p| p.is_untouchable()) {
-        let message = format!("{} ({}) is never touched: be more specific", p.name, p.pid);
+        let message = format!(
+            "{} ({}) is a protected process; narrow the match",
+            p.name, p.pid
+        );
         return Ok(ActionResult::failed(result, message));
     }
     if found.len() > matching.limit as usize {
         let message = format!(
-            "{} processes match, {} may be touched: nothing was done; narrow the match or raise its `limit`",
+            "{} processes match, but the limit is {}; nothing was changed. Narrow the match or \
+             raise `limit`",
             found.len(),
             matching.limit
         );
@@ -137,7 +141,7 @@ impl Wanted {
             ..Self::default()
         };
         if let Some(name) = &matching.name {
-            // The kernel keeps 15 bytes of a name.
+            // The kernel keeps 15 bytes of a process name.
             wanted.name = Some(text(name, env)?.chars().take(15).collect());
         }
         if let Some(pid) = &matching.pid {
@@ -145,7 +149,7 @@ impl Wanted {
             wanted.pids.push(
                 pid.trim()
                     .parse()
-                    .map_err(|_| format!("`{pid}` is not a pid"))?,
+                    .map_err(|_| format!("`{pid}` is not a PID"))?,
             );
             wanted.is_by_pid = true;
         }
@@ -157,12 +161,12 @@ impl Wanted {
                     let first = content.lines().next().unwrap_or_default().trim();
                     let pid = first
                         .parse()
-                        .map_err(|_| format!("{file} does not hold a pid"))?;
+                        .map_err(|_| format!("{file} does not contain a PID"))?;
                     wanted.pids.push(pid);
                 }
-                // A service that does not run has no pid file: nothing matches.
+                // A stopped service has no PID file, so nothing matches.
                 Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
-                Err(e) => return Err(format!("{file} can't be read: {e}")),
+                Err(e) => return Err(format!("failed to read {file}: {e}")),
             }
         }
         if let Some(pattern) = &matching.cmdline {
@@ -171,14 +175,14 @@ impl Wanted {
                 .size_limit(MAX_REGEX_BYTES)
                 .build();
             wanted.cmdline =
-                Some(regex.map_err(|e| format!("`{pattern}` is no regular expression: {e}"))?);
+                Some(regex.map_err(|e| format!("invalid regular expression `{pattern}`: {e}"))?);
         }
         if wanted.name.is_none()
             && !wanted.is_by_pid
             && wanted.cmdline.is_none()
             && wanted.state.is_none()
         {
-            return Err("the match names no process: give name, pid_file, pid or cmdline".into());
+            return Err("the match is empty; set `name`, `pid_file`, `pid` or `cmdline`".into());
         }
         Ok(wanted)
     }
@@ -237,20 +241,25 @@ async fn send(
     kill_after: bool,
 ) -> Tried {
     let number = by_name(signal)
-        .ok_or_else(|| format!("`{signal}` is not a signal; write it like TERM or HUP"))?;
+        .ok_or_else(|| format!("unknown signal `{signal}`; use a name such as TERM or HUP"))?;
     let mut held: Vec<(Process, OwnedFd)> = vec![];
     for p in found {
         match hold(&p) {
             Ok(Some(fd)) => held.push((p, fd)),
             Ok(None) => {}
-            Err(e) => return Err(format!("{} ({}) can't be held: {e}", p.name, p.pid)),
+            Err(e) => {
+                return Err(format!(
+                    "failed to open a pidfd for {} ({}): {e}",
+                    p.name, p.pid
+                ));
+            }
         }
     }
     for (p, fd) in &held {
         match pidfd_send_signal(fd, number) {
             Ok(()) | Err(rustix::io::Errno::SRCH) => {}
             Err(e) => {
-                let message = format!("{} ({}) can't be sent {signal}: {e}", p.name, p.pid);
+                let message = format!("failed to send {signal} to {} ({}): {e}", p.name, p.pid);
                 return Ok(ActionResult::failed(result, message));
             }
         }
@@ -278,27 +287,27 @@ async fn send(
     if held.is_empty() {
         return Ok(ActionResult::success(
             result,
-            "no process matches: there was nothing to do",
+            "no process matches; nothing to do",
         ));
     }
     if is_deadly && left > 0 {
-        let message = format!("{left} of {} processes did not end in time", held.len());
+        let message = format!("{left} of {} processes did not exit in time", held.len());
         return Ok(ActionResult::failed(result, message));
     }
     let message = format!(
-        "{signal} was sent to {} processes, {killed} were killed",
+        "sent {signal} to {} processes; {killed} needed SIGKILL",
         held.len()
     );
     Ok(ActionResult::success(result, message))
 }
 
-/// A handle on exactly this process; none if it is gone, or its pid is another's by now.
+/// Returns a pidfd for exactly this process; `None` if it has exited or its PID was reused.
 fn hold(p: &Process) -> rustix::io::Result<Option<OwnedFd>> {
     let Some(pid) = Pid::from_raw(p.pid) else {
         return Ok(None);
     };
     match pidfd_open(pid, PidfdFlags::empty()) {
-        // The handle can't come to mean another: what is read now is what is held.
+        // A pidfd never refers to another process, so this check applies to the pinned one.
         Ok(fd) => Ok(read(p.pid)
             .is_some_and(|n| n.started_ticks == p.started_ticks)
             .then_some(fd)),
@@ -314,7 +323,7 @@ async fn wait_for(held: &[(Process, OwnedFd)], time: Duration) {
     }
 }
 
-/// A zombie has ended, whether its parent cares or not.
+/// A zombie counts as exited, even if its parent has not reaped it.
 fn is_alive(p: &Process) -> bool {
     read(p.pid).is_some_and(|n| n.started_ticks == p.started_ticks && !matches!(n.state, 'Z' | 'X'))
 }
@@ -324,10 +333,11 @@ fn renice(found: &[Process], result: Value, nice: i32) -> ActionResult {
     for p in found {
         let Ok(Some(_held)) = hold(p) else { continue };
         if let Err(e) = setpriority_process(Pid::from_raw(p.pid), nice) {
-            let message = format!("{} ({}) can't be set to nice {nice}: {e}", p.name, p.pid);
+            let message = format!("failed to renice {} ({}) to {nice}: {e}", p.name, p.pid);
             return ActionResult::failed(result, message);
         }
-        // On Linux each thread has its own (setpriority(2), BUGS); one may end meanwhile.
+        // On Linux the nice value is per thread (setpriority(2), BUGS). A thread may exit
+        // meanwhile.
         let threads = fs::read_dir(format!("/proc/{}/task", p.pid));
         let id = |thread: fs::DirEntry| Pid::from_raw(thread.file_name().to_str()?.parse().ok()?);
         for thread in threads.into_iter().flatten().flatten().filter_map(id) {
@@ -336,12 +346,12 @@ fn renice(found: &[Process], result: Value, nice: i32) -> ActionResult {
     }
     ActionResult::success(
         result,
-        format!("{} processes have nice {nice} now", found.len()),
+        format!("reniced {} processes to {nice}", found.len()),
     )
 }
 
 impl Process {
-    /// The first process, the kernel's own, and this node.
+    /// Returns whether this is init, a kernel thread or the node itself.
     fn is_untouchable(&self) -> bool {
         self.pid <= 2 || self.flags & KERNEL_THREAD != 0 || self.pid == std::process::id() as i32
     }
@@ -355,19 +365,19 @@ fn all() -> Vec<Process> {
     pids().filter_map(read).collect()
 }
 
-/// Of every process there is.
+/// Returns the PIDs of all processes.
 pub(super) fn pids() -> impl Iterator<Item = i32> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     entries.filter_map(|e| e.file_name().to_str()?.parse().ok())
 }
 
-/// The process of a unit that a debugger has stopped, if there is one.
+/// Returns a process of the unit that a debugger has stopped, if any.
 pub(super) fn debugged(unit: &str) -> Option<i32> {
     let mut stopped = pids().filter_map(read).filter(|p| p.state == 't');
     stopped.find(|p| is_of(p.pid, unit)).map(|p| p.pid)
 }
 
-/// Whether a signal has stopped a process, until another lets it go on.
+/// Returns whether a signal has stopped a process.
 pub(super) fn is_held_still(pid: i32) -> bool {
     read(pid).is_some_and(|p| p.state == 'T')
 }
@@ -396,34 +406,34 @@ pub(super) fn cpu_ms(pid: i32) -> u64 {
     })
 }
 
-/// For how long a process has run.
+/// Returns how long a process has been running.
 pub(super) fn age(pid: i32) -> Option<Duration> {
     Duration::try_from_secs_f64(read(pid)?.age(uptime())).ok()
 }
 
-/// The processes that run, and are not held still by a signal.
+/// Returns the processes that have neither exited nor been stopped by a signal or debugger.
 pub(super) fn awake() -> impl Iterator<Item = i32> {
     let awake = |p: &Process| !"TtZX".contains(p.state);
     pids().filter_map(read).filter(awake).map(|p| p.pid)
 }
 
-/// Whether a unit has a process that is awake.
+/// Returns whether a unit has an [`active`] process.
 pub(super) fn goes_on(unit: &str) -> bool {
     awake().any(|pid| is_of(pid, unit))
 }
 
-/// The files, by device and inode, that any process has open to write.
+/// Returns the files, by device and inode, that any process has open for writing.
 pub(super) fn written_files() -> BTreeSet<(u64, u64)> {
     open_files(pids(), |fd| is_written(fd))
 }
 
-/// Whether a process has a file open to write; the link below /proc has the rights of the handle
-/// (proc_pid_fd(5)).
+/// Returns whether a descriptor is open for writing. Its link in `/proc` has the descriptor's
+/// access mode (proc_pid_fd(5)).
 pub(super) fn is_written(fd: &Path) -> bool {
     fs::symlink_metadata(fd).is_ok_and(|m| m.mode() & 0o200 != 0)
 }
 
-/// Whether another process than this one has a file open, be it only to read.
+/// Returns whether another process has a file open, even for reading.
 pub(super) fn is_open_elsewhere(file: (u64, u64)) -> bool {
     let own = i32::try_from(std::process::id()).unwrap_or_default();
     open_files(pids().filter(|pid| *pid != own), |_| true).contains(&file)
@@ -442,12 +452,13 @@ fn open_files(
         .collect()
 }
 
-/// The control groups of a process, a line each (cgroups(7)).
+/// Returns the control groups of a process, one per line (cgroups(7)).
 pub(super) fn groups(pid: i32) -> String {
     fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default()
 }
 
-/// Whether an instance of a template has a process that is awake; `template` ends with its `@`.
+/// Returns whether an instance of a template unit has an [`active`] process. `template` ends with
+/// `@`.
 pub(super) fn instance_goes_on(template: &str) -> bool {
     let is_instance = |pid| {
         groups(pid)
@@ -457,7 +468,7 @@ pub(super) fn instance_goes_on(template: &str) -> bool {
     awake().any(is_instance)
 }
 
-/// How long after the host's boot a process began.
+/// Returns the start time of a process, measured from boot.
 pub(super) fn began(pid: i32) -> Option<Duration> {
     let ticks = read(pid)?.started_ticks as f64;
     Duration::try_from_secs_f64(ticks / TICKS_PER_SECOND).ok()
@@ -467,7 +478,7 @@ pub(super) fn parent(pid: i32) -> Option<i32> {
     Some(read(pid)?.parent)
 }
 
-/// Whether a timetable has started it, directly or not.
+/// Returns whether cron or at started the process, directly or indirectly.
 pub(super) fn is_of_cron(pid: i32) -> bool {
     let mut ancestors = std::iter::successors(read(pid), |p| read(p.parent));
     ancestors.any(|p| matches!(p.name.as_str(), "cron" | "crond" | "atd"))
@@ -477,19 +488,19 @@ pub(super) fn is_of(pid: i32, unit: &str) -> bool {
     groups(pid).lines().any(|line| is_group_of(line, unit))
 }
 
-/// Whether a process is this host's own: those in containers, and in the root directories of images that
-/// are being built, are not.
+/// Returns whether a process belongs to the host itself, and not to a container or to the chroot of
+/// an image build.
 pub(super) fn is_here(pid: i32) -> bool {
     ["ns/pid", "root"].iter().all(|what| {
         let own = fs::read_link(format!("/proc/self/{what}")).ok();
         let other = fs::read_link(format!("/proc/{pid}/{what}")).ok();
-        // What can't be read is taken for ours.
+        // A process that cannot be inspected counts as the host's.
         other.is_none() || own.is_none() || other == own
     })
 }
 
-/// Whether a line of /proc/PID/cgroup is that of a unit, which systemd takes for a service where its name
-/// does not say what it is.
+/// Returns whether a line of `/proc/PID/cgroup` names a unit. As in systemd, a name without a type
+/// is a service.
 pub(super) fn is_group_of(line: &str, unit: &str) -> bool {
     let mut parts = line.split('/').skip(1);
     parts.any(|part| part == unit || part.strip_suffix(".service") == Some(unit))
@@ -502,7 +513,7 @@ fn read(pid: i32) -> Option<Process> {
     )
 }
 
-/// /proc/PID/stat: the name stands in parentheses and may hold any of them itself.
+/// Parses `/proc/PID/stat`. The name is in parentheses and may itself contain parentheses.
 pub(super) fn parse(pid: i32, stat: &str) -> Option<Process> {
     let (head, rest) = stat.rsplit_once(')')?;
     let name = head.split_once('(')?.1.to_owned();

@@ -148,17 +148,17 @@ impl Databases {
         };
         found.map(|(name, config)| (name.as_str(), config)).ok_or_else(|| match name {
             Some(name) => format!(
-                "no database `{name}` is configured; add `[executor.databases.{name}]` (there are: {})", all()
+                "database `{name}` is not configured; add `[executor.databases.{name}]` (configured: {})", all()
             ),
             None => format!(
-                "no database belongs to the incident's service; name one in the step (there are: {})", all()
+                "the incident's service has no database; set `database` in the step (configured: {})", all()
             ),
         })
     }
 
     async fn connect(&self, config: &DatabaseConfig) -> Result<Client, String> {
         let mut to: Config = config.url.parse().map_err(|_| {
-            "its `url` is not a PostgreSQL address; write it like postgres://hale@127.0.0.1:5432/postgres"
+            "invalid `url`; use a PostgreSQL URL such as postgres://hale@127.0.0.1:5432/postgres"
         })?;
         if let Some(secret) = &config.password_secret {
             to.password((self.secrets)(secret.clone()).await?);
@@ -167,7 +167,7 @@ impl Databases {
             .connect_timeout(CONNECT);
         let connected = timeout(CONNECT, to.connect(NoTls)).await;
         let (client, connection) = connected
-            .map_err(|_| format!("no answer within {} s", CONNECT.as_secs()))?
+            .map_err(|_| format!("timed out after {} s", CONNECT.as_secs()))?
             .map_err(|e| values::in_words(&e))?;
         // It ends when the client is dropped.
         tokio::spawn(connection);
@@ -184,7 +184,8 @@ impl Databases {
         let (name, config) = self.choose(name, service)?;
         let unreachable = |why: String| {
             let message = format!(
-                "database `{name}` can't be reached: {why}; is it up, and may Hale connect?"
+                "failed to connect to database `{name}`: {why}; check that it is running and \
+                 that Hale has access"
             );
             Ok(ActionResult::failed(Value::Null, message))
         };
@@ -198,7 +199,7 @@ impl Databases {
         let mut held = match timeout(query.timeout, held.lock()).await {
             Ok(held) => held,
             Err(_) => {
-                return unreachable("its connection was busy for all of the step's time".into());
+                return unreachable("the connection was busy until the step timed out".into());
             }
         };
         // A connection that broke meanwhile is made anew, once.
@@ -228,7 +229,7 @@ impl Databases {
             }
             *held = None;
         }
-        unreachable("its connection broke".into())
+        unreachable("the connection was lost".into())
     }
 }
 
@@ -296,7 +297,7 @@ async fn answer(client: &Client, query: &Query<'_>) -> Result<(Vec<Row>, u64), S
     let statement = client.prepare(query.text).await.map_err(words)?;
     if statement.params().len() != query.bind.len() {
         return Err(format!(
-            "the query has {} parameters, {} values are bound",
+            "the query has {} parameters, but {} values are bound",
             statement.params().len(),
             query.bind.len()
         ));
@@ -322,13 +323,13 @@ fn judge(rows: Vec<Row>, affected: u64, query: &Query<'_>) -> ActionResult {
         "rows": rows, "row_count": count, "affected": affected, "cut": is_cut,
     });
     let note = if is_cut {
-        format!(" (cut to {MAX_ROWS} rows, {MAX_RESULT_BYTES} bytes)")
+        format!(" (truncated to {MAX_ROWS} rows, {MAX_RESULT_BYTES} bytes)")
     } else {
         String::new()
     };
     match query.expect_rows {
         Some(wanted) if wanted != count as u64 => {
-            let message = format!("{count} rows came back, {wanted} are expected");
+            let message = format!("the query returned {count} rows, expected {wanted}");
             ActionResult::failed(result, message)
         }
         _ => ActionResult::success(result, format!("{affected} rows{note}")),

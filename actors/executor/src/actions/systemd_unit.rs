@@ -26,13 +26,13 @@ pub(super) async fn run(
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.:@\\".contains(c);
     if unit.is_empty() || unit.len() > 255 || unit.starts_with('-') || !unit.chars().all(is_name) {
         return Err(format!(
-            "`{unit}` is not a unit's name; write it like nginx.service"
+            "invalid unit name `{unit}`; use a name such as nginx.service"
         ));
     }
     if !Path::new("/run/systemd/system").exists() {
         return Err(format!(
-            "systemd does not run this host, so `{unit}` can't be asked for: use a `command` with \
-             the service's own tool, or a `process` step"
+            "cannot access `{unit}`: this host is not managed by systemd; use a `command` step \
+             with the service's own tool, or a `process` step"
         ));
     }
     let verb = match operation {
@@ -48,8 +48,8 @@ pub(super) async fn run(
     let ends = matches!(operation, UnitOperation::Stop | UnitOperation::Restart);
     if let Some(pid) = ends.then(|| process::debugged(unit)).flatten() {
         return Err(format!(
-            "somebody holds process {pid} of {unit} in a debugger, and would lose what he looks for: \
-             nothing was done"
+            "a debugger is attached to process {pid} of {unit}, and the session would be lost; \
+             nothing was changed"
         ));
     }
     if let Some(verb) = verb {
@@ -113,8 +113,7 @@ pub(super) async fn run(
         }
         if !is_moving {
             let wanted = expect_state.unwrap_or_default();
-            let message =
-                format!("{message}, {wanted} is needed; `systemctl status {unit}` says why");
+            let message = format!("{message}, expected {wanted}; see `systemctl status {unit}`");
             return Ok(ActionResult::failed(Value::Object(state), message));
         }
         tokio::select! {
@@ -158,7 +157,7 @@ async fn may_start(unit: &str, stop: Stop) -> ActionResult {
     match why {
         None => ActionResult::success(Value::Object(state), format!("{unit} may be started")),
         Some(why) => {
-            let message = format!("{unit} is to stay down: {why}");
+            let message = format!("{unit} must stay stopped: {why}");
             ActionResult::failed(Value::Object(state), message)
         }
     }
@@ -174,7 +173,7 @@ async fn may_be_restarted(unit: &str, trouble: Duration, stop: Stop) -> ActionRe
     }
     let mut state = properties(&shown.result);
     if let Some(why) = may_restart::why_not(unit).await {
-        let message = format!("{unit} is not to be restarted: {why}");
+        let message = format!("{unit} must not be restarted: {why}");
         return ActionResult::failed(Value::Object(state), message);
     }
     let converts = may_restart::converts(unit, trouble)

@@ -13,7 +13,7 @@ pub(super) fn run(tags: &BTreeMap<String, String>, tag: &str, expected: &Value) 
     let result = json!({"tag": tag, "value": value});
     match value.trim().eq_ignore_ascii_case(&wanted) {
         true => ActionResult::success(result, format!("{tag} is {value}")),
-        false => ActionResult::failed(result, format!("{tag} is {value}, {wanted} is needed")),
+        false => ActionResult::failed(result, format!("{tag} is {value}, expected {wanted}")),
     }
 }
 

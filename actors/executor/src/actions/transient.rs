@@ -66,7 +66,7 @@ impl Runner {
             () = stop.asked() => return ActionResult::interrupted(),
             started = timeout(limit, self.start(&unit, &description)) => started,
         };
-        match started.unwrap_or_else(|_| Err(format!("it did not start within {limit:?}"))) {
+        match started.unwrap_or_else(|_| Err(format!("timed out after {limit:?}"))) {
             Ok(channel) => {
                 let request = Request {
                     wanted,
@@ -78,7 +78,7 @@ impl Runner {
             Err(error) => {
                 tracing::warn!(
                     %execution, %step, %error,
-                    "cannot start a transient unit; running the command inside the node's sandbox"
+                    "failed to start a transient unit; running the command inside the node's sandbox"
                 );
                 command::run(wanted, expect_exit, stop).await
             }

@@ -63,7 +63,9 @@ pub(super) fn split(path: &str) -> Result<(PathBuf, String), String> {
         return Err(format!("`{path}` is not an absolute path"));
     }
     if path.contains('\0') || path.split('/').any(|part| part == "..") {
-        return Err(format!("`{path}` has `..` in it: write the path out"));
+        return Err(format!(
+            "`{path}` contains `..` or a NUL byte; use the full path"
+        ));
     }
     let parts: Vec<&str> = parsed
         .components()
@@ -73,7 +75,7 @@ pub(super) fn split(path: &str) -> Result<(PathBuf, String), String> {
         })
         .collect();
     let Some(last) = parts.len().checked_sub(1) else {
-        return Err("`/` is no file: name the files that are meant".into());
+        return Err("`/` is not a file; specify the files to match".into());
     };
     let wild = parts
         .iter()
@@ -91,12 +93,12 @@ pub(super) fn split(path: &str) -> Result<(PathBuf, String), String> {
 /// If nothing under `base` may be changed.
 pub(super) fn check(base: &Path, protected: &[PathBuf]) -> Result<(), String> {
     if base == Path::new("/") {
-        return Err("files right under / are never touched: name a directory below".into());
+        return Err("files directly under / are protected; specify a subdirectory".into());
     }
     let is_under = |top: &Path| base.starts_with(top);
     if SYSTEM.iter().any(|s| is_under(Path::new(s))) || protected.iter().any(|p| is_under(p)) {
         return Err(format!(
-            "{} belongs to the system or to Hale: nothing in it is touched",
+            "{} is protected: it belongs to the system or to Hale",
             base.display()
         ));
     }
@@ -133,28 +135,28 @@ pub(super) fn walk(
         }
         opened => opened,
     };
-    let top = Arc::new(top.map_err(|e| format!("{} can't be opened: {e}", real.display()))?);
+    let top = Arc::new(top.map_err(|e| format!("failed to open {}: {e}", real.display()))?);
     walked.base_fd = Some(Arc::clone(&top));
     let mut looked_at = 0;
     let mut waiting = vec![(top, real.clone(), String::new(), 0usize)];
     while let Some((directory, path, relative, depth)) = waiting.pop() {
         let entries = Dir::read_from(&*directory)
-            .map_err(|e| format!("{} can't be read: {e}", path.display()))?;
+            .map_err(|e| format!("failed to read {}: {e}", path.display()))?;
         for entry in entries {
             looked_at += 1;
             let too_many = match (looked_at > MAX_ENTRIES, walked.files.len() > MAX_FOUND) {
                 (true, _) => Some(format!("{MAX_ENTRIES} entries")),
-                (_, true) => Some(format!("{MAX_FOUND} files that match")),
+                (_, true) => Some(format!("{MAX_FOUND} matching files")),
                 _ => None,
             };
             if let Some(too_many) = too_many {
                 let place = real.display();
                 return Err(format!(
-                    "more than {too_many} under {place}: narrow the path"
+                    "more than {too_many} under {place}; narrow the path"
                 ));
             }
             if stop.is_asked() {
-                return Err("it was stopped before anything was touched".into());
+                return Err("interrupted before any file was changed".into());
             }
             let Ok(entry) = entry else { continue };
             let name = entry.file_name();

@@ -138,7 +138,7 @@ async fn diagnose(
                 turns.answered(place, answer);
                 found.insert(place, finding);
             }
-            Some(Err(e)) => tracing::error!("a probe broke off: {e}"),
+            Some(Err(e)) => tracing::error!("probe task failed: {e}"),
             None => break,
         }
         if turns.is_left() && is_enough_for(&found, turns.open()) {
@@ -192,7 +192,7 @@ fn not_waited_for(probe: &Probe, looked: Duration) -> Finding {
         is_strong: probe.weight >= Weight::Strong,
         rules_out: false,
         timed_out: false,
-        saw: "it was not waited for: whatever it found would not change the decision".into(),
+        saw: "skipped: its result could not change the decision".into(),
         took_ms: looked.as_millis() as u64,
     }
 }
@@ -203,7 +203,7 @@ fn impossible(playbook: &Playbook, env: &Env) -> Vec<Finding> {
     let failing = playbook
         .standing_conditions()
         .filter(|(_, condition)| condition.holds(env) == Ok(false))
-        .map(|(step, condition)| (step, format!("`{}` does not hold", condition.as_str())));
+        .map(|(step, condition)| (step, format!("`{}` is false", condition.as_str())));
     let always = |step: &&Step| step.when.is_none() && step.fail_action != FailAction::Warn;
     let parts = [
         &playbook.pre_execution_checks,
@@ -240,7 +240,7 @@ fn lacks(step: &Step, env: &Env) -> Option<String> {
         });
         let missing = is_standing.then(|| template.render(env).err()).flatten()?;
         Some(format!(
-            "`{}` has no value here: {missing}",
+            "failed to render `{}`: {missing}",
             template.as_str()
         ))
     })
@@ -279,14 +279,14 @@ async fn find(
     });
     let saw = match &expected {
         Some((text, Ok(Value::Bool(held)))) if line.status == StepStatus::Success => {
-            let holds = if *held { "holds" } else { "does not hold" };
+            let holds = if *held { "is true" } else { "is false" };
             format!("{}; `{text}` {holds}", line.message)
         }
         Some((_, Err(EvalError::NoValue { why, .. }))) if line.status == StepStatus::Success => {
             if why.contains(UNTOLD) {
-                format!("{}; it can't be told just now", line.message)
+                format!("{}; inconclusive for now", line.message)
             } else {
-                format!("{}; its `expect` has no value: {why}", line.message)
+                format!("{}; failed to evaluate `expect`: {why}", line.message)
             }
         }
         _ => line.message.clone(),

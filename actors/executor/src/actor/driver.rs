@@ -329,7 +329,7 @@ impl Driver {
                 tokio::spawn(async move { shared.tools.perform(&context, perform, stop).await });
             let mut work = Owned(work);
             let result = (&mut work.0).await.unwrap_or_else(|e| {
-                ActionResult::failed(Value::Null, format!("it broke off: {e}"))
+                ActionResult::failed(Value::Null, format!("the step's task failed: {e}"))
             });
             Event::Performed { ticket, result }
         });
@@ -350,7 +350,7 @@ impl Driver {
         let (execution, phase) = (self.context.execution.clone(), f.phase);
         let work = move || end_leftovers(&execution, phase, &name);
         for left in tokio::task::spawn_blocking(work).await.unwrap_or_default() {
-            tracing::warn!(pid = left.pid, step = %left.step, "ended what a dead run had left running");
+            tracing::warn!(pid = left.pid, step = %left.step, "killed a process left behind by an interrupted run");
         }
     }
 

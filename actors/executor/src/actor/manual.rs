@@ -125,7 +125,7 @@ impl State {
         let answer = planned.and_then(|setup| {
             let plan = setup.intent.plan.clone();
             if self.early.is_some() {
-                return Err("the node is still finding out what it left behind; try again".into());
+                return Err("the node is still recovering its interrupted runs; try again".into());
             }
             if self.is_underway(&plan.incident) {
                 return Err(Error::Underway(plan.incident.to_string()).to_string());
@@ -178,7 +178,7 @@ async fn by_hand(shared: &Shared, manual: &Manual, playbook: &Playbook) -> Incid
         resolved_at: None,
         state: IncidentState::Open,
         severity: Severity::Warning,
-        title: format!("{} started {} by hand", manual.by, playbook.name),
+        title: format!("{} started {} manually", manual.by, playbook.name),
         anomalies: vec![],
         events: vec![],
         top_consumers: vec![],
@@ -230,7 +230,7 @@ async fn tell(shared: &Shared, setup: Setup) -> Result<DryRun, Error> {
                 duration_ms: 0,
                 status: StepStatus::Skipped,
                 result: Value::Null,
-                message: "it did not apply".into(),
+                message: "its `when` condition is false".into(),
                 attempts: 0,
             });
             continue;
@@ -268,14 +268,14 @@ pub(super) async fn look(
     let limit = perform.timeout;
     let done = timeout(limit, shared.tools.perform(context, perform, stop)).await;
     let mut done = done.unwrap_or_else(|_| {
-        let message = format!("it took longer than {} s", limit.as_secs_f64());
+        let message = format!("timed out after {} s", limit.as_secs_f64());
         ActionResult::new(StepStatus::TimedOut, Value::Null, message)
     });
     if let (Some(expect), StepStatus::Success) = (&step.expect, done.status) {
         let held = expect.holds(&env::with_result(&env, &done.result));
         if held != Ok(true) {
             done.status = StepStatus::Failed;
-            done.message = format!("`{}` does not hold of its result", expect.as_str());
+            done.message = format!("expectation not met: `{}`", expect.as_str());
         }
     }
     LogLine {

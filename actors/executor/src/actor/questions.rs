@@ -1,4 +1,4 @@
-//! Questions to humans: put, answered, withdrawn.
+//! Approval requests: submission, response and withdrawal.
 
 use super::shared::{Shared, entropy, wall};
 use super::{Message, State};
@@ -15,11 +15,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The pause before a question is put again that got no answer from the ledger.
+/// Delay before a request is resubmitted after the ledger did not respond.
 const PAUSE: Duration = Duration::from_secs(1);
 
 impl State {
-    /// Puts a plan before a human.
+    /// Requests an operator's approval of a plan.
     pub(super) fn ask(&mut self, myself: &ActorRef<Message>, setup: Setup, decision: Decision) {
         let incident = setup.intent.incident.clone();
         let asked = match question(&self.shared, setup, decision.clone()) {
@@ -39,7 +39,7 @@ impl State {
             Ok(()) => {
                 let plan = &asked.plan;
                 let text = format!(
-                    "`{}` waits for a human: `hale approve {id}` or `hale deny {id}`",
+                    "`{}` requires approval: `hale approve {id}` or `hale deny {id}`",
                     plan.playbook
                 );
                 let detail = json!({
@@ -51,7 +51,7 @@ impl State {
             }
             Err(refusal) => {
                 self.questions.remove(id);
-                let why = format!("a human could not be asked: {refusal}");
+                let why = format!("failed to request approval: {refusal}");
                 self.close(&asked, OutcomeStatus::Escalated, why, Mode::Autonomous);
             }
         }
@@ -69,7 +69,7 @@ impl State {
             ApprovalState::Waiting | ApprovalState::Used => {}
             ApprovalState::Approved => {
                 self.questions.remove(&approval.id);
-                let text = format!("{by} agreed to `{}`", asked.plan.playbook);
+                let text = format!("{by} approved `{}`", asked.plan.playbook);
                 let detail = json!({"approval": approval.id, "by": by});
                 self.shared
                     .tell_of(&asked.incident, Stage::Answered, text, detail);
@@ -77,24 +77,24 @@ impl State {
             }
             ApprovalState::Denied => {
                 self.questions.remove(&approval.id);
-                let why = format!("{by} said no");
+                let why = format!("denied by {by}");
                 self.close(&asked, OutcomeStatus::Denied, why, Mode::Autonomous);
             }
             ApprovalState::Expired => {
                 self.questions.remove(&approval.id);
                 let minutes = asked.approval.ttl_ms as f64 / 60_000.0;
-                let why = format!("nobody answered within {minutes} minutes");
+                let why = format!("the approval request expired after {minutes} min");
                 self.close(&asked, OutcomeStatus::Expired, why, Mode::Autonomous);
             }
             ApprovalState::Superseded => {
                 self.questions.remove(&approval.id);
-                let why = "the question was withdrawn".to_owned();
+                let why = "the approval request was withdrawn".to_owned();
                 self.close(&asked, OutcomeStatus::Escalated, why, Mode::Autonomous);
             }
         }
     }
 
-    /// What was agreed to must still be what would be run, with the incident as it is now.
+    /// Plans the run again: the approved plan must still match the incident's current state.
     fn plan_again(&self, myself: &ActorRef<Message>, asked: Asked, by: String) {
         let playbook = self.playbooks.get(&asked.plan.playbook).cloned();
         let (shared, myself) = (Arc::clone(&self.shared), myself.clone());
@@ -111,9 +111,9 @@ impl State {
         setup: Result<Box<Setup>, String>,
     ) {
         match setup {
-            // Another decision came first.
+            // Another decision has started a run first.
             Ok(_) if self.is_underway(&asked.plan.incident) => {
-                self.withdraw(&asked, "it is being worked on already");
+                self.withdraw(&asked, "another run is already handling the incident");
             }
             Ok(setup) => {
                 if let Err(waiting) = self.begin(myself, *setup) {
@@ -124,13 +124,14 @@ impl State {
             }
             Err(why) => {
                 self.withdraw(&asked, &why);
-                let why = format!("{why}; what was agreed to was not run");
+                let why = format!("{why}; the approved plan was not run");
                 self.close(&asked, OutcomeStatus::Escalated, why, Mode::Autonomous);
             }
         }
     }
 
-    /// Reports how a question ended, and forgets it.
+    /// Reports the outcome of a request that did not lead to a run, and removes it from the
+    /// journal.
     pub(super) fn close(&self, asked: &Asked, status: OutcomeStatus, why: String, mode: Mode) {
         let (incident, decision) = (asked.incident.clone(), Some(asked.decision.clone()));
         let plan = Some(asked.plan.clone());
@@ -139,7 +140,7 @@ impl State {
             .report(finished, vec![question_key(&asked.approval.id)]);
     }
 
-    /// Tells the ledger that a question no longer waits.
+    /// Withdraws a pending request from the ledger.
     pub(super) fn withdraw(&mut self, asked: &Asked, why: &str) {
         let id = asked.approval.id.clone();
         self.questions.remove(&id);
@@ -163,13 +164,13 @@ impl State {
                 })
                 .await;
             if let Err(e) = answer {
-                tracing::warn!(approval = %id, "it could not be withdrawn and runs out by itself: {e}");
+                tracing::warn!(approval = %id, "failed to withdraw the approval request; it will expire: {e}");
             }
             forget(&shared, &id).await;
         });
     }
 
-    /// Removes a question from the journal.
+    /// Removes a request from the journal.
     pub(super) fn forget(&self, id: &ApprovalId) {
         let (shared, id) = (Arc::clone(&self.shared), id.clone());
         tokio::spawn(async move { forget(&shared, &id).await });
@@ -182,7 +183,7 @@ async fn forget(shared: &Shared, id: &ApprovalId) {
         remove: vec![question_key(id)],
     };
     if let Err(why) = (shared.ports.journal)(write).await {
-        tracing::warn!(approval = %id, "the journal can't forget it: {why}");
+        tracing::warn!(approval = %id, "failed to remove the approval request from the journal: {why}");
     }
 }
 
@@ -216,7 +217,7 @@ fn question(shared: &Shared, setup: Setup, decision: Decision) -> Result<Asked, 
     })
 }
 
-/// Writes the question down and puts it to the ledger until it answers.
+/// Journals the request and submits it to the ledger, retrying until the request would expire.
 pub(super) fn put(shared: Arc<Shared>, myself: ActorRef<Message>, asked: Asked) {
     tokio::spawn(async move {
         let id = asked.approval.id.clone();
@@ -229,14 +230,14 @@ pub(super) fn put(shared: Arc<Shared>, myself: ActorRef<Message>, asked: Asked) 
             remove: vec![],
         };
         if let Err(why) = (shared.ports.journal)(write).await {
-            tracing::warn!(approval = %id, "the question can't be journaled: {why}");
+            tracing::warn!(approval = %id, "failed to journal the approval request: {why}");
         }
         let answer = loop {
             match shared.ledger(Command::AskApproval(approval.clone())).await {
                 Ok(Answer::Refused(refusal)) => break Err(refusal),
                 Ok(_) => break Ok(()),
                 Err(e) if wall() < ends => {
-                    tracing::warn!(approval = %id, "a human can't be asked yet: {e}");
+                    tracing::warn!(approval = %id, "failed to submit the approval request; retrying: {e}");
                     sleep(PAUSE).await;
                 }
                 Err(e) => break Err(Refusal::BadEntry(e.to_string())),
@@ -253,7 +254,7 @@ async fn again(
     by: String,
 ) -> Result<Setup, String> {
     let name = &asked.plan.playbook;
-    let playbook = playbook.ok_or_else(|| format!("there is no playbook `{name}` any more"))?;
+    let playbook = playbook.ok_or_else(|| format!("playbook `{name}` no longer exists"))?;
     let now = (shared.ports.incident)(asked.plan.incident.clone()).await;
     let incident = now.unwrap_or_else(|| asked.incident.clone());
     let approval = Some(asked.approval.id.clone());
@@ -268,10 +269,10 @@ async fn again(
     if digest != asked.approval.plan_digest {
         let (agreed, now) = (asked.approval.plan_digest.short(), digest.short());
         return Err(format!(
-            "the plan changed since it was shown: {agreed} was agreed to, {now} would be run now"
+            "the plan changed after approval was requested: approved {agreed}, current {now}"
         ));
     }
-    // The run keeps the id that the question's plan had.
+    // The run keeps the execution ID of the approved plan.
     setup.intent.plan.execution = asked.plan.execution.clone();
     Ok(setup)
 }

@@ -51,13 +51,13 @@ pub(super) fn look(shared: Arc<Shared>, myself: ActorRef<Message>) {
 
 async fn find(shared: &Shared) -> Recovered {
     let ports = &shared.ports;
-    let rows = persist("the journal can't be read", || (ports.load_journal)(())).await;
+    let rows = persist("failed to read the journal", || (ports.load_journal)(())).await;
     let found = journal::read(&rows);
     for (key, why) in &found.unreadable {
-        tracing::error!(%key, "a record of the journal can't be read and is left where it is: {why}");
+        tracing::error!(%key, "skipping an unreadable journal record: {why}");
     }
     // A read through the leader: what it answers is what holds, not what this node remembers.
-    let leases = look_up("the leases can't be read", &ports.leases).await;
+    let leases = look_up("failed to read the leases", &ports.leases).await;
     let own: Vec<Lease> = leases
         .into_iter()
         .filter(|l| l.holder == shared.node())
@@ -72,7 +72,7 @@ async fn find(shared: &Shared) -> Recovered {
             .cloned()
             .collect(),
         open: BTreeSet::new(),
-        is_frozen: look_up("whether the cluster is frozen is not known", &ports.frozen).await,
+        is_frozen: look_up("failed to read the cluster's freeze state", &ports.frozen).await,
     };
     let key_of = |id: &str| {
         let prefix = format!("{id}/");
@@ -97,13 +97,13 @@ async fn find(shared: &Shared) -> Recovered {
                 });
             }
             Recovery::Lost => {
-                tracing::error!(run = %id, "its journal has lost its beginning");
+                tracing::error!(run = %id, "cannot recover the run: its first journal record is missing");
                 out.orphans.extend(lease);
             }
         }
     }
     if !found.questions.is_empty() {
-        let known = look_up("the approvals can't be read", &ports.approvals).await;
+        let known = look_up("failed to read the approvals", &ports.approvals).await;
         let by_id: BTreeMap<_, _> = known.into_iter().map(|a| (a.id.clone(), a)).collect();
         let with = |q: Asked| {
             let known = by_id.get(&q.approval.id).cloned();
@@ -197,10 +197,10 @@ impl State {
     pub(super) fn close_orphan(&self, lease: Lease) {
         let shared = Arc::clone(&self.shared);
         tokio::spawn(async move {
-            let open = look_up("the leases can't be read", &shared.ports.leases).await;
+            let open = look_up("failed to read the leases", &shared.ports.leases).await;
             if open.iter().any(|l| l.fence == lease.fence) {
                 let (execution, fence) = (&lease.execution, lease.fence);
-                tracing::error!(%execution, %fence, "a grant that no run knows of is closed as abandoned");
+                tracing::error!(%execution, %fence, "closing a lease that belongs to no known run as abandoned");
                 let finished = journal::orphan(&lease, &shared.environment, &shared.host, wall());
                 shared.report(finished, vec![]);
             }
@@ -223,18 +223,18 @@ impl State {
             .map(|p| p.as_ref().clone())
         else {
             let cause = match is_same {
-                true => "its parameters hold a secret, which was not stored".to_owned(),
+                true => "its parameters contain a secret, which was not stored".to_owned(),
                 false => format!(
-                    "`{}` {} is not the playbook it was",
+                    "playbook `{}` {} was changed or removed",
                     plan.playbook, plan.version
                 ),
             };
-            let why = format!("the node stopped in the middle of the run, and {cause}");
+            let why = format!("the node stopped during the run, and {cause}");
             self.grants.ended(&plan.execution, lease.is_some());
             let finished = journal::abandoned(*progressed, lease.as_ref(), wall(), &why);
             return self.shared.report(finished, keys);
         };
-        tracing::info!(execution = %plan.execution, "a run that was cut off is taken up");
+        tracing::info!(execution = %plan.execution, "resuming an interrupted run");
         let intent = progressed.intent.clone();
         let setup = Box::new(Setup {
             intent,
@@ -270,7 +270,7 @@ impl State {
         let is_answered = matches!(state, Some(ApprovalState::Denied | ApprovalState::Expired));
         match known {
             _ if !is_open && !is_answered => {
-                let why = "the signals are normal again";
+                let why = "the signals returned to normal";
                 self.withdraw(&asked, why);
                 let why = format!("{why}; nothing was run");
                 self.close(&asked, OutcomeStatus::SelfResolved, why, Mode::Autonomous);

@@ -31,7 +31,7 @@ impl State {
         decision: Box<Decision>,
     ) {
         if self.is_underway(&incident.id) {
-            tracing::debug!(incident = %incident.id, "it is being worked on: the decision is left out");
+            tracing::debug!(incident = %incident.id, "ignoring the decision: a run is already handling the incident");
             return;
         }
         let chosen = decision.chosen().map(|m| m.playbook.clone());
@@ -46,7 +46,7 @@ impl State {
             }
             (_, Some(name), None) => {
                 let why = format!(
-                    "there is no playbook `{name}` any more; `hale playbook ls` lists them"
+                    "playbook `{name}` no longer exists; `hale playbook ls` lists the playbooks"
                 );
                 return self.escalate(*incident, *decision, why);
             }
@@ -61,7 +61,7 @@ impl State {
         let route = decision.route.min(most);
         if route == Route::Escalate {
             let why = format!(
-                "`{}` only tells a human what to do; `hale playbook show {}`",
+                "`{}` only gives instructions to an operator; see `hale playbook show {}`",
                 playbook.name, playbook.name
             );
             return self.escalate(*incident, *decision, why);
@@ -139,7 +139,7 @@ impl State {
         if is_same && route == Route::Ask {
             return true;
         }
-        self.withdraw(&asked, "something else was decided");
+        self.withdraw(&asked, "superseded by a newer decision");
         false
     }
 
@@ -183,7 +183,7 @@ impl State {
             .cloned()
             .collect();
         for question in asked {
-            self.withdraw(&question, "the signals are normal again");
+            self.withdraw(&question, "the signals returned to normal");
             let decision = Some(question.decision);
             self_resolved(
                 &self.shared,
@@ -249,7 +249,7 @@ fn self_resolved(
     mode: Mode,
     remove: Vec<String>,
 ) {
-    let why = "the signals were normal again before anything was done".to_owned();
+    let why = "the signals returned to normal before any change was made".to_owned();
     let status = OutcomeStatus::SelfResolved;
     let finished = without_run(incident, decision, None, mode, status, why, wall());
     shared.report(finished, remove);

@@ -99,7 +99,7 @@ impl Shared {
                     .collect();
                 for (name, why) in &failed {
                     if was_told.get(name) != Some(why) {
-                        tracing::warn!(database = %name, "it can't be reached for playbooks: {why}");
+                        tracing::warn!(database = %name, "failed to connect to the database for playbooks: {why}");
                     }
                 }
                 was_told = failed;
@@ -289,7 +289,7 @@ impl Shared {
                 remove,
             };
             if let Err(why) = (shared.ports.journal)(write).await {
-                tracing::warn!("a report can't be journaled and is handed over without: {why}");
+                tracing::warn!("failed to journal the report; submitting it anyway: {why}");
             }
             shared.hand_over(finished, vec![key]).await;
         });
@@ -298,7 +298,7 @@ impl Shared {
     /// Hands over what ended until it is taken, then forgets it.
     pub(super) async fn hand_over(&self, finished: Finished, forget: Vec<String>) {
         let what = finished.report.incident.id.clone();
-        let taken = persist("a report can't be handed over", || {
+        let taken = persist("failed to submit the report", || {
             (self.ports.finished)(finished.clone())
         });
         taken.await;
@@ -308,7 +308,7 @@ impl Shared {
         };
         if let Err(why) = (self.ports.journal)(write).await {
             // It is handed over once more after a restart, and known then.
-            tracing::warn!(incident = %what, "the journal can't forget what was handed over: {why}");
+            tracing::warn!(incident = %what, "failed to remove a submitted report from the journal: {why}");
         }
     }
 }
@@ -324,7 +324,7 @@ where
     loop {
         match attempt().await {
             Ok(value) => return value,
-            Err(why) => tracing::warn!("{what} yet: {why}; trying again"),
+            Err(why) => tracing::warn!("{what}: {why}; retrying"),
         }
         sleep(pause).await;
         pause = (pause * 2).min(SLOWEST);

@@ -75,7 +75,7 @@ impl Run {
                 Ok(false) => {
                     let line = line_of(step, &cursor, self.now, StepStatus::Skipped, Value::Null);
                     let line = LogLine {
-                        message: "it did not apply".into(),
+                        message: "its `when` condition is false".into(),
                         ..line
                     };
                     self.log(cursor, line);
@@ -194,7 +194,7 @@ impl Run {
                 Stopping { killed: true, ..s }
             }
             Some(s) => {
-                let message = "it was killed and has not ended: it may hang in the kernel";
+                let message = "did not exit after it was killed; it may be blocked in the kernel";
                 let result = ActionResult::new(s.status, Value::Null, message);
                 return self.performed(ticket, result);
             }
@@ -259,18 +259,15 @@ impl Run {
     fn judge(&self, step: &Step, result: ActionResult, stopping: Option<Stopping>) -> ActionResult {
         if let Some(Stopping { status, .. }) = stopping {
             let said = if result.message.is_empty() {
-                "it was stopped"
+                "no output"
             } else {
                 &result.message
             };
             let message = match status {
                 StepStatus::TimedOut => {
-                    format!(
-                        "it took longer than {} s: {said}",
-                        step.timeout.as_secs_f64()
-                    )
+                    format!("timed out after {} s: {said}", step.timeout.as_secs_f64())
                 }
-                _ => format!("it was stopped: {said}"),
+                _ => format!("stopped: {said}"),
             };
             return ActionResult {
                 status,
@@ -287,11 +284,11 @@ impl Run {
         };
         let message = match expect.holds(&env::with_result(&self.setup.env, &result.result)) {
             Ok(true) if env::rests_on_a_part(expect, &self.setup.env, &result.result) => format!(
-                "the command wrote more than is kept, and what `{}` rules out may be in the rest; have it write less",
+                "failed to verify `{}`: the command's output was truncated; reduce its output",
                 expect.as_str()
             ),
             Ok(true) => return result,
-            Ok(false) => format!("`{}` does not hold of its result", expect.as_str()),
+            Ok(false) => format!("expectation not met: `{}`", expect.as_str()),
             Err(e) => e.to_string(),
         };
         ActionResult {

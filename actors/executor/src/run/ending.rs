@@ -24,9 +24,9 @@ impl Run {
     pub(super) fn is_halted(&mut self, cursor: Cursor) -> bool {
         if self.is_frozen {
             let left = match (self.has_touched(), cursor.phase) {
-                (false, _) => "nothing had been changed",
-                (true, Phase::Rollback) => "what was not undone yet was left as it is",
-                (true, _) => "what was done was left as it is, neither verified nor undone",
+                (false, _) => "nothing was changed",
+                (true, Phase::Rollback) => "the rollback is incomplete",
+                (true, _) => "its changes were neither verified nor rolled back",
             };
             let name = self.step_at(&cursor).map_or("the end", |s| s.name.as_str());
             let why = format!(
@@ -41,7 +41,7 @@ impl Run {
         }
         if cursor.phase != Phase::Rollback && self.now >= self.deadline() {
             let most = self.setup.playbook.max_duration.as_secs();
-            let why = format!("the run took longer than the {most} s its playbook allows");
+            let why = format!("the run exceeded the playbook's `max_duration` of {most} s");
             self.roll_back(why);
             return true;
         }
@@ -104,11 +104,11 @@ impl Run {
         match &self.undo_failed {
             None => Next::End(
                 OutcomeStatus::RolledBack,
-                format!("{why}; what was done was undone"),
+                format!("{why}; the changes were rolled back"),
             ),
             Some(failed) => Next::End(
                 OutcomeStatus::Failed,
-                format!("{why}; not everything could be undone: {failed}"),
+                format!("{why}; the rollback failed: {failed}"),
             ),
         }
     }
@@ -124,16 +124,16 @@ impl Run {
         if !self.has_touched() {
             return self.conclude(
                 OutcomeStatus::Aborted,
-                format!("{why}; nothing had been changed"),
+                format!("{why}; nothing was changed"),
             );
         }
         self.undo = rollback::order(&self.setup.playbook, &self.ran);
         if self.undo.is_empty() {
             let reason = self.setup.playbook.no_rollback_reason.as_deref();
-            let reason = reason.unwrap_or("the playbook has no rollback for what was done");
+            let reason = reason.unwrap_or("the playbook has no rollback for these changes");
             return self.conclude(
                 OutcomeStatus::Failed,
-                format!("{why}; not undone: {reason}"),
+                format!("{why}; not rolled back: {reason}"),
             );
         }
         self.why = why;

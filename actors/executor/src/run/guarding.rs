@@ -61,7 +61,7 @@ impl Run {
         // Waiting for a guard does not count towards the playbook's `max_duration`.
         self.began += self.now.saturating_sub(since);
         let left = match self.has_touched() {
-            true => "the earlier steps were not undone",
+            true => "the earlier steps were not rolled back",
             false => "nothing was changed",
         };
         match verdict {

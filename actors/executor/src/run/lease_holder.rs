@@ -156,10 +156,7 @@ impl LeaseHolder {
         {
             self.state = State::Lost;
             self.outstanding = None;
-            return (
-                None,
-                Some(News::Lost("it could not be renewed in time".into())),
-            );
+            return (None, Some(News::Lost("renewal timed out".into())));
         }
         let patience = match self.state {
             State::Held { .. } => self.ttl / 3,
@@ -230,14 +227,16 @@ impl LeaseHolder {
         match answer {
             Ok(Answer::Refused(Refusal::StaleFence(fence))) => {
                 self.know(fence);
-                Some(News::Gone(format!("the lease under fence {fence} ran out")))
+                Some(News::Gone(format!(
+                    "the lease with fencing token {fence} expired"
+                )))
             }
             Ok(Answer::Refused(Refusal::AlreadyClosed(fence))) => {
                 self.fence = None;
                 self.in_doubt = false;
                 self.state = State::Lost;
                 Some(News::Gone(format!(
-                    "the grant under fence {fence} was closed by another"
+                    "the lease with fencing token {fence} was closed outside this run"
                 )))
             }
             Ok(Answer::Refused(refusal)) => {

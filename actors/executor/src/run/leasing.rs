@@ -21,7 +21,10 @@ impl Run {
 
     fn held(&mut self, fence: Fence) {
         let plan = &self.setup.intent.plan;
-        let text = format!("{} is leased under fence {fence}", plan.scope);
+        let text = format!(
+            "acquired the lease on {} (fencing token {fence})",
+            plan.scope
+        );
         let ttl_ms = self.setup.limits.lease_ttl.as_millis() as u64;
         let detail = json!({"fence": fence, "scope": plan.scope.to_string(), "ttl_ms": ttl_ms});
         match self.state.clone() {
@@ -72,7 +75,7 @@ impl Run {
             return self.reconsider();
         }
         let why = format!(
-            "no lease within {} s: {refusal}; `hale leases` shows who holds it",
+            "timed out after {} s waiting for the lease: {refusal}; `hale leases` shows the holder",
             waited.as_secs()
         );
         self.conclude(OutcomeStatus::Escalated, why);
@@ -81,7 +84,7 @@ impl Run {
     fn gone(&mut self, why: &str) {
         match self.state {
             State::Leasing { .. } => {
-                let why = format!("nothing was run: {why}; `hale status` shows the ledger's group");
+                let why = format!("nothing was run: {why}; `hale status` shows the Raft group");
                 self.conclude(OutcomeStatus::Escalated, why);
             }
             State::Regaining { .. } => self.abandon(why),
@@ -125,7 +128,7 @@ impl Run {
             }
             _ => return,
         }
-        let text = format!("the lease was lost: {why}");
+        let text = format!("lost the lease: {why}");
         self.tell(Stage::Leased, text, json!({"lost": true}));
     }
 
@@ -143,7 +146,7 @@ impl Run {
         let wait = self.setup.limits.regain_wait;
         if self.now >= since + wait {
             self.abandon(&format!(
-                "the ledger gave no lease again within {} s",
+                "failed to reacquire the lease within {} s",
                 wait.as_secs()
             ));
         }
@@ -156,7 +159,7 @@ impl Run {
         }
         if self.lease.is_settled() {
             let why = format!(
-                "the ledger gave no lease within {} s; `hale leases` shows who holds what",
+                "timed out after {} s waiting for the lease; `hale leases` shows the holders",
                 wait.as_secs()
             );
             self.conclude(OutcomeStatus::Escalated, why);
@@ -164,8 +167,8 @@ impl Run {
             // There may be a grant: until that is known, the run can't end, or nobody closes it.
             self.was_told = true;
             let text = format!(
-                "no answer from the ledger within {} s: nothing is run until it answers; \
-                 `hale status` shows its group",
+                "no response from the ledger within {} s; nothing runs until it responds. \
+                 `hale status` shows the Raft group",
                 wait.as_secs()
             );
             self.tell(Stage::Escalated, text, Value::Null);
@@ -174,9 +177,9 @@ impl Run {
 
     fn abandon(&mut self, why: &str) {
         let left = if self.has_touched() {
-            "what was done was left as it is: look at the host before anything else is run there"
+            "its changes were not rolled back: inspect the host before running anything else on it"
         } else {
-            "nothing had been changed"
+            "nothing was changed"
         };
         self.conclude(OutcomeStatus::Abandoned, format!("{why}; {left}"));
     }
@@ -200,11 +203,11 @@ impl Run {
             Some(lease) => {
                 self.lease.know(lease.fence);
                 self.state = State::Leasing { since: self.now };
-                self.abandon("the node stopped in the middle of the run and its lease ran out");
+                self.abandon("the node stopped during the run and its lease expired");
             }
             None if progressed.in_flight.is_some() => {
                 self.state = State::Leasing { since: self.now };
-                self.abandon("the node stopped in the middle of the run and its grant was closed");
+                self.abandon("the node stopped during the run and its lease was closed");
             }
             None if is_open => {
                 self.state = State::Leasing { since: self.now };
@@ -236,7 +239,7 @@ impl Run {
                 duration_ms: self.wall.since(f.at).as_millis() as u64,
                 status: StepStatus::Interrupted,
                 result: Value::Null,
-                message: "the node stopped while it ran".into(),
+                message: "the node stopped during this step".into(),
                 attempts: f.attempt,
             };
             // Written with the next record: that it ran must outlast another death of the node.
@@ -266,21 +269,19 @@ impl Run {
             }
             Phase::Steps => {
                 let why = if is_idempotent {
-                    "its incident was over"
+                    "its incident is closed"
                 } else {
-                    "it is not idempotent"
+                    "the playbook is not idempotent"
                 };
-                self.roll_back(format!(
-                    "the run was interrupted and could not go on: {why}"
-                ));
+                self.roll_back(format!("the run was interrupted and cannot resume: {why}"));
             }
             Phase::Verification => self.go(self.start_of(Phase::Verification, 0)),
             Phase::Rollback if in_flight && !is_idempotent => {
                 let name = self
                     .step_at(&cursor)
-                    .map_or("an entry", |s| s.name.as_str())
+                    .map_or("a rollback step", |s| s.name.as_str())
                     .to_owned();
-                self.undo_failed = Some(format!("`{name}` was interrupted and not run again"));
+                self.undo_failed = Some(format!("`{name}` was interrupted and not retried"));
                 self.go(self.start_of(Phase::Rollback, cursor.at + 1));
             }
             Phase::Rollback => self.go(self.start_of(Phase::Rollback, cursor.at)),
@@ -289,5 +290,5 @@ impl Run {
 }
 
 pub(super) fn resolved_alone() -> String {
-    "the signals were normal again before anything was done".into()
+    "the signals returned to normal before any change was made".into()
 }

@@ -307,7 +307,11 @@ fn a_step_that_takes_too_long_is_stopped_and_undone() {
     w.settle();
     assert_eq!(outcome(&w).0, OutcomeStatus::RolledBack);
     let report = &w.finished.as_ref().unwrap().report;
-    assert!(report.execution_log[1].message.contains("longer than 10 s"));
+    assert!(
+        report.execution_log[1]
+            .message
+            .contains("timed out after 10 s")
+    );
 }
 
 #[test]

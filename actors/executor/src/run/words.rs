@@ -1,4 +1,4 @@
-//! What is said to a run and what it answers.
+//! The inputs and outputs of the run state machine.
 
 use crate::journal::{Finished, Intent, JournalRecord, Phase};
 use hale_model::execution::Mode;
@@ -13,79 +13,78 @@ use serde::Serialize;
 use serde_json::Value;
 use std::time::Duration;
 
-/// What a run is made of.
+/// Everything that a run needs to start.
 #[derive(Debug, Clone)]
 pub struct Setup {
-    /// What to do, for whom and why.
+    /// The plan, its incident and its authorization.
     pub intent: Intent,
     /// The playbook that the plan names.
     pub playbook: Playbook,
-    /// What its expressions see: see [`crate::env::base`].
+    /// The environment of its expressions; see [`crate::env::base`].
     pub env: Env,
-    /// Its bounds.
+    /// Its time limits.
     pub limits: Limits,
 }
 
-/// The bounds of a run that its playbook does not give.
+/// The time limits that do not come from the playbook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// How long the lease runs unless renewed.
+    /// How long the lease is valid without renewal.
     pub lease_ttl: Duration,
-    /// How long it waits for a lease that another holds.
+    /// How long the run waits for a lease that another run holds.
     pub queue_wait: Duration,
-    /// How long it tries to have a lost lease again.
+    /// How long the run tries to reacquire a lost lease.
     pub regain_wait: Duration,
 }
 
-/// What a run is told.
+/// An input to a run.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
-    /// A new run begins.
+    /// Starts a new run.
     Begin,
-    /// A recovered run is taken up, with what the ledger knows of its lease, and whether its
-    /// incident is still open.
+    /// Resumes a run that was recovered from the journal.
     Resume {
-        /// The grant of this execution that is not closed.
+        /// The execution's open grant in the ledger, if any.
         lease: Option<Lease>,
         /// Whether the incident is open.
         is_open: bool,
     },
-    /// A journal record is on the platter, or can't be put there.
+    /// A journal write has completed or failed.
     Journaled {
-        /// Which.
+        /// The record's sequence number.
         seq: u64,
-        /// Whether it is.
+        /// Whether the record is on disk.
         result: Result<(), String>,
     },
-    /// The ledger's answer to [`Effect::Acquire`].
+    /// The ledger's response to [`Effect::Acquire`].
     Leased {
-        /// To which question.
+        /// The request's number.
         ask: u64,
-        /// What it said.
+        /// The response.
         answer: Result<Answer, LedgerError>,
     },
-    /// The ledger's answer to [`Effect::Renew`].
+    /// The ledger's response to [`Effect::Renew`].
     Renewed {
-        /// To which question.
+        /// The request's number.
         ask: u64,
-        /// What it said.
+        /// The response.
         answer: Result<Answer, LedgerError>,
     },
-    /// An action ended, by itself or because it was stopped: nothing of it runs any more.
+    /// An action has finished or was stopped. Nothing of it is still running.
     Performed {
-        /// Which.
+        /// The action's number.
         ticket: u64,
-        /// How.
+        /// Its result.
         result: ActionResult,
     },
-    /// The guards' answer to [`Effect::Guard`].
+    /// The guards' response to [`Effect::Guard`].
     Guarded {
-        /// To which request.
+        /// The request's number.
         ticket: u64,
-        /// What they found.
+        /// The verdict.
         verdict: Verdict,
     },
-    /// The incident's signals are normal again.
+    /// The incident's signals have returned to normal.
     IncidentResolved,
     /// The cluster was frozen or thawed.
     Frozen(bool),
@@ -93,42 +92,42 @@ pub enum Event {
     Tick,
 }
 
-/// What has to be done.
+/// An operation that the driver performs for a run.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// Write this down durably, then tell [`Event::Journaled`].
+    /// Write the record durably, then send [`Event::Journaled`].
     Journal {
-        /// Its number.
+        /// The record's sequence number.
         seq: u64,
-        /// What to write.
+        /// The record.
         record: JournalRecord,
     },
-    /// Ask the ledger for the lease of this run's plan.
+    /// Request the lease for this run's plan.
     Acquire {
-        /// The question's number.
+        /// The request's number.
         ask: u64,
     },
-    /// Ask the ledger to renew it.
+    /// Request a renewal of the lease.
     Renew {
-        /// The question's number.
+        /// The request's number.
         ask: u64,
-        /// Which lease.
+        /// The lease's fencing token.
         fence: Fence,
     },
-    /// Ask the guards, then tell [`Event::Guarded`].
+    /// Evaluate the guards, then send [`Event::Guarded`].
     Guard(Box<Guard>),
-    /// Run a check or step, then tell [`Event::Performed`].
+    /// Run a check or step, then send [`Event::Performed`].
     Perform(Box<Perform>),
-    /// End the action, with a moment to end by itself.
+    /// Stop the action, with a grace period.
     Stop {
-        /// Which.
+        /// The action's number.
         ticket: u64,
     },
-    /// Kill whatever this run has running, at once.
+    /// Kill all of this run's processes immediately.
     KillChildren,
-    /// Tell who watches.
+    /// Publish a progress event.
     Progress(Progress),
-    /// It is over: close the grant with this report, then forget the journal.
+    /// Close the grant with this report, then delete the run's journal records.
     Finish(Box<Finished>),
 }
 
@@ -137,15 +136,15 @@ pub enum Effect {
 pub struct Guard {
     /// Its number in this run.
     pub ticket: u64,
-    /// Where the run is.
+    /// The run's position.
     pub point: Point,
     /// The steps that have run.
     pub ran: Vec<usize>,
-    /// What the steps' texts see.
+    /// The environment of the steps' templates.
     pub env: Env,
 }
 
-/// Where a run asks the guards.
+/// A position at which a run evaluates the guards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Point {
     /// Before the first check.
@@ -156,7 +155,7 @@ pub enum Point {
     Step(Phase, usize),
 }
 
-/// What the guards found.
+/// The result of the guards.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Verdict {
     /// The run may continue.
@@ -176,73 +175,73 @@ pub enum Verdict {
 pub struct Perform {
     /// Its number in this run.
     pub ticket: u64,
-    /// In which part.
+    /// Its phase.
     pub phase: Phase,
-    /// What to run; its texts are not rendered yet.
+    /// The step, with its templates not yet rendered.
     pub step: Step,
-    /// What its texts see.
+    /// The environment of its templates.
     pub env: Env,
-    /// The longest it may take.
+    /// Its timeout.
     pub timeout: Duration,
 }
 
-/// How an action ended.
+/// The result of an action.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ActionResult {
-    /// Success, or how it failed.
+    /// Success, or the kind of failure.
     pub status: StepStatus,
-    /// What it returned, bounded and with secrets masked.
+    /// The returned value, bounded in size and with secrets masked.
     pub result: Value,
-    /// Why it failed and what to do, or what it says.
+    /// A summary, or the cause of the failure and what to do about it.
     pub message: String,
-    /// Whether a person has to look at it at once, whatever the check or step says of a failure.
+    /// Whether to escalate immediately, whatever the step's `fail_action` is.
     pub is_for_a_person: bool,
 }
 
-/// One thing to tell who watches.
+/// A progress event.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Progress {
-    /// When.
+    /// When it happened.
     pub at: Timestamp,
-    /// Which stage.
+    /// The stage of the incident's timeline.
     pub stage: Stage,
-    /// Of which incident.
+    /// The incident.
     pub incident: IncidentId,
-    /// Of which run; none if none was planned.
+    /// The run, if one was planned.
     pub execution: Option<ExecutionId>,
-    /// On which host.
+    /// The host.
     pub host: HostName,
-    /// For which service.
+    /// The service.
     pub service: Option<ServiceName>,
-    /// In a sentence.
+    /// A one-sentence description.
     pub text: String,
-    /// The numbers behind it.
+    /// Structured details.
     pub detail: Value,
 }
 
-/// A run as it is shown while it runs.
+/// The status of a run in progress.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Running {
-    /// Its id.
+    /// Its ID.
     pub execution: ExecutionId,
-    /// What for.
+    /// Its incident.
     pub incident: IncidentId,
-    /// Which playbook.
+    /// Its playbook.
     pub playbook: PlaybookName,
-    /// Who started it.
+    /// How it was authorized.
     pub mode: Mode,
-    /// What is leased.
+    /// The scope of its lease.
     pub scope: Scope,
-    /// Under which fence, once it is.
+    /// The fencing token, once the lease is granted.
     pub fence: Option<Fence>,
-    /// When it began.
+    /// When it started.
     pub started_at: Timestamp,
-    /// What it does at the moment.
+    /// Its current activity.
     pub doing: String,
-    /// In which part it is; none while it waits for its lease.
+    /// Its phase; `None` while it waits for its lease.
     pub phase: Option<Phase>,
-    /// The check or step it is at.
+    /// The current check or step.
     pub step: Option<String>,
-    /// How many checks and steps have ended.
+    /// The number of finished checks and steps.
     pub ended: usize,
 }

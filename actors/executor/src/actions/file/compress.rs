@@ -60,7 +60,7 @@ fn begins_as_gzip(file: &File) -> io::Result<()> {
     file.read_exact_at(&mut head, 0)?;
     match head == MAGIC {
         true => Ok(()),
-        false => Err(io::Error::other("gzip wrote no gzip")),
+        false => Err(io::Error::other("gzip produced invalid output")),
     }
 }
 
@@ -126,7 +126,7 @@ impl Pieces {
         // Whoever reads on in it, as a log shipper does, would find zeros.
         let found = self.source.metadata().map_err(Broken::Untouched)?;
         if process::is_open_elsewhere((found.dev(), found.ino())) {
-            let why = "the disk is full, and somebody still reads it";
+            let why = "the disk is full and another process has the file open";
             return Err(Broken::Untouched(io::Error::other(why)));
         }
         let mut piece = vec![0; PIECE];
@@ -137,8 +137,8 @@ impl Pieces {
                 Err(why) if self.at == 0 => return Err(Broken::Untouched(why)),
                 Err(why) => {
                     return Err(Broken::Between(io::Error::other(format!(
-                        "its first {} bytes are in the compressed file beside it now, and the rest is where \
-                         it was: {why}",
+                        "the first {} bytes were moved to the compressed file, and the rest remains in the \
+                         original: {why}",
                         self.at
                     ))));
                 }
@@ -149,7 +149,7 @@ impl Pieces {
     /// Moves a piece; says whether there was one.
     fn next(&mut self, piece: &mut [u8], stop: &Stop) -> io::Result<bool> {
         if stop.is_asked() {
-            return Err(io::Error::other("it was stopped"));
+            return Err(io::Error::other("interrupted"));
         }
         let n = read(&self.source, piece, self.at)?;
         if n == 0 {
@@ -171,14 +171,11 @@ impl Pieces {
     }
 
     /// Puts what came of a piece in the piece's own place, gives the rest of that back, and writes it then.
-    #[allow(
-        clippy::disallowed_methods,
-        reason = "it has a thread of its own, which may block"
-    )]
+    #[allow(clippy::disallowed_methods, reason = "this runs on a blocking thread")]
     fn make_room(&mut self, raw: &[u8], packed: &[u8]) -> io::Result<()> {
         let (kept, length) = (packed.len() as u64, raw.len() as u64);
         if kept * 2 > length {
-            return Err(io::Error::other("it hardly becomes smaller"));
+            return Err(io::Error::other("the file does not compress well enough"));
         }
         let (begin, rest) = (self.at, self.at + kept);
         let parked = self.source.write_all_at(packed, begin);
@@ -187,7 +184,7 @@ impl Pieces {
             self.source.write_all_at(&raw[..packed.len()], begin)?;
             return Err(why);
         }
-        let mut why = io::Error::other("others take all room at once");
+        let mut why = io::Error::other("other processes immediately use the freed space");
         for _ in 0..TRIES {
             match self.write(packed) {
                 Ok(true) => return Ok(()),
@@ -203,7 +200,7 @@ impl Pieces {
         let restored = restored.and_then(|()| self.source.sync_data());
         if restored.is_err() {
             self.at += length;
-            let kept = format!("{why}; {kept} bytes from {begin} on are compressed already");
+            let kept = format!("{why}; {kept} bytes at offset {begin} are already compressed");
             return Err(io::Error::other(kept));
         }
         self.source.write_all_at(&raw[..packed.len()], begin)?;

@@ -45,9 +45,9 @@ impl Guards<'_> {
         Ok(began.elapsed() >= BETWEEN)
     }
 
-    /// Describes who else is working on the subject, and whether waiting is pointless.
+    /// Describes other work on the subject, and returns whether waiting for it is pointless.
     async fn other_work(&self, subject: &Subject, is_first: bool) -> Option<(String, bool)> {
-        // After the first change, a fresh package database may be this run's own doing.
+        // After the first change, this run may have modified the package database itself.
         let installing = match is_first {
             true => blocking(packages::being_installed).await,
             false => blocking(packages::installer).await,

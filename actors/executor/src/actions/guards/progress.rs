@@ -13,7 +13,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The share of one core that counts as work. Answering health checks takes less.
+/// The share of one core that counts as work. Serving health checks takes less.
 const MIN_CPU: f64 = 0.05;
 /// The bytes per second of file or network I/O that count as work.
 const MIN_IO: f64 = 64.0 * 1024.0;
@@ -96,7 +96,7 @@ impl Observation {
         }
     }
 
-    /// Returns whether the service says that it is recovering.
+    /// Returns whether the service reports that it is recovering.
     pub(super) fn reports_recovery(&self) -> bool {
         self.lines
             .iter()

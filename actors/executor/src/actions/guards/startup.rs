@@ -17,7 +17,7 @@ const STALL: Duration = Duration::from_secs(30);
 const MIN_OBSERVATION: Duration = Duration::from_secs(12);
 /// After this long the run ends and an operator is notified.
 const MAX_WAIT: Duration = Duration::from_secs(120);
-/// A process that is older is not starting, unless it says so.
+/// An older process is not starting, unless it reports that it is.
 const MAX_START: Duration = Duration::from_secs(3600);
 /// How long a stall that was observed remains valid.
 const STALL_IS_KNOWN: Duration = Duration::from_secs(60);
@@ -104,7 +104,7 @@ impl Guards<'_> {
         }
         let (name, sign) = (&subject.name, sign.unwrap_or("it is active"));
         Err(Verdict::Refused(format!(
-            "{name} is still starting or recovering after {} s ({sign}), so it is left alone",
+            "{name} is still starting or recovering after {} s ({sign}) and must not be interrupted",
             MAX_WAIT.as_secs()
         )))
     }
@@ -115,7 +115,8 @@ impl Guards<'_> {
             Some(Checks {
                 failing_at: None, ..
             }) => false,
-            // A round is stamped when it begins, so its checks may have reached a slightly newer process.
+            // A collection cycle is stamped when it starts, so its checks may have reached a
+            // slightly newer process.
             Some(Checks { passed_at, .. }) => {
                 passed_at.is_none_or(|at| age < now().since(at) + BETWEEN)
             }

@@ -19,7 +19,7 @@ enum Requested {
     Masked,
     Stopped(Timestamp),
     Disabled,
-    /// Its main process was told to shut down, without systemd.
+    /// Its main process was shut down directly, bypassing systemd.
     ShutDown,
     /// It is inactive, and nothing shows that it failed.
     Unexplained,
@@ -274,7 +274,7 @@ impl Guards<'_> {
                 ("is not mounted".into(), &["umount"], None)
             }
             Some(Requested::ShutDown) => (
-                "was shut down in an orderly way".into(),
+                "was shut down cleanly".into(),
                 &["stop", "shutdown", "kill"],
                 None,
             ),
@@ -327,7 +327,7 @@ impl Guards<'_> {
     async fn shut_down(&self, subject: &Subject) -> Option<String> {
         let file = subject.fact("pid_file")?.to_owned();
         let why = format!(
-            "{} was shut down in an orderly way ({file} was removed)",
+            "{} was shut down cleanly ({file} was removed)",
             subject.name
         );
         let is_gone = blocking(move || std::fs::exists(file).is_ok_and(|exists| !exists)).await?;

@@ -1,40 +1,40 @@
-//! By what the files of a unit are known.
+//! Recognizes the files that belong to a unit.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The users of services: root is everybody's, and from here on they are people (login.defs(5), `UID_MIN`).
+/// The UIDs of service accounts. Root is shared, and regular users start at `UID_MIN`
+/// (login.defs(5)).
 const SERVICE_USERS: std::ops::Range<u32> = 1..1000;
-/// Who began so long before a unit went down is not at work because of that.
+/// A process that started this long before a unit went down is unrelated to the outage.
 const LONG_BEFORE: Duration = Duration::from_secs(60);
-/// Who stops a unit may have begun to work on its files a moment before.
+/// An operator may start to work on a unit's files this long before stopping it.
 const BEFORE_A_STOP: Duration = Duration::from_secs(60);
-/// systemd learns of a fall only afterwards.
+/// systemd records a crash up to this long after it happened.
 const BEFORE_A_FALL: Duration = Duration::from_secs(2);
-/// Where files may be read while a service is down, and no harm is done.
+/// Directories whose files can safely be read while a service is down.
 const HARMLESS: [&str; 6] = ["/var/log", "/dev", "/proc", "/run", "/sys", "/usr"];
 const LOGS: [&str; 4] = ["log", "err", "out", "pid"];
 
-/// What belongs to a unit.
+/// The attributes by which a unit's files are recognized.
 #[derive(Debug, PartialEq)]
 pub(super) struct Belongings {
-    /// What it is called, as its directories and files mostly are: `redis-server` and `redis`.
+    /// The names that its directories and files usually have, such as `redis-server` and `redis`.
     names: Vec<String>,
-    /// Where systemd starts it.
+    /// Its working directory.
     directory: Option<PathBuf>,
-    /// Whom its files belong to.
+    /// The owner of its files.
     user: Option<u32>,
-    /// Whether systemd takes the unit for one that runs.
+    /// Whether systemd reports the unit as active.
     pub(super) is_active: bool,
-    /// Whether it was not stopped, but ended by itself.
+    /// Whether it failed, as opposed to being stopped.
     has_fallen: bool,
-    /// When it last ceased to run, from the host's boot on.
+    /// When it last left the active state, measured from boot.
     ended: Option<Duration>,
 }
 
 impl Belongings {
-    /// Those of a unit, as `systemctl show` tells its properties; `users` are the lines
-    /// of passwd(5).
+    /// Derives the attributes from a unit's properties. `users` is the content of passwd(5).
     pub(super) fn of(unit: &str, shown: &str, users: &str) -> Self {
         let stem = unit.trim_end_matches(".service");
         let stem = stem.split_once('@').map_or(stem, |(template, _)| template);
@@ -48,7 +48,7 @@ impl Belongings {
         let user = property("User").and_then(|user| uid(user, users));
         Self {
             names: [stem, short].map(str::to_owned).into(),
-            // `/`, `/srv` and `~` are nobody's own.
+            // `/`, `/srv` and `~` are shared with other programs.
             directory: directory.filter(|d| d.is_absolute() && d.components().count() > 2),
             user: user.filter(|user| SERVICE_USERS.contains(user)),
             is_active: property("ActiveState") == Some("active"),
@@ -60,8 +60,8 @@ impl Belongings {
         }
     }
 
-    /// Whether somebody who began then was at it long before the unit went down: the one has nothing to do with
-    /// the other, as a backup of files that are in use.
+    /// Returns whether a process with this start time was running long before the unit went down.
+    /// Such a process, for example an online backup, is unrelated to the outage.
     pub(super) fn were_used_before(&self, began: Option<Duration>) -> bool {
         let before = self
             .ended
@@ -70,7 +70,8 @@ impl Belongings {
         before.is_some_and(|before| before >= LONG_BEFORE)
     }
 
-    /// Whether somebody began then because the unit is down, as far as the time tells.
+    /// Returns whether a process with this start time may have been started because the unit is
+    /// down.
     pub(super) fn went_down_before(&self, began: Option<Duration>) -> bool {
         let margin = match self.has_fallen {
             true => BEFORE_A_FALL,
@@ -80,7 +81,7 @@ impl Belongings {
         times.is_some_and(|(ended, began)| began + margin >= ended)
     }
 
-    /// How the names of the instances begin that the unit stands for, as `postgresql.service` does.
+    /// Returns the name prefix of the instances that the unit groups, as `postgresql.service` does.
     pub(super) fn instances(&self) -> Option<String> {
         let template = format!("{}@", self.names.first()?);
         let homes = [
@@ -93,7 +94,7 @@ impl Belongings {
         is_there.then_some(template)
     }
 
-    /// Whether a file that is open (sockets and pipes have no path) is one in which the unit keeps something.
+    /// Returns whether an open file holds the unit's data. Sockets and pipes have no path.
     pub(super) fn hold(&self, file: &Path, owner: Option<u32>) -> bool {
         may_be_data(file)
             && (self.are_below_their_name(file)
@@ -101,7 +102,8 @@ impl Belongings {
                 || self.user.is_some() && owner == self.user)
     }
 
-    /// Whether who writes to a file changes what the unit keeps: one in a directory of its name, and no copy.
+    /// Returns whether writing to a file changes the unit's data: the file is in a directory named
+    /// after the unit and is not a backup.
     pub(super) fn are_written_to(&self, file: &Path) -> bool {
         let is_copy = file.to_string_lossy().to_lowercase().contains("backup");
         may_be_data(file) && self.are_below_their_name(file) && !is_copy
@@ -112,7 +114,7 @@ impl Belongings {
         directories.any(|part| self.names.iter().any(|name| part == name.as_str()))
     }
 
-    /// Whether a text speaks of them by name.
+    /// Returns whether a text contains the unit's name as a word.
     pub(super) fn are_named_in(&self, text: &str) -> bool {
         let is_part = |c: Option<char>| c.is_some_and(char::is_alphanumeric);
         let speaks_of = |name: &String| {
@@ -132,7 +134,7 @@ fn may_be_data(file: &Path) -> bool {
         && !ends.is_some_and(|e| LOGS.contains(&e))
 }
 
-/// A user's number by his name or number.
+/// Resolves a user name or number to a UID.
 fn uid(user: &str, users: &str) -> Option<u32> {
     let named = || {
         let mut fields = users.lines().map(|line| line.split(':'));
@@ -165,7 +167,7 @@ mod tests {
         assert!(holds(&shop, "/srv/till/orders.db", 1000));
         assert!(
             !holds(&shop, "/home/ann/letter", 1000),
-            "a person has other files too"
+            "a regular user owns other files too"
         );
         assert!(!holds(
             &of("shop", "User=\nWorkingDirectory=/srv\n"),
@@ -208,7 +210,7 @@ mod tests {
         assert!(began("inactive", 41) && !began("inactive", 39));
         assert!(
             began("failed", 99) && !began("failed", 97),
-            "a fall is not foreseen"
+            "a crash is not planned"
         );
         assert!(of("failed").are_written_to(Path::new("/srv/shop/orders.db")));
         for file in [

@@ -1,9 +1,9 @@
-//! Whoever has files of a unit open.
+//! Finds processes that have a unit's files open.
 //!
-//! Who was started by hand may do so with any program. Of services, and of what a timer starts, those count that
-//! are known for such work, and those that began since the unit went down and write where it keeps its data: a
-//! release agent converts them, or a job repairs them. Of these the main process of a unit is not seen, only what it
-//! starts: a server beside it is one, too.
+//! Any manually started program counts. A process that a service or timer started counts if it is a
+//! known file tool, or if it started after the unit went down and writes to the unit's data
+//! directory, such as a release agent or a repair job. The second rule ignores the main process of
+//! a unit, which could be an unrelated server, and sees only its children.
 
 use super::belongings::Belongings;
 use super::scripts;
@@ -12,8 +12,8 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-/// What reads through or rewrites whole directories, also where a timer or another service starts it. Who is
-/// started by hand needs no name here.
+/// Programs that read or rewrite whole directories. They count even if a timer or service started
+/// them.
 const AT_WORK: &str = " 7z aria2c aws bar borg bsdtar bzip2 cat cp cpio criu curl dd ddrescue dump duplicity \
     gsutil gzip lftp lz4 mbuffer mv nc ncat pax pigz pv rclone rdiff-backup restic rsync s3cmd scp sftp-server \
     sha256sum socat ssh tar tee unzip wget xfsdump xz zip zstd \
@@ -21,8 +21,8 @@ const AT_WORK: &str = " 7z aria2c aws bar borg bsdtar bzip2 cat cp cpio criu cur
     initdb pg_checksums pg_combinebackup pg_filedump pg_resetwal pg_rewind pg_upgrade pgbackrest \
     redis-check-aof redis-check-rdb influx_inspect promtool etcdutl sqlite3 ";
 
-/// What a process does with the files of a unit, in words. For a unit that is active without a process only
-/// known programs count: its servers may have been started by hand.
+/// Describes what a process does with a unit's files. For a unit that is active without a process,
+/// only known file tools count, because its servers may have been started manually.
 pub(super) fn does(pid: i32, line: &str, belongings: &Belongings) -> Option<String> {
     if line.is_empty() || belongings.were_used_before(process::began(pid)) {
         return None;
@@ -47,8 +47,8 @@ pub(super) fn does(pid: i32, line: &str, belongings: &Belongings) -> Option<Stri
     Some(format!("has {} open", file.display()))
 }
 
-/// Whether a process, and who started it, began since the unit went down. A server beside it is older, or who
-/// started its worker is.
+/// Returns whether a process and its parent started after the unit went down. An unrelated server,
+/// or the parent of its worker, is older.
 fn began_since(pid: i32, belongings: &Belongings) -> bool {
     process::parent(pid).is_some_and(|parent| {
         parent > 2
@@ -57,7 +57,7 @@ fn began_since(pid: i32, belongings: &Belongings) -> bool {
     })
 }
 
-/// Whether a command line is that of a program, or of a script with such a name, that works on files.
+/// Returns whether a command line runs a known file tool, directly or through an interpreter.
 pub(super) fn works_on_files(line: &str) -> bool {
     let words = line.split(' ').filter(|word| !word.starts_with('-'));
     let mut programs = words.map(|word| word.rsplit('/').next().unwrap_or_default());
@@ -66,7 +66,7 @@ pub(super) fn works_on_files(line: &str) -> bool {
     is_known(first) || scripts::language(first).is_some() && programs.next().is_some_and(is_known)
 }
 
-/// The sessions of users are services too, and what runs in them was started by hand.
+/// User sessions are services too, but their processes were started manually.
 fn is_of_a_service(group: &str) -> bool {
     let mut parts = group.split('/').skip(1);
     parts.any(|part| part.ends_with(".service") && !part.starts_with("user@"))
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn a_file_that_is_being_copied_is_found_open() {
-        // Not below the directory for temporary files, which may lie where nobody keeps anything.
+        // The temporary directory may be under a path whose files never count as data.
         let directory = tempfile::tempdir_in(".").unwrap();
         let its = directory.path().join("shop");
         fs::create_dir(&its).unwrap();

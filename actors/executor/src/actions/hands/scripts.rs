@@ -1,4 +1,5 @@
-//! Scripts that have stopped a unit and will start it again, and editors with its settings.
+//! Finds scripts that have stopped a unit and will start it again, and editors that have its
+//! configuration open.
 
 use super::belongings::Belongings;
 use crate::actions::process;
@@ -21,10 +22,10 @@ const EDITORS: [&str; 10] = [
 const INTERPRETERS: [&str; 9] = [
     "sh", "ash", "bash", "dash", "ksh", "zsh", "python", "perl", "ruby",
 ];
-/// How much of a script is read, in bytes.
+/// The longest prefix of a script that is read, in bytes.
 const MAX_SCRIPT_BYTES: u64 = 64 << 10;
 
-/// What a process does with a unit, in words.
+/// Describes what a script or editor does with a unit.
 pub(super) fn does(pid: i32, belongings: &Belongings) -> Option<String> {
     let words = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
     let words = String::from_utf8_lossy(&words);
@@ -33,20 +34,22 @@ pub(super) fn does(pid: i32, belongings: &Belongings) -> Option<String> {
     let program = program.trim_start_matches('-').rsplit('/').next()?;
     if EDITORS.contains(&program) && !belongings.were_used_before(process::began(pid)) {
         let file = arguments.iter().find(|a| belongings.are_named_in(a))?;
-        return Some(format!("has {file} in an editor"));
+        return Some(format!("has {file} open in an editor"));
     }
     let language = language(program)?;
     let text = text_of(pid, language, arguments)?;
-    stops_and_starts(&text, belongings).then(|| "stops it and starts it again later".to_owned())
+    stops_and_starts(&text, belongings)
+        .then(|| "stops the unit and starts it again later".to_owned())
 }
 
-/// The language of an interpreter by its name: `python3.11` runs Python.
+/// Returns the language of an interpreter: `python` for `python3.11`.
 pub(super) fn language(program: &str) -> Option<&str> {
     let name = program.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
     INTERPRETERS.contains(&name).then_some(name)
 }
 
-/// What an interpreter was given to run: a text, or the beginning of a file, which may come by its standard input.
+/// Returns the script that an interpreter runs: an inline text, or the start of a file, which may
+/// be its standard input.
 fn text_of(pid: i32, language: &str, arguments: &[&str]) -> Option<String> {
     let text_follows = if matches!(language, "perl" | "ruby") {
         'e'
@@ -57,7 +60,7 @@ fn text_of(pid: i32, language: &str, arguments: &[&str]) -> Option<String> {
     let is_short = |a: &str| a.starts_with('-') && !a.starts_with("--");
     let is_given = |at: &usize| {
         let argument = arguments[*at];
-        // What follows `-eo` is the option's value.
+        // The argument after `-eo` is the option's value.
         let before = at.checked_sub(1).map(|before| arguments[before]);
         let is_value = is_shell && before.is_some_and(|b| is_short(b) && b.ends_with('o'));
         !argument.starts_with('-') && !is_value
@@ -72,7 +75,7 @@ fn text_of(pid: i32, language: &str, arguments: &[&str]) -> Option<String> {
         Some(at) => Path::new(&format!("/proc/{pid}/cwd")).join(arguments[at]),
         None => format!("/proc/{pid}/fd/0").into(),
     };
-    // A device or a pipe may never end.
+    // Reading a device or pipe could block forever.
     if !fs::metadata(&file).ok()?.is_file() {
         return None;
     }
@@ -94,7 +97,7 @@ fn stops_and_starts(text: &str, belongings: &Belongings) -> bool {
         (line.contains("systemctl") || line.contains("service"))
             && words.any(|w| verbs.contains(&w))
     };
-    // Its name may stand in a variable.
+    // The unit's name may be in a variable.
     let is_its = |line: &str| line.contains('$') || belongings.are_named_in(line);
     let mut all = lines.iter();
     let stops = all.position(|line| tells(line, &["stop"]) && is_its(line));
@@ -152,7 +155,7 @@ mod tests {
             .unwrap();
         let pid = deploy.id() as i32;
         let does = |unit| does(pid, &Belongings::of(unit, "", ""));
-        // It is this test until it has become the shell.
+        // The child has this test's command line until it executes the shell.
         while fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.starts_with(b"sh\0"))
         {
             std::thread::yield_now();

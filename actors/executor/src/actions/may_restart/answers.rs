@@ -1,19 +1,23 @@
-//! Questions over TCP: those of a service's clients, and its own that another host has taken and not answered. Whoever
-//! hangs for one of these asks again after a restart, and has lost what he held.
+//! Infers requests from TCP statistics: those of a service's clients, and its own that another host
+//! has not responded to. A service that is blocked on such a request would repeat it after a
+//! restart, and lose its state for nothing.
 
 use super::sockets::Connection;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// For how long an answer has to be missing, in milliseconds.
+/// How long a response must be outstanding, in milliseconds.
 const MIN_SILENCE: u64 = 900;
-/// What came so shortly after the question may be the end of an earlier answer.
+/// Data that arrived within this many milliseconds of a request may be the end of an earlier
+/// response.
 const MIN_LATER: u64 = 20;
-/// From here on the kernel chooses the ports of who asks (ip_local_port_range), where nobody listens.
+/// The start of the ephemeral port range (`ip_local_port_range`), which clients use.
 const MIN_PORT: u16 = 32768;
 
-/// The hosts that owe these processes an answer, or that they can't reach, by address and port.
+/// Returns the addresses of the hosts that have not responded to these processes or are
+/// unreachable.
 pub(super) fn owed_to(its: &BTreeSet<i32>, all: &[Connection]) -> BTreeSet<String> {
-    // A tunnel or a pool on this host takes a question, and waits for another host in its stead.
+    // A local tunnel or pool accepts a request and waits for the remote host on the client's
+    // behalf.
     let asked = all
         .iter()
         .filter(|c| c.is_of(its) && c.is_local() && waits(c));
@@ -30,7 +34,8 @@ pub(super) fn owed_to(its: &BTreeSet<i32>, all: &[Connection]) -> BTreeSet<Strin
     };
     let is_owed = |c: &&Connection| {
         let is_asked = c.is_connecting || is_question(c, &served) && waits(c);
-        // On this host a connection is made or refused at once, unless somebody drops it or takes no more.
+        // A local connection is accepted or refused immediately, unless packets are dropped or the
+        // backlog is full.
         let is_stuck = c.is_connecting && !is_its_own(&c.peer);
         c.is_of(&asking) && if c.is_local() { is_stuck } else { is_asked }
     };
@@ -42,7 +47,7 @@ pub(super) fn owed_to(its: &BTreeSet<i32>, all: &[Connection]) -> BTreeSet<Strin
 pub(in crate::actions) struct Requests {
     /// The bytes moved so far, by local address.
     pub(in crate::actions) moved: BTreeMap<String, u64>,
-    /// Whether a server has taken a request and not answered it yet.
+    /// Whether a server has accepted a request and not responded yet.
     pub(in crate::actions) is_waiting: bool,
 }
 
@@ -69,7 +74,7 @@ pub(super) fn requests(
     requests
 }
 
-/// How many bytes these processes have moved for their clients from one look to the next.
+/// Returns the bytes that these processes exchanged with their clients between two samples.
 pub(super) fn moved(its: &BTreeSet<i32>, before: &[Connection], now: &[Connection]) -> u64 {
     let before = before.iter().map(|c| ((&c.local, &c.peer), c.moved()));
     let before: BTreeMap<_, _> = before.collect();
@@ -80,7 +85,7 @@ pub(super) fn moved(its: &BTreeSet<i32>, before: &[Connection], now: &[Connectio
     clients(its, now).filter_map(since).sum()
 }
 
-/// The connections that somebody has to these processes.
+/// Returns the inbound connections of these processes.
 pub(super) fn clients<'a>(
     its: &'a BTreeSet<i32>,
     all: &'a [Connection],
@@ -92,20 +97,21 @@ pub(super) fn clients<'a>(
         .filter(is_served)
 }
 
-/// The ports where somebody listens.
+/// Returns the listening ports.
 fn served(all: &[Connection]) -> BTreeSet<u16> {
     let listening = all.iter().filter(|c| c.is_listening);
     listening.filter_map(Connection::port).collect()
 }
 
-/// It has sent a question and not received an answer since.
+/// Returns whether the connection has sent a request and received no response since.
 fn waits(c: &Connection) -> bool {
     c.sent_ago >= MIN_SILENCE
         && c.bytes_sent > 0
         && (c.bytes_received == 0 || c.received_ago > c.sent_ago + MIN_LATER)
 }
 
-/// Who only sends, as a log shipper does, waits for nothing.
+/// Returns whether a client connection expects responses. One that only sends, like a log
+/// shipper's, does not.
 fn is_question(c: &Connection, served: &BTreeSet<u16>) -> bool {
     let is_chosen = |port| port >= MIN_PORT && !served.contains(&port);
     c.port().is_some_and(is_chosen) && c.segments_sent <= 20 + 10 * c.segments_received
@@ -137,7 +143,7 @@ mod tests {
         assert_eq!(
             of(remote("bytes_sent:40 lastsnd:100 lastrcv:100")),
             0,
-            "only just asked"
+            "just sent"
         );
         assert_eq!(
             of(remote(
@@ -149,13 +155,13 @@ mod tests {
         assert_eq!(
             of(line("10.0.0.1:80", "10.0.0.2:40000", shop, ASKED)),
             0,
-            "a client's"
+            "an inbound connection"
         );
         assert_eq!(of(line("127.0.0.1:40000", "127.0.0.1:80", shop, ASKED)), 0);
         let door = parse("tcp LISTEN 0 128 *:40000 *:*").unwrap();
         assert!(
             owed_to(&[7].into(), &[remote(ASKED), door]).is_empty(),
-            "a client's, too"
+            "also inbound"
         );
         let other = line("10.0.0.1:40000", "10.0.0.2:80", r#""stock",pid=8"#, ASKED);
         assert_eq!(of(other), 0);
@@ -179,7 +185,7 @@ mod tests {
         assert_eq!(
             moved(&its, &upload(0, 1000), &upload(89_000, 90_000)),
             0,
-            "nobody reads it"
+            "the service does not read it"
         );
         assert_eq!(moved(&[8].into(), &upload(0, 1000), &upload(0, 90_000)), 0);
     }
@@ -209,6 +215,6 @@ mod tests {
             owed_to(&[7].into(), &[asked.clone(), near, far])
         };
         assert_eq!(owed("ssh"), ["10.0.0.2:22".to_owned()].into());
-        assert!(owed("postgres").is_empty(), "it answers for itself");
+        assert!(owed("postgres").is_empty(), "it is not a proxy");
     }
 }

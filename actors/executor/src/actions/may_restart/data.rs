@@ -1,30 +1,30 @@
-//! Files in which a process keeps data, and writes to.
+//! Finds the data files that a process has open for writing.
 
 use super::super::process;
 use std::fs::{self, Metadata};
 use std::time::Duration;
 
-/// What the kernel writes behind the name of a file that is gone (proc_pid_fd(5)).
+/// The suffix that the kernel appends to the name of a deleted file (proc_pid_fd(5)).
 const DELETED: &str = " (deleted)";
 const JUST_NOW: Duration = Duration::from_secs(2);
-/// Where nothing is kept.
+/// Directories that hold no persistent data.
 const HARMLESS: [&str; 4] = ["/dev/", "/run/", "/proc/", "/var/log/"];
-/// Parts of names of what may be lost: scratch files, with or without a name of their own, logs, locks, and what
-/// PostgreSQL has removed itself.
+/// Name fragments of disposable files: named and anonymous temporary files, logs, locks, and WAL
+/// segments that PostgreSQL has removed itself.
 const SCRATCH: [&str; 9] = [
     "tmp", "temp", "cache", ".log", ".out", ".lock", ".pid", "/#", "/pg_wal/",
 ];
-/// Parts of names of what is written to all the time, and never converted.
+/// Name fragments of logs, which are written continuously and never migrated.
 const LOGS: [&str; 5] = ["_log", "-log", "/log/", "/logs/", ".err"];
 
-/// A file that somebody deleted, and that lives on in a process that writes to it.
+/// Returns a deleted data file that a process still has open for writing.
 pub(super) fn deleted(pid: i32) -> Option<String> {
     let kept = written(pid).filter(|(file, found)| keeps_data(file) && found.len() > 0);
     let mut gone = kept.filter_map(|(file, _)| file.strip_suffix(DELETED).map(str::to_owned));
     gone.next()
 }
 
-/// A file to which a process has written within the last seconds.
+/// Returns a data file that a process has modified recently.
 pub(super) fn changing(pid: i32) -> Option<String> {
     let is_log = |file: &str| {
         let name = file.to_ascii_lowercase();
@@ -39,7 +39,7 @@ pub(super) fn changing(pid: i32) -> Option<String> {
     changing.next().map(|(file, _)| file)
 }
 
-/// The regular files that a process has open to write.
+/// Returns the regular files that a process has open for writing.
 fn written(pid: i32) -> impl Iterator<Item = (String, Metadata)> {
     let open = fs::read_dir(format!("/proc/{pid}/fd"));
     let open = open.into_iter().flatten().flatten().map(|fd| fd.path());

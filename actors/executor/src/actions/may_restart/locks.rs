@@ -1,15 +1,16 @@
-//! Locks on files (flock(2), fcntl(2)) for which a process waits. /proc/locks hides those whose taker has ended or
-//! lives in another namespace; so it is asked where threads sleep, and who has a lock with what he has open.
+//! Finds the file locks (flock(2), fcntl(2)) that a process waits for. `/proc/locks` omits locks
+//! whose creator has exited or is in another namespace, so this reads each thread's wait channel
+//! and each descriptor's locks instead.
 
 use super::super::process;
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 
-/// Where the kernel lets a thread sleep that waits for a lock on a file.
+/// The wait channels of a thread that is blocked on a file lock.
 const SLEEPS: [&str; 3] = ["flock", "fcntl_setlk", "locks_lock"];
 
-/// The file for whose lock one of these processes waits, while another has it.
+/// Returns a file whose lock one of these processes waits for and another process holds.
 pub(super) fn waited_for(its: &[i32]) -> Option<String> {
     let waiting = its.iter().copied().filter(|pid| waits(*pid));
     let wanted: BTreeMap<u64, String> = waiting.flat_map(open_files).collect();
@@ -31,7 +32,7 @@ fn waits(pid: i32) -> bool {
     sleeps.any(|place| SLEEPS.iter().any(|known| place.contains(known)))
 }
 
-/// The regular files that a process has open, by inode.
+/// Returns the regular files that a process has open, by inode.
 fn open_files(pid: i32) -> Vec<(u64, String)> {
     let open = fs::read_dir(format!("/proc/{pid}/fd"))
         .into_iter()
@@ -47,8 +48,8 @@ fn open_files(pid: i32) -> Vec<(u64, String)> {
     open.filter_map(file).collect()
 }
 
-/// The files on which a process has a lock, by inode. It is told with the open file, also where another took the
-/// lock and handed that on.
+/// Returns the inodes on which a process holds a lock. `fdinfo` also lists a lock that was
+/// inherited with the descriptor.
 fn locked_by(pid: i32) -> Vec<u64> {
     let open = fs::read_dir(format!("/proc/{pid}/fdinfo"))
         .into_iter()
@@ -59,7 +60,7 @@ fn locked_by(pid: i32) -> Vec<u64> {
         .collect()
 }
 
-/// `lock: 1: FLOCK  ADVISORY  WRITE 1234 08:01:5678 0 EOF`
+/// Parses `lock: 1: FLOCK ADVISORY WRITE 1234 08:01:5678 0 EOF` and returns the inode.
 fn locked(line: &str) -> Option<u64> {
     let mut fields = line.strip_prefix("lock:")?.split_ascii_whitespace().skip(1);
     (fields.next()? != "->").then_some(())?;

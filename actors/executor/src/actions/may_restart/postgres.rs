@@ -1,5 +1,6 @@
-//! Locks in PostgreSQL on this host. Whoever waits for one that another has, a migration or a session that somebody
-//! left, waits after a restart as well; one of his own would end with him.
+//! Finds the locks in a local PostgreSQL server that block a unit. A lock of another client, such
+//! as a migration or an abandoned session, still blocks the unit after a restart. The unit's own
+//! locks would be released.
 
 use super::super::{Stop, command, process};
 use super::sockets::{self, Connection};
@@ -7,21 +8,21 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Who asks anew and anew waits for a part of the time only, and is seen at one of several looks.
+/// A client that keeps retrying is blocked only part of the time, so several samples are taken.
 const LOOKS: u32 = 3;
 const BETWEEN: Duration = Duration::from_millis(700);
-/// A row for each session that has waited for a while and each that blocks it (pg_blocking_pids()): the one's process
-/// and its client's port, the other's, and his user. A prepared transaction has the process 0.
+/// Returns a row for each blocked session and each of its blockers (`pg_blocking_pids()`): the PID
+/// and client port of both, and the blocker's user. A prepared transaction has PID 0.
 const BLOCKED: &str = "SELECT w.pid, coalesce(w.client_port, -1), p.pid, coalesce(b.client_port, -1), \
     coalesce(b.usename, b.backend_type, 'a prepared transaction') FROM pg_stat_activity w CROSS JOIN LATERAL \
     unnest(pg_blocking_pids(w.pid)) AS p(pid) LEFT JOIN pg_stat_activity b ON b.pid = p.pid \
     WHERE w.wait_event_type = 'Lock' AND w.query_start < clock_timestamp() - interval '400ms'";
 
-/// A session of PostgreSQL.
+/// A PostgreSQL session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Session {
     pid: i32,
-    /// Of its client; `None` where that came by a UNIX socket.
+    /// The client's port; `None` for a UNIX socket.
     port: Option<u16>,
 }
 
@@ -33,7 +34,7 @@ struct Blocked {
     user: String,
 }
 
-/// Who has locked what a unit waits for, in words.
+/// Returns the database user whose lock blocks a unit.
 pub(super) async fn locked_by(unit: &str, stop: Stop) -> Option<String> {
     if !process::awake().any(|pid| process::cmdline(pid).contains("postgres")) {
         return None;
@@ -43,11 +44,12 @@ pub(super) async fn locked_by(unit: &str, stop: Stop) -> Option<String> {
         if look > 0 {
             tokio::time::sleep(BETWEEN).await;
         }
-        // Who connects for each question, or starts a program for it, may do so meanwhile, or be gone afterwards.
+        // A client that connects or forks for each query may appear during the sample or be gone
+        // after it.
         let (mut its, mut all) = (super::pids_of(unit), sockets::all(stop.clone()).await?);
         let blocked = blocked(stop.clone()).await;
         if blocked.is_empty() {
-            // Nobody waits at all, twice running.
+            // No session was blocked in 2 consecutive samples.
             if look > 0 && !waited {
                 break;
             }
@@ -78,7 +80,7 @@ async fn blocked(stop: Stop) -> Vec<Blocked> {
         BLOCKED,
     ];
     let mut wanted = command::Wanted::of(argv.map(str::to_owned).into());
-    // Others may have put functions where a superuser would step on them.
+    // A fixed search path keeps the superuser from calling functions that other users have created.
     let options = "-c search_path=pg_catalog -c statement_timeout=2s";
     wanted.know("PGOPTIONS", options.into());
     wanted.know("PGCONNECT_TIMEOUT", "2".into());
@@ -87,7 +89,7 @@ async fn blocked(stop: Stop) -> Vec<Blocked> {
     said.unwrap_or_default().lines().filter_map(parse).collect()
 }
 
-/// `4711|40000|4712|-1|reports`
+/// Parses a row such as `4711|40000|4712|-1|reports`.
 fn parse(line: &str) -> Option<Blocked> {
     let mut fields = line.splitn(5, '|');
     let mut session = || {
@@ -106,7 +108,8 @@ fn parse(line: &str) -> Option<Blocked> {
     })
 }
 
-/// The user whose session stands before all others for which these processes wait, unless it is one of theirs.
+/// Returns the user at the head of the lock queue that blocks these processes, unless that session
+/// is their own.
 fn holder(blocked: &[Blocked], its: &BTreeSet<i32>, all: &[Connection]) -> Option<String> {
     let is_its = |session: Session| client_of(session, all).is_some_and(|c| c.is_of(its));
     let mut blockers: BTreeMap<i32, Vec<&Blocked>> = BTreeMap::new();
@@ -136,7 +139,7 @@ fn holder(blocked: &[Blocked], its: &BTreeSet<i32>, all: &[Connection]) -> Optio
     found
 }
 
-/// The client's side of a session, where that is on this host.
+/// Returns the client's end of a session, if the client is on this host.
 fn client_of(session: Session, all: &[Connection]) -> Option<&Connection> {
     let server = [session.pid].into();
     let is_its = |c: &&Connection| match session.port {
@@ -156,7 +159,8 @@ mod tests {
 
     const SHOP: i32 = 7;
 
-    /// The shop asks by port 40000 and by a socket of session 101, its reports by port 40001.
+    /// The shop connects from port 40000 and over a UNIX socket (session 101), its reports from
+    /// port 40001.
     fn connections() -> Vec<Connection> {
         let lines = [
             r#"tcp ESTAB 0 0 127.0.0.1:40000 127.0.0.1:5432 users:(("shop",pid=7,fd=3))"#,
@@ -184,7 +188,7 @@ mod tests {
         assert_eq!(
             held("101|-1|102|40001|reports"),
             of("reports"),
-            "by a socket"
+            "over a UNIX socket"
         );
         assert_eq!(
             held("100|40000|0|-1|a prepared transaction"),
@@ -193,12 +197,12 @@ mod tests {
         assert_eq!(held("100|40000|101|-1|shop"), None, "its own");
         assert_eq!(held("102|40001|100|40000|shop"), None, "others wait for it");
         let queue = "100|40000|103|-1|admin\n103|-1|102|40001|reports";
-        assert_eq!(held(queue), of("reports"), "the first of a queue counts");
+        assert_eq!(held(queue), of("reports"), "the head of the queue counts");
         assert_eq!(held("100|40000|103|-1|admin\n103|-1|101|-1|shop"), None);
         assert_eq!(
             held("100|40000|102|40001|a\n102|40001|100|40000|b"),
             None,
-            "a deadlock ends by itself"
+            "a deadlock resolves itself"
         );
         assert_eq!(parse("no rows"), None);
     }

@@ -1,44 +1,44 @@
-//! Connections between processes, as ss(8) shows them.
+//! Lists connections with ss(8).
 
 use super::super::{Stop, command};
 use hale_model::StepStatus;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// How much is read of what ss writes: some 20,000 connections.
+/// The limit for the output of `ss`: about 20,000 connections.
 const MAX_BYTES: usize = 8 << 20;
 /// Programs that only pass on what they are asked: tunnels, pools and proxies.
 const PASS_ON: &str = " autossh chisel cloud-sql-proxy cloud_sql_proxy envoy frpc ghostunnel haproxy maxscale mcrouter \
     nginx nutcracker odyssey pgbouncer pgpool proxysql redir rinetd socat spiped ssh stunnel stunnel4 traefik \
     twemproxy ";
 
-/// One connection, from the side of who has it open.
+/// One end of a connection.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Connection {
-    /// It has not been taken yet.
+    /// Whether the peer has not accepted it yet.
     pub(super) is_connecting: bool,
-    /// It is none, but where others come in.
+    /// Whether this is a listening socket.
     pub(super) is_listening: bool,
-    /// Address and port; of a socket without, its number.
+    /// The address and port, or the inode of a UNIX socket.
     pub(super) local: String,
     pub(super) peer: String,
-    /// Names and pids.
+    /// The names and PIDs of the processes that have it open.
     pub(super) processes: Vec<(String, i32)>,
-    /// Milliseconds since data were last sent and received.
+    /// Milliseconds since data was last sent and received.
     pub(super) sent_ago: u64,
     pub(super) received_ago: u64,
     pub(super) bytes_sent: u64,
     pub(super) bytes_received: u64,
     pub(super) segments_sent: u64,
     pub(super) segments_received: u64,
-    /// What the other end has taken of what was sent.
+    /// The sent bytes that the peer has acknowledged.
     bytes_acked: u64,
-    /// What has come and was not read yet, and what was written and not sent or taken yet.
+    /// The sizes of the receive queue and the send queue.
     unread: u64,
     untaken: u64,
 }
 
-/// Those of TCP and of UNIX sockets; `None` if they can't be seen, or not all of them.
+/// Returns all TCP and UNIX connections; `None` if the list is unavailable or incomplete.
 pub(super) async fn all(stop: Stop) -> Option<Vec<Connection>> {
     let argv = [
         "ss",
@@ -74,7 +74,7 @@ impl Connection {
         self.processes.iter().any(|(_, pid)| pids.contains(pid))
     }
 
-    /// Whether the other end is on this host.
+    /// Returns whether the peer is on this host.
     pub(super) fn is_local(&self) -> bool {
         let host = |address: &str| address.rsplit_once(':').map(|(host, _)| host.to_owned());
         let (own, other) = (host(&self.local), host(&self.peer));
@@ -89,13 +89,14 @@ impl Connection {
         self.local.rsplit_once(':')?.1.parse().ok()
     }
 
-    /// The bytes that were read and written: the kernel goes on with the rest of it for a program that hangs.
+    /// Returns the bytes that the program has read and written. The queues are accounted for,
+    /// because the kernel keeps transferring data for a hung program.
     pub(super) fn moved(&self) -> u64 {
         let written = self.bytes_acked + self.untaken;
         written + self.bytes_received.saturating_sub(self.unread)
     }
 
-    /// Who has it open and only passes on what comes by it.
+    /// Returns the owners of this connection that are tunnels, pools or proxies.
     pub(super) fn passed_on_by(&self) -> impl Iterator<Item = i32> {
         let passes_on = |(name, _): &&(String, i32)| PASS_ON.contains(&format!(" {name} "));
         self.processes.iter().filter(passes_on).map(|(_, pid)| *pid)
@@ -143,7 +144,7 @@ pub(super) fn parse(line: &str) -> Option<Connection> {
     Some(connection)
 }
 
-/// IPv4 by a socket of IPv6 is written `[::ffff:127.0.0.1]:80`.
+/// Normalizes an IPv4-mapped address such as `[::ffff:127.0.0.1]:80`.
 fn address(text: &str) -> String {
     match text.strip_prefix("[::ffff:") {
         Some(mapped) => mapped.replace(']', ""),
@@ -151,7 +152,7 @@ fn address(text: &str) -> String {
     }
 }
 
-/// `shop",pid=7,fd=3),`
+/// Parses `shop",pid=7,fd=3),`.
 fn user(text: &str) -> Option<(String, i32)> {
     let (name, rest) = text.split_once("\",pid=")?;
     Some((name.to_owned(), rest.split(',').next()?.parse().ok()?))

@@ -87,7 +87,7 @@ pub(super) fn rows(rows: &[Row]) -> Result<(Vec<Value>, bool), String> {
             let read: Option<Read> = row.try_get(i).map_err(|e| {
                 let (name, ty) = (column.name(), column.type_());
                 let why = e.source().map_or_else(String::new, |s| format!(": {s}"));
-                format!("column `{name}` of type {ty} can't be read{why}; cast it in the query: `{name}::text`")
+                format!("failed to decode column `{name}` of type {ty}{why}; cast it in the query: `{name}::text`")
             })?;
             object.insert(column.name().to_owned(), read.map_or(Value::Null, |r| r.0));
         }
@@ -158,7 +158,7 @@ pub(crate) fn read(ty: &Type, raw: &[u8]) -> Reading {
 
 fn other(ty: &Type, raw: &[u8]) -> Reading {
     match ty.kind() {
-        Kind::Array(_) if !has_as_many_as_it_says(raw) => Err("it is cut short".into()),
+        Kind::Array(_) if !has_as_many_as_it_says(raw) => Err("truncated array".into()),
         Kind::Array(_) => {
             let items = Vec::<Option<Read>>::from_sql(ty, raw)?;
             Ok(items
@@ -169,7 +169,7 @@ fn other(ty: &Type, raw: &[u8]) -> Reading {
         Kind::Enum(_) => Ok(json!(String::from_utf8_lossy(raw))),
         Kind::Domain(inner) => read(inner, raw),
         _ if <String as FromSql>::accepts(ty) => Ok(json!(String::from_sql(ty, raw)?)),
-        _ => Err("its type is not known here".into()),
+        _ => Err("unsupported type".into()),
     }
 }
 
@@ -186,7 +186,7 @@ fn has_as_many_as_it_says(raw: &[u8]) -> bool {
 fn be(raw: &[u8]) -> Result<u64, Box<dyn Error + Sync + Send>> {
     match raw.len() {
         1..=8 => Ok(raw.iter().fold(0, |n, b| n << 8 | u64::from(*b))),
-        _ => Err("it has an unexpected length".into()),
+        _ => Err("unexpected length".into()),
     }
 }
 
@@ -202,7 +202,7 @@ fn numeric(raw: &[u8]) -> Reading {
     };
     let head = (word(0), word(1), word(2), word(3));
     let (Some(count), Some(weight), Some(sign), Some(scale)) = head else {
-        return Err("it has an unexpected length".into());
+        return Err("unexpected length".into());
     };
     let weight = i32::from(weight as i16);
     let sign = match sign {

@@ -1,6 +1,6 @@
-//! The shared lease that probes look under: others may look at the same time, and nobody acts on what is
-//! looked at. It is short, it ends by itself, and where it can't be had in time the probes look without
-//! it: a side without a majority still finds out what it can, and can do nothing about it.
+//! The shared lease under which probes run. It admits other probes and excludes remediation in the
+//! same scope. It is short and expires by itself. If it is not granted in time, the probes run
+//! without it, so a node without quorum can still diagnose, although it cannot act.
 
 use super::super::shared::Shared;
 use hale_model::ledger::{Answer, Command, Look, Refusal, Scope};
@@ -10,24 +10,23 @@ use std::time::{Duration, Instant};
 
 /// Longer than all probes together may take.
 const TTL: Duration = Duration::from_secs(15);
-/// How long a share is waited for, be it that the ledger does not answer or that somebody acts there:
-/// what is seen meanwhile says little.
+/// Bounds the wait for the lease when the ledger does not respond or a run holds the scope. Probe
+/// results obtained during another run are unreliable.
 const WITHIN: Duration = Duration::from_secs(2);
-/// Between two questions; each is an entry of the log.
+/// Delay between two requests. Each request is a Raft log entry.
 const AGAIN: Duration = Duration::from_millis(500);
-/// How long it is waited for until the share is given back, so that the run that follows finds the way
-/// free.
+/// Bounds the wait for the release, which lets the following run acquire its lease immediately.
 const GIVEN_BACK_WITHIN: Duration = Duration::from_millis(500);
 
-/// What the probes look under.
+/// The outcome of a request for the shared lease.
 pub(super) struct Looking {
     share: Share,
     id: ExecutionId,
-    /// When the question went out that was granted: before the leader's clock began.
+    /// When the last request was sent. The leader starts the TTL later than this.
     asked: Instant,
 }
 
-/// Asks for the share.
+/// Requests the shared lease.
 pub(super) async fn begin(shared: &Arc<Shared>, incident: &Incident, id: &ExecutionId) -> Looking {
     let host = incident.host.clone();
     let look = Look {
@@ -50,22 +49,22 @@ pub(super) async fn begin(shared: &Arc<Shared>, incident: &Incident, id: &Execut
             Ok(Answer::Granted { fence, .. }) => Share::Held(fence),
             Ok(Answer::Refused(why @ (Refusal::Held { .. } | Refusal::Queued { .. }))) => {
                 if until.saturating_duration_since(Instant::now()) > AGAIN {
-                    tracing::debug!(incident = %incident.id, "waits to look: {why}");
+                    tracing::debug!(incident = %incident.id, "waiting for a shared lease: {why}");
                     tokio::time::sleep(AGAIN).await;
                     continue;
                 }
                 Share::Without(why.to_string())
             }
             Ok(Answer::Refused(why)) => Share::Without(why.to_string()),
-            Ok(other) => Share::Without(format!("the ledger answered {other:?}")),
+            Ok(other) => Share::Without(format!("unexpected response from the ledger: {other:?}")),
             Err(why) => {
-                // It may be granted yet; then nobody would know of it.
+                // The lease may still be granted, and would then be left without an owner.
                 give_back(shared, id);
                 Share::Without(why.to_string())
             }
         };
         if let Share::Without(why) = &share {
-            tracing::debug!(incident = %incident.id, "looks without a shared lease: {why}");
+            tracing::debug!(incident = %incident.id, "probing without a shared lease: {why}");
         }
         return Looking {
             share,
@@ -75,7 +74,7 @@ pub(super) async fn begin(shared: &Arc<Shared>, incident: &Incident, id: &Execut
     }
 }
 
-/// Gives it back, and says under what was looked.
+/// Releases the lease, and returns whether it was held for the whole diagnosis.
 pub(super) async fn end(shared: &Arc<Shared>, looking: Looking) -> Share {
     if let Share::Without(_) = looking.share {
         return looking.share;
@@ -85,12 +84,12 @@ pub(super) async fn end(shared: &Arc<Shared>, looking: Looking) -> Share {
     let _ = tokio::time::timeout(GIVEN_BACK_WITHIN, given_back).await;
     match lasted {
         true => looking.share,
-        false => Share::Without("the shared lease ran out meanwhile".into()),
+        false => Share::Without("the shared lease expired during the probes".into()),
     }
 }
 
-/// Goes on beside whoever asks for it, behind the question that it takes back, until the ledger has heard it
-/// or the share has ended by itself.
+/// Releases the lease in the background, ordered after the request for it. Retries until the ledger
+/// responds or the lease has expired.
 fn give_back(shared: &Arc<Shared>, id: &ExecutionId) -> tokio::task::JoinHandle<()> {
     let (shared, id) = (Arc::clone(shared), id.clone());
     tokio::spawn(async move {
@@ -100,9 +99,11 @@ fn give_back(shared: &Arc<Shared>, id: &ExecutionId) -> tokio::task::JoinHandle<
             match shared.ledger(Command::EndLook { node, id }).await {
                 Ok(Answer::Done { .. }) => return,
                 Ok(answer) => {
-                    return tracing::debug!("the shared lease ends by itself: {answer:?}");
+                    return tracing::debug!(
+                        "shared lease not released; it will expire: {answer:?}"
+                    );
                 }
-                Err(e) => tracing::debug!("the shared lease is not given back yet: {e}"),
+                Err(e) => tracing::debug!("failed to release the shared lease; retrying: {e}"),
             }
             tokio::time::sleep(AGAIN).await;
         }

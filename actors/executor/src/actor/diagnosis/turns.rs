@@ -1,23 +1,23 @@
-//! In which order the probes of several playbooks look, and which need not look at all.
+//! Orders the probes of several playbooks, and drops those that are no longer needed.
 
 use std::collections::{BTreeSet, VecDeque};
 
-/// A probe's: that of its playbook among those that are looked for, the likeliest first, and its own
-/// among that one's.
+/// Identifies a probe: the rank of its playbook among the candidates, and its index in that
+/// playbook.
 pub(super) type Place = (usize, usize);
 
-/// What a probe's answer means for the others.
+/// The effect of a probe's result on the schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Answer {
-    /// It is told, whatever it is.
+    /// The result is final and does not affect other probes.
     Told,
-    /// It all but settles it against its playbook.
+    /// The result all but rules out the probe's playbook.
     Refutes,
-    /// It could not find out, and may if it is asked once more.
+    /// The probe was inconclusive; a retry may succeed.
     Unsure,
 }
 
-/// The probes that have not answered.
+/// The probes that have no final result.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     waiting: VecDeque<Place>,
@@ -27,8 +27,9 @@ pub(super) struct Turns {
 }
 
 impl Turns {
-    /// All probes of the likeliest come first; then the first of each other, which mostly tells that it
-    /// does not fit, the second of each that is left, and so on. `probes` is how many each has.
+    /// Schedules all probes of the top-ranked playbook, then the first probe of each other
+    /// playbook, which usually rules it out, then the second of each, and so on. `probes` gives the
+    /// number of probes per playbook.
     pub(super) fn new(probes: impl IntoIterator<Item = usize>) -> Self {
         let of_each = probes.into_iter().enumerate();
         let mut places: Vec<Place> = of_each
@@ -41,15 +42,15 @@ impl Turns {
         }
     }
 
-    /// Which looks next, if any is left.
+    /// Returns the next probe to start, if any.
     pub(super) fn next(&mut self) -> Option<Place> {
         let next = self.waiting.pop_front()?;
         self.running.insert(next);
         Some(next)
     }
 
-    /// One has answered. Of a playbook that is refuted nothing more is looked for, but for the likeliest:
-    /// how surely that one is refuted decides who leads.
+    /// Records a result. The remaining probes of a refuted playbook are dropped, except for the
+    /// top-ranked one: how strongly it is refuted determines the final ranking.
     pub(super) fn answered(&mut self, place: Place, answer: Answer) {
         self.running.remove(&place);
         match answer {
@@ -63,29 +64,29 @@ impl Turns {
         }
     }
 
-    /// Whether nothing more is looked for on behalf of a playbook.
+    /// Returns whether a playbook's remaining probes were dropped.
     pub(super) fn is_refuted(&self, playbook: usize) -> bool {
         self.refuted.contains(&playbook)
     }
 
-    /// Whether it looks, or broke off.
+    /// Returns whether a probe is running or its task panicked.
     pub(super) fn is_running(&self, place: &Place) -> bool {
         self.running.contains(place)
     }
 
-    /// Whether any has not answered, or could not.
+    /// Returns whether any probe is waiting, running or inconclusive.
     pub(super) fn is_left(&self) -> bool {
         !(self.waiting.is_empty() && self.running.is_empty() && self.unsure.is_empty())
     }
 
-    /// The playbooks for which something may still be found.
+    /// Returns the playbooks that may still get a finding.
     pub(super) fn open(&self) -> BTreeSet<usize> {
         let all = self.waiting.iter().chain(&self.running).chain(&self.unsure);
         let playbooks = all.map(|(p, _)| *p);
         playbooks.filter(|p| !self.is_refuted(*p)).collect()
     }
 
-    /// Those that may find out if they are asked once more.
+    /// Returns the probes that are worth a retry.
     pub(super) fn unsure(&self) -> impl Iterator<Item = Place> {
         let is_open = |place: &&Place| !self.is_refuted(place.0);
         self.unsure.iter().filter(is_open).copied()

@@ -68,7 +68,7 @@ fn an_objection_to_a_later_step_says_that_the_earlier_ones_stand() {
             .report
             .outcome
             .reason
-            .contains("not undone")
+            .contains("not rolled back")
     );
 }
 
