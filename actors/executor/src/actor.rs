@@ -1,10 +1,10 @@
 //! The executor actor: takes decisions, asks humans, and drives runs beside its mailbox, one at a
 //! time on a scope. What a run does next is decided by [`crate::Run`] alone.
 
+mod approvals;
 mod diagnosis;
 mod driver;
 mod manual;
-mod questions;
 mod recovery;
 mod routing;
 mod shared;

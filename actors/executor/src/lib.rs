@@ -10,6 +10,7 @@ pub mod error;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 pub mod grants;
+pub mod guards;
 pub mod journal;
 pub mod plan;
 pub mod run;

@@ -11,10 +11,10 @@ mod guarding;
 mod holding;
 mod lease_holder;
 mod leasing;
+mod messages;
 pub(crate) mod rollback;
 #[cfg(test)]
 mod tests;
-mod words;
 
 use crate::env;
 use crate::journal::{Close, Ended, Finished, Intent, JournalRecord, Phase, Progressed};
@@ -24,11 +24,11 @@ use hale_playbooks::Env;
 use hale_playbooks::language::{Playbook, Step};
 use holding::Holding;
 use lease_holder::{LeaseHolder, News};
-use serde_json::Value;
-use std::time::Duration;
-pub use words::{
+pub use messages::{
     ActionResult, Effect, Event, Guard, Limits, Perform, Point, Progress, Running, Setup, Verdict,
 };
+use serde_json::Value;
+use std::time::Duration;
 
 /// Where a run stands in its playbook.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -1,6 +1,8 @@
 //! `command`: a program with its arguments, in a process group of its own, so that all it started
 //! can be ended with it. Never a shell.
 
+pub(super) mod transient;
+
 use super::{MAX_TEXT_BYTES, Stop, text};
 use crate::journal::Phase;
 use crate::plan::cut;
@@ -29,11 +31,11 @@ const GRACE: Duration = Duration::from_millis(800);
 const LAST_OUTPUT: Duration = Duration::from_millis(300);
 const EXECUTION: &str = "HALE_EXECUTION";
 const STEP: &str = "HALE_STEP";
-pub(super) const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+pub(crate) const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// A command whose texts are rendered.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Wanted {
+pub(crate) struct Wanted {
     argv: Vec<String>,
     cwd: String,
     env: BTreeMap<String, String>,
@@ -43,7 +45,7 @@ pub(super) struct Wanted {
 }
 
 impl Wanted {
-    pub(super) fn of(argv: Vec<String>) -> Self {
+    pub(crate) fn of(argv: Vec<String>) -> Self {
         let inherited = |name: &str| std::env::var(name).ok().map(|v| (name.to_owned(), v));
         let mut env: BTreeMap<_, _> = ["LANG", "HOME"].into_iter().filter_map(inherited).collect();
         let path = std::env::var("PATH").unwrap_or_else(|_| PATH.into());
@@ -58,11 +60,11 @@ impl Wanted {
     }
 
     /// The same, of which more is kept than becomes part of a result.
-    pub(super) fn keeping(self, kept: usize) -> Self {
+    pub(crate) fn keeping(self, kept: usize) -> Self {
         Self { kept, ..self }
     }
 
-    pub(super) fn render(
+    pub(crate) fn render(
         argv: &[Template],
         cwd: Option<&Template>,
         further: &[(String, Template)],
@@ -100,13 +102,13 @@ impl Wanted {
     }
 
     /// Whether it is this program, or another that starts it, such as `timeout`.
-    pub(super) fn runs(&self, program: &str) -> bool {
+    pub(crate) fn runs(&self, program: &str) -> bool {
         let is_it = |argument: &String| argument.rsplit('/').next() == Some(program);
         self.argv.iter().any(is_it)
     }
 
     /// Gives it a text to read, or a list with a line for each item.
-    pub(super) fn read(&mut self, template: &Template, env: &Env) -> Result<(), String> {
+    pub(crate) fn read(&mut self, template: &Template, env: &Env) -> Result<(), String> {
         let text = match template.render(env).map_err(|e| e.to_string())? {
             Value::Array(items) if template.is_single() => {
                 let line = |item: Value| match item {
@@ -128,12 +130,12 @@ impl Wanted {
     }
 
     /// Puts something in its environment, unless that is there already.
-    pub(super) fn know(&mut self, name: &str, value: String) {
+    pub(crate) fn know(&mut self, name: &str, value: String) {
         self.env.entry(name.to_owned()).or_insert(value);
     }
 
     /// Marks it, so that it can be found and ended if this node dies before it does.
-    pub(super) fn tag(&mut self, execution: &ExecutionId, phase: Phase, step: &str) {
+    pub(crate) fn tag(&mut self, execution: &ExecutionId, phase: Phase, step: &str) {
         self.env.insert(EXECUTION.into(), execution.to_string());
         self.env.insert(STEP.into(), tag_of(phase, step));
     }
@@ -166,7 +168,7 @@ impl Drop for Group {
 }
 
 /// Runs it. When this returns, its process group is gone, or it ended by itself.
-pub(super) async fn run(wanted: Wanted, expect_exit: &[i32], stop: Stop) -> ActionResult {
+pub(crate) async fn run(wanted: Wanted, expect_exit: &[i32], stop: Stop) -> ActionResult {
     let Some(program) = wanted.argv.first().filter(|p| !p.is_empty()).cloned() else {
         return ActionResult::failed(Value::Null, "the command is empty");
     };

@@ -2,8 +2,8 @@
 //! the system or to the node is refused; too many matches are an error before any is touched.
 
 mod compress;
+mod walk;
 
-use super::walk::{self, Found, Walked};
 use super::{Stop, Tried, process};
 use crate::run::ActionResult;
 use hale_model::StepStatus;
@@ -18,6 +18,7 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use walk::{Found, Walked};
 
 /// How long the files that are open may be looked at.
 const LOOK_WITHIN: Duration = Duration::from_secs(10);

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 /// The clients, made when they are first needed: the binary has chosen its TLS provider by then.
 #[derive(Default)]
-pub(super) struct Http {
+pub(crate) struct Http {
     client: OnceLock<Client>,
     /// For this host alone: nobody stands between, and its own name is in few certificates.
     here: OnceLock<Client>,
@@ -35,7 +35,7 @@ impl Http {
         Ok(made.get_or_init(|| client))
     }
 
-    pub(super) async fn run(
+    pub(crate) async fn run(
         &self,
         url: &str,
         method: &str,

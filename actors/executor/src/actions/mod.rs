@@ -1,42 +1,35 @@
 //! The implementations of checks and steps, one file per type. Each returns its result; none
 //! decides whether the run continues.
 
-mod command;
+pub(crate) mod command;
 mod concurrency_check;
 mod condition;
 mod file;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
-pub mod guards;
-mod hands;
-mod http_check;
-mod kept_down;
-mod last_run;
+pub(crate) mod http_check;
 mod log_check;
-mod may_restart;
 mod metric_check;
-mod obstacle;
-mod packages;
-mod process;
-mod settling;
+pub(crate) mod process;
 mod sql_query;
 mod stop;
 mod systemd_unit;
 mod tag_check;
-mod transient;
-mod walk;
 
+pub use crate::guards;
+pub use command::transient::helper::serve as serve_step;
 pub use command::{Leftover, end_leftovers};
 pub use log_check::Offsets;
 pub use metric_check::series_matches;
 pub use sql_query::Databases;
 pub use stop::{Level, Stop};
-pub use transient::helper::serve as serve_step;
 
 use crate::config::ExecutorConfig;
 use crate::env::Secrets;
+use crate::guards::{operator_activity, packages, settling};
 use crate::journal::Phase;
 use crate::run::{ActionResult, Perform, rollback};
+use command::transient;
 use hale_model::ledger::Lease;
 use hale_model::port::Port;
 use hale_model::{ExecutionId, HostName, Reading, ServiceName, StepStatus, Timestamp};
@@ -72,10 +65,10 @@ pub struct Lookups {
 pub struct Tools {
     pub(crate) lookups: Lookups,
     pub(crate) databases: Databases,
-    http: http_check::Http,
+    pub(crate) http: http_check::Http,
     passwords: BTreeMap<ServiceName, String>,
     protected: Vec<PathBuf>,
-    stalled: guards::Stalled,
+    pub(crate) stalled: guards::Stalled,
     commands: transient::Runner,
 }
 
@@ -184,7 +177,7 @@ impl Tools {
         let step = &perform.step;
         if matches!(step.action, Action::ConcurrencyCheck { .. }) {
             settling::wait(env, stop.clone()).await;
-            if let Some(in_hand) = hands::who_has_it(env, stop.clone()).await {
+            if let Some(in_hand) = operator_activity::who_has_it(env, stop.clone()).await {
                 return Ok(in_hand);
             }
         }

@@ -34,7 +34,7 @@ const KERNEL_THREAD: u64 = 0x0020_0000;
 
 /// One process, as /proc shows it (proc(5)).
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Process {
+pub(crate) struct Process {
     pid: i32,
     parent: i32,
     name: String,
@@ -57,7 +57,7 @@ struct Wanted {
     min_age: Option<Duration>,
 }
 
-pub(super) async fn run(matching: &ProcessMatch, operation: &ProcessOperation, env: &Env) -> Tried {
+pub(crate) async fn run(matching: &ProcessMatch, operation: &ProcessOperation, env: &Env) -> Tried {
     let wanted = Wanted::render(matching, env)?;
     let mut found = find(&wanted).await;
     if matching.parent {
@@ -99,7 +99,7 @@ pub(super) async fn run(matching: &ProcessMatch, operation: &ProcessOperation, e
 }
 
 /// Returns the processes that a step would act on now.
-pub(super) async fn matching(matching: &ProcessMatch, env: &Env) -> Vec<i32> {
+pub(crate) async fn matching(matching: &ProcessMatch, env: &Env) -> Vec<i32> {
     let Ok(wanted) = Wanted::render(matching, env) else {
         return vec![];
     };
@@ -113,7 +113,7 @@ pub(super) async fn matching(matching: &ProcessMatch, env: &Env) -> Vec<i32> {
 }
 
 /// Returns the processes with this name.
-pub(super) fn named(name: &str) -> Vec<i32> {
+pub(crate) fn named(name: &str) -> Vec<i32> {
     let name: String = name.chars().take(15).collect();
     all()
         .iter()
@@ -123,7 +123,7 @@ pub(super) fn named(name: &str) -> Vec<i32> {
 }
 
 /// Returns those of the processes that exist, and all their descendants.
-pub(super) fn with_descendants(roots: &[i32]) -> Vec<i32> {
+pub(crate) fn with_descendants(roots: &[i32]) -> Vec<i32> {
     let parents: BTreeMap<i32, i32> = all().iter().map(|p| (p.pid, p.parent)).collect();
     let descends = |pid: &i32| {
         let line = std::iter::successors(Some(*pid), |pid| parents.get(pid).copied());
@@ -366,32 +366,32 @@ fn all() -> Vec<Process> {
 }
 
 /// Returns the PIDs of all processes.
-pub(super) fn pids() -> impl Iterator<Item = i32> {
+pub(crate) fn pids() -> impl Iterator<Item = i32> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     entries.filter_map(|e| e.file_name().to_str()?.parse().ok())
 }
 
 /// Returns a process of the unit that a debugger has stopped, if any.
-pub(super) fn debugged(unit: &str) -> Option<i32> {
+pub(crate) fn debugged(unit: &str) -> Option<i32> {
     let mut stopped = pids().filter_map(read).filter(|p| p.state == 't');
     stopped.find(|p| is_of(p.pid, unit)).map(|p| p.pid)
 }
 
 /// Returns whether a signal has stopped a process.
-pub(super) fn is_held_still(pid: i32) -> bool {
+pub(crate) fn is_held_still(pid: i32) -> bool {
     read(pid).is_some_and(|p| p.state == 'T')
 }
 
-pub(super) fn is_debugged(pid: i32) -> bool {
+pub(crate) fn is_debugged(pid: i32) -> bool {
     read(pid).is_some_and(|p| p.state == 't')
 }
 
-pub(super) fn is_living(pid: i32) -> bool {
+pub(crate) fn is_living(pid: i32) -> bool {
     read(pid).is_some_and(|p| !"ZX".contains(p.state))
 }
 
 /// Returns whether a process is in a frozen control group (cgroup v2).
-pub(super) fn is_frozen(pid: i32) -> bool {
+pub(crate) fn is_frozen(pid: i32) -> bool {
     let groups = groups(pid);
     let group = groups.lines().find_map(|line| line.strip_prefix("0::"));
     let events =
@@ -400,41 +400,41 @@ pub(super) fn is_frozen(pid: i32) -> bool {
 }
 
 /// Returns the CPU time that a process has used, in milliseconds.
-pub(super) fn cpu_ms(pid: i32) -> u64 {
+pub(crate) fn cpu_ms(pid: i32) -> u64 {
     read(pid).map_or(0, |p| {
         (p.cpu_ticks as f64 * 1000.0 / TICKS_PER_SECOND) as u64
     })
 }
 
 /// Returns how long a process has been running.
-pub(super) fn age(pid: i32) -> Option<Duration> {
+pub(crate) fn age(pid: i32) -> Option<Duration> {
     Duration::try_from_secs_f64(read(pid)?.age(uptime())).ok()
 }
 
 /// Returns the processes that have neither exited nor been stopped by a signal or debugger.
-pub(super) fn awake() -> impl Iterator<Item = i32> {
+pub(crate) fn awake() -> impl Iterator<Item = i32> {
     let awake = |p: &Process| !"TtZX".contains(p.state);
     pids().filter_map(read).filter(awake).map(|p| p.pid)
 }
 
 /// Returns whether a unit has an [`active`] process.
-pub(super) fn goes_on(unit: &str) -> bool {
+pub(crate) fn goes_on(unit: &str) -> bool {
     awake().any(|pid| is_of(pid, unit))
 }
 
 /// Returns the files, by device and inode, that any process has open for writing.
-pub(super) fn written_files() -> BTreeSet<(u64, u64)> {
+pub(crate) fn written_files() -> BTreeSet<(u64, u64)> {
     open_files(pids(), |fd| is_written(fd))
 }
 
 /// Returns whether a descriptor is open for writing. Its link in `/proc` has the descriptor's
 /// access mode (proc_pid_fd(5)).
-pub(super) fn is_written(fd: &Path) -> bool {
+pub(crate) fn is_written(fd: &Path) -> bool {
     fs::symlink_metadata(fd).is_ok_and(|m| m.mode() & 0o200 != 0)
 }
 
 /// Returns whether another process has a file open, even for reading.
-pub(super) fn is_open_elsewhere(file: (u64, u64)) -> bool {
+pub(crate) fn is_open_elsewhere(file: (u64, u64)) -> bool {
     let own = i32::try_from(std::process::id()).unwrap_or_default();
     open_files(pids().filter(|pid| *pid != own), |_| true).contains(&file)
 }
@@ -453,13 +453,13 @@ fn open_files(
 }
 
 /// Returns the control groups of a process, one per line (cgroups(7)).
-pub(super) fn groups(pid: i32) -> String {
+pub(crate) fn groups(pid: i32) -> String {
     fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default()
 }
 
 /// Returns whether an instance of a template unit has an [`active`] process. `template` ends with
 /// `@`.
-pub(super) fn instance_goes_on(template: &str) -> bool {
+pub(crate) fn instance_goes_on(template: &str) -> bool {
     let is_instance = |pid| {
         groups(pid)
             .split(['/', '\n'])
@@ -469,28 +469,28 @@ pub(super) fn instance_goes_on(template: &str) -> bool {
 }
 
 /// Returns the start time of a process, measured from boot.
-pub(super) fn began(pid: i32) -> Option<Duration> {
+pub(crate) fn began(pid: i32) -> Option<Duration> {
     let ticks = read(pid)?.started_ticks as f64;
     Duration::try_from_secs_f64(ticks / TICKS_PER_SECOND).ok()
 }
 
-pub(super) fn parent(pid: i32) -> Option<i32> {
+pub(crate) fn parent(pid: i32) -> Option<i32> {
     Some(read(pid)?.parent)
 }
 
 /// Returns whether cron or at started the process, directly or indirectly.
-pub(super) fn is_of_cron(pid: i32) -> bool {
+pub(crate) fn is_of_cron(pid: i32) -> bool {
     let mut ancestors = std::iter::successors(read(pid), |p| read(p.parent));
     ancestors.any(|p| matches!(p.name.as_str(), "cron" | "crond" | "atd"))
 }
 
-pub(super) fn is_of(pid: i32, unit: &str) -> bool {
+pub(crate) fn is_of(pid: i32, unit: &str) -> bool {
     groups(pid).lines().any(|line| is_group_of(line, unit))
 }
 
 /// Returns whether a process belongs to the host itself, and not to a container or to the chroot of
 /// an image build.
-pub(super) fn is_here(pid: i32) -> bool {
+pub(crate) fn is_here(pid: i32) -> bool {
     ["ns/pid", "root"].iter().all(|what| {
         let own = fs::read_link(format!("/proc/self/{what}")).ok();
         let other = fs::read_link(format!("/proc/{pid}/{what}")).ok();
@@ -501,7 +501,7 @@ pub(super) fn is_here(pid: i32) -> bool {
 
 /// Returns whether a line of `/proc/PID/cgroup` names a unit. As in systemd, a name without a type
 /// is a service.
-pub(super) fn is_group_of(line: &str, unit: &str) -> bool {
+pub(crate) fn is_group_of(line: &str, unit: &str) -> bool {
     let mut parts = line.split('/').skip(1);
     parts.any(|part| part == unit || part.strip_suffix(".service") == Some(unit))
 }
@@ -514,7 +514,7 @@ fn read(pid: i32) -> Option<Process> {
 }
 
 /// Parses `/proc/PID/stat`. The name is in parentheses and may itself contain parentheses.
-pub(super) fn parse(pid: i32, stat: &str) -> Option<Process> {
+pub(crate) fn parse(pid: i32, stat: &str) -> Option<Process> {
     let (head, rest) = stat.rsplit_once(')')?;
     let name = head.split_once('(')?.1.to_owned();
     let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
@@ -531,7 +531,7 @@ pub(super) fn parse(pid: i32, stat: &str) -> Option<Process> {
     })
 }
 
-pub(super) fn cmdline(pid: i32) -> String {
+pub(crate) fn cmdline(pid: i32) -> String {
     let mut bytes = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     bytes.truncate(MAX_CMDLINE_BYTES);
     let text = String::from_utf8_lossy(&bytes).replace('\0', " ");

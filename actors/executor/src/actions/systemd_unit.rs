@@ -1,7 +1,8 @@
 //! `systemd_unit`: a unit of the host's service manager, through `systemctl`.
 
 use super::command::{self, Wanted};
-use super::{Stop, Tried, kept_down, last_run, may_restart, obstacle, process};
+use super::{Stop, Tried, process};
+use crate::guards::{intentionally_stopped, last_run, restart_safety, start_blocker};
 use crate::run::ActionResult;
 use hale_model::StepStatus;
 use hale_playbooks::language::UnitOperation;
@@ -78,7 +79,7 @@ pub(super) async fn run(
         None => format!(
             "--property={PROPERTIES},{},{}",
             last_run::PROPERTIES,
-            obstacle::PROPERTIES
+            start_blocker::PROPERTIES
         ),
         Some(_) => format!("--property={PROPERTIES}"),
     };
@@ -127,7 +128,7 @@ pub(super) async fn run(
 async fn tell_of_its_fall(unit: &str, shown: &str, state: &mut Map<String, Value>, stop: &Stop) {
     let (_, gone) = tokio::join!(
         last_run::tell(unit, shown, state, stop.clone()),
-        obstacle::gone(unit, shown, stop.clone())
+        start_blocker::gone(unit, shown, stop.clone())
     );
     let gone = gone.map(|path| path.to_string_lossy().into_owned());
     state.insert("obstacle_gone".into(), gone.unwrap_or_default().into());
@@ -140,7 +141,10 @@ fn says(told: &ActionResult, words: &str) -> bool {
 
 /// A unit that runs, or that nobody keeps down.
 async fn may_start(unit: &str, stop: Stop) -> ActionResult {
-    let wanted = format!("--property={PROPERTIES},{}", kept_down::PROPERTIES);
+    let wanted = format!(
+        "--property={PROPERTIES},{}",
+        intentionally_stopped::PROPERTIES
+    );
     let shown = systemctl(&["show", &wanted, "--", unit], stop.clone()).await;
     if shown.status != StepStatus::Success {
         return shown;
@@ -150,7 +154,7 @@ async fn may_start(unit: &str, stop: Stop) -> ActionResult {
     let is_down = matches!(active, Some("inactive" | "failed"));
     let why = if is_down {
         let said = shown.result.get("stdout").and_then(Value::as_str);
-        kept_down::why(unit, said.unwrap_or_default(), stop).await
+        intentionally_stopped::why(unit, said.unwrap_or_default(), stop).await
     } else {
         None
     };
@@ -172,17 +176,17 @@ async fn may_be_restarted(unit: &str, trouble: Duration, stop: Stop) -> ActionRe
         return shown;
     }
     let mut state = properties(&shown.result);
-    if let Some(why) = may_restart::why_not(unit).await {
+    if let Some(why) = restart_safety::why_not(unit).await {
         let message = format!("{unit} must not be restarted: {why}");
         return ActionResult::failed(Value::Object(state), message);
     }
-    let converts = may_restart::converts(unit, trouble)
+    let converts = restart_safety::converts(unit, trouble)
         .await
         .unwrap_or_default();
     state.insert("converts".into(), converts.into());
     let (waits_for, serves) = tokio::join!(
-        may_restart::waits_for(unit, stop.clone()),
-        may_restart::serves(unit, stop)
+        restart_safety::waits_for(unit, stop.clone()),
+        restart_safety::serves(unit, stop)
     );
     // What can't be seen is left out, so that a check of it fails.
     if let Some(waits_for) = waits_for {

@@ -1,9 +1,9 @@
 //! Looks at the host for playbooks that may fit, before anything is decided: their probes, the likeliest
 //! playbook's first, each with its own end, and none of them changes anything. While they look nobody acts
-//! there: see [`looking`].
+//! there: see [`shared_lease`].
 
-mod looking;
-mod turns;
+mod schedule;
+mod shared_lease;
 
 use super::State;
 use super::manual::look;
@@ -18,13 +18,13 @@ use hale_model::{
 use hale_playbooks::language::{FailAction, Probe, Step, Weight};
 use hale_playbooks::{Env, EvalError, Playbook};
 use ractor::RpcReplyPort;
+use schedule::{Answer, Place, Turns};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZero;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
-use turns::{Answer, Place, Turns};
 
 /// No probe may take longer, whatever its playbook says.
 const AT_MOST: Duration = Duration::from_secs(7);
@@ -83,7 +83,7 @@ async fn diagnose(
     // What they see is gathered before the share is asked for: nobody waits for that.
     let envs = shared.envs_of(&incident, playbooks).await;
     let looking = match playbooks.iter().any(|p| !p.diagnose.is_empty()) {
-        true => Some(looking::begin(shared, &incident, &context.execution).await),
+        true => Some(shared_lease::begin(shared, &incident, &context.execution).await),
         false => None,
     };
     let (stopper, stop) = Stop::channel();
@@ -166,7 +166,7 @@ async fn diagnose(
     }
     let all = with(all, &found);
     let share = match looking {
-        Some(looking) => Some(looking::end(shared, looking).await),
+        Some(looking) => Some(shared_lease::end(shared, looking).await),
         None => None,
     };
     Diagnosis { found: all, share }

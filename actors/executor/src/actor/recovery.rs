@@ -2,7 +2,7 @@
 
 use super::driver::{Start, look_up};
 use super::shared::{Shared, persist, wall};
-use super::{Message, State, questions};
+use super::{Message, State, approvals};
 use crate::journal::{self, Asked, Finished, Intent, Progressed, Recovery};
 use crate::run::Setup;
 use hale_model::execution::Mode;
@@ -276,7 +276,7 @@ impl State {
                 self.close(&asked, OutcomeStatus::SelfResolved, why, Mode::Autonomous);
             }
             // It never reached the ledger.
-            None => questions::put(Arc::clone(&self.shared), myself.clone(), asked),
+            None => approvals::put(Arc::clone(&self.shared), myself.clone(), asked),
             Some(known) => self.approval_changed(myself, known),
         }
     }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 /// What `systemctl show` has to tell for it, beside [`super::last_run::PROPERTIES`].
-pub(super) const PROPERTIES: &str = "WorkingDirectory";
+pub(crate) const PROPERTIES: &str = "WorkingDirectory";
 /// What a program says of a path that is not there, or not for it.
 const COMPLAINTS: [&str; 4] = [
     "no such file or directory",
@@ -20,7 +20,7 @@ const COMPLAINTS: [&str; 4] = [
 const STAGES: [&str; 2] = ["/run/systemd/unit-root", "/run/systemd/mount-rootfs"];
 
 /// The path that a failed unit complained of last, if that has come back or was given other rights since.
-pub(super) async fn gone(unit: &str, shown: &str, stop: Stop) -> Option<PathBuf> {
+pub(crate) async fn gone(unit: &str, shown: &str, stop: Stop) -> Option<PathBuf> {
     let could_not_start = fell_at_start(shown) || property(shown, "Result") == Some("resources");
     if !could_not_start || property(shown, "ActiveState") != Some("failed") {
         return None;

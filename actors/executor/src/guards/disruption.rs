@@ -1,8 +1,7 @@
 //! The guards on every start, restart, stop and kill: they protect work that is in progress.
 
 use super::subject::Subject;
-use super::{Guards, Verdict, blocking};
-use crate::actions::{hands, may_restart, packages};
+use super::{Guards, Verdict, blocking, operator_activity, packages, restart_safety};
 use hale_playbooks::effects::Effect;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -37,7 +36,7 @@ impl Guards<'_> {
                 None => self.pids(subject).await,
             };
             let restarts = matches!(effect, Effect::Restart(_));
-            if let Some(why) = may_restart::would_lose(pids, restarts).await {
+            if let Some(why) = restart_safety::would_lose(pids, restarts).await {
                 let name = &subject.name;
                 return Err(Verdict::Refused(format!("{name} must keep running: {why}")));
             }
@@ -57,7 +56,7 @@ impl Guards<'_> {
             return Some((format!("a package manager is running: {line}"), false));
         }
         let unit = subject.unit.as_deref()?;
-        let found = hands::who_has(unit, self.stop.clone()).await?;
+        let found = operator_activity::who_has(unit, self.stop.clone()).await?;
         Some((found.message, found.is_for_a_person))
     }
 }

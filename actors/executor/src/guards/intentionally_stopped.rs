@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 /// What `systemctl show` has to tell for it.
-pub(super) const PROPERTIES: &str = "UnitFileState,ActiveEnterTimestampMonotonic";
+pub(crate) const PROPERTIES: &str = "UnitFileState,ActiveEnterTimestampMonotonic";
 /// systemd's messages that a unit is started, runs, and is stopped (sd-messages(3)).
 const STARTS: &str = "MESSAGE_ID=7d4958e842da4a758f6c1cdc7b36dcc5";
 const RUNS: &str = "MESSAGE_ID=39f53479d3a045ac8e11786248231fbf";
@@ -18,7 +18,7 @@ const AT_ONCE: Duration = Duration::from_secs(5);
 
 /// Why it is to stay down, in words; `None` if nothing speaks against a start. `shown` is what
 /// `systemctl show` tells of it.
-pub(super) async fn why(unit: &str, shown: &str, stop: Stop) -> Option<String> {
+pub(crate) async fn why(unit: &str, shown: &str, stop: Stop) -> Option<String> {
     let property = |name: &str| {
         let mut all = shown.lines().filter_map(|line| line.split_once('='));
         all.find(|(found, _)| *found == name)

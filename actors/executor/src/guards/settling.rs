@@ -1,7 +1,7 @@
 //! A unit that has just been started is active whether it will stay or not: one with a mistake in its settings
 //! looks for a moment like one that hangs. A run gives it that moment before its checks look at it.
 
-use super::{Stop, command, hands};
+use super::{Stop, command, operator_activity};
 use hale_playbooks::Env;
 use serde_json::Value;
 use std::path::Path;
@@ -11,8 +11,8 @@ use std::time::Duration;
 const SETTLES: Duration = Duration::from_secs(2);
 
 /// Waits, once and for [`SETTLES`] at most, until no unit that the run is about has just been started.
-pub(super) async fn wait(env: &Env, mut stop: Stop) {
-    let units = hands::units(env);
+pub(crate) async fn wait(env: &Env, mut stop: Stop) {
+    let units = operator_activity::units(env);
     if units.is_empty() || !Path::new("/run/systemd/system").exists() {
         return;
     }

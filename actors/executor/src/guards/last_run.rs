@@ -13,7 +13,7 @@ const MOST_TOLD: usize = 200;
 /// How far back the journal is asked.
 const REACH: Duration = Duration::from_hours(30 * 24);
 /// What `systemctl show` has to tell for it.
-pub(super) const PROPERTIES: &str = "ExecMainStartTimestampMonotonic,ExecMainExitTimestampMonotonic,\
+pub(crate) const PROPERTIES: &str = "ExecMainStartTimestampMonotonic,ExecMainExitTimestampMonotonic,\
                                      ExecMainCode,ExecMainStatus,ExecStart,FragmentPath,DropInPaths,\
                                      EnvironmentFiles,Type,Result,ActiveEnterTimestampMonotonic,\
                                      InactiveExitTimestampMonotonic";
@@ -41,7 +41,7 @@ const MOST_FILES: usize = 2000;
 const MOST_DEPTH: usize = 3;
 
 /// Adds `fell_at_start` and `changed_settings`, the path of a file or nothing, to what is known of a unit.
-pub(super) async fn tell(unit: &str, shown: &str, state: &mut Map<String, Value>, stop: Stop) {
+pub(crate) async fn tell(unit: &str, shown: &str, state: &mut Map<String, Value>, stop: Stop) {
     let fell = fell_at_start(shown);
     let is_job = property(shown, "Type") == Some("oneshot");
     let mut changed = None;
@@ -61,12 +61,12 @@ pub(super) async fn tell(unit: &str, shown: &str, state: &mut Map<String, Value>
     );
 }
 
-pub(super) fn property<'a>(shown: &'a str, name: &str) -> Option<&'a str> {
+pub(crate) fn property<'a>(shown: &'a str, name: &str) -> Option<&'a str> {
     let mut values = shown.lines().filter_map(|l| l.split_once('='));
     values.find(|(found, _)| *found == name).map(|(_, v)| v)
 }
 
-pub(super) fn fell_at_start(shown: &str) -> bool {
+pub(crate) fn fell_at_start(shown: &str) -> bool {
     let number = |name: &str| property(shown, name)?.parse::<u64>().ok();
     let began = number("ExecMainStartTimestampMonotonic");
     let ended = number("ExecMainExitTimestampMonotonic");
@@ -123,7 +123,7 @@ async fn last_runs(
 }
 
 /// A time as the journal writes it, in seconds since the epoch.
-pub(super) fn at_second(at: f64) -> Option<SystemTime> {
+pub(crate) fn at_second(at: f64) -> Option<SystemTime> {
     SystemTime::UNIX_EPOCH.checked_add(Duration::try_from_secs_f64(at).ok()?)
 }
 

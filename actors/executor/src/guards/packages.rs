@@ -18,7 +18,7 @@ const DATABASES: &[&str] = &[
 const SETTLES: Duration = Duration::from_secs(10);
 
 /// Describes an installation that is running or has just finished.
-pub(super) fn being_installed() -> Option<String> {
+pub(crate) fn being_installed() -> Option<String> {
     let changed = |database: &&&str| is_fresh(Path::new(database), SystemTime::now());
     let changed = DATABASES.iter().find(changed);
     installer().or_else(|| changed.map(|database| format!("{database} was just modified")))
@@ -33,7 +33,7 @@ fn is_fresh(file: &Path, now: SystemTime) -> bool {
 }
 
 /// Returns the command line of a package manager that is running on the host itself.
-pub(super) fn installer() -> Option<String> {
+pub(crate) fn installer() -> Option<String> {
     let command = |pid: i32| Some(process::cmdline(pid)).filter(|line| installs(line));
     process::pids()
         .filter_map(|pid| Some((pid, command(pid)?)))

@@ -13,11 +13,11 @@
 //! | The unit does not start in time | The command runs as a child of the node, with a warning |
 
 mod channel;
-pub(super) mod helper;
+pub(in crate::actions) mod helper;
 mod unit;
 
-use super::Stop;
-use super::command::{self, Wanted};
+use crate::actions::Stop;
+use crate::actions::command::{self, Wanted};
 use crate::journal::Phase;
 use crate::run::{ActionResult, Perform};
 use channel::{Channel, Listener, Request, Response, StopRequest};
@@ -33,18 +33,18 @@ const START_TIMEOUT: Duration = Duration::from_secs(3);
 const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs commands in transient units where that is possible, and directly otherwise.
-pub(super) struct Runner {
+pub(in crate::actions) struct Runner {
     /// The helper's command line, without the unit name. Empty disables transient units.
     helper: Vec<String>,
 }
 
 impl Runner {
-    pub(super) fn new(helper: Vec<String>) -> Self {
+    pub(in crate::actions) fn new(helper: Vec<String>) -> Self {
         Self { helper }
     }
 
     /// Runs the command exactly once and returns the same result as [`command::run`].
-    pub(super) async fn run(
+    pub(in crate::actions) async fn run(
         &self,
         wanted: Wanted,
         expect_exit: &[i32],

@@ -1,7 +1,7 @@
 //! Finding files by a path or glob, without ever following a symbolic link: each file is held by
 //! its directory's handle and its name, so that what is found is what is touched.
 
-use super::Stop;
+use crate::actions::Stop;
 use rustix::fs::{
     AtFlags, CWD, Dir, FileType, Mode, OFlags, ResolveFlags, Stat, openat, openat2, statat,
 };

@@ -1,7 +1,7 @@
 //! Finds scripts that have stopped a unit and will start it again, and editors that have its
 //! configuration open.
 
-use super::belongings::Belongings;
+use super::unit_paths::Belongings;
 use crate::actions::process;
 use std::fs::{self, File};
 use std::io::Read;

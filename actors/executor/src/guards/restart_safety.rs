@@ -1,10 +1,10 @@
 //! Detects when a restart would be harmful or ineffective: the unit holds data that would be lost,
 //! an operator is working on it, or it is blocked on something that a restart does not change.
 
-mod answers;
-mod data;
-mod locks;
-mod postgres;
+mod data_files;
+mod file_locks;
+mod postgres_locks;
+mod requests;
 mod sockets;
 
 use super::{Stop, process};
@@ -73,12 +73,12 @@ impl fmt::Display for Why {
 }
 
 /// Returns why a unit must not be restarted, if there is a reason.
-pub(super) async fn why_not(unit: &str) -> Option<String> {
+pub(crate) async fn why_not(unit: &str) -> Option<String> {
     would_lose(pids_of(unit), true).await
 }
 
 /// Returns why these processes must not be terminated. Waiting for a lock rules out only a restart.
-pub(super) async fn would_lose(pids: Vec<i32>, restarts: bool) -> Option<String> {
+pub(crate) async fn would_lose(pids: Vec<i32>, restarts: bool) -> Option<String> {
     let mut before: Option<Why> = None;
     for look in 0..LOOKS {
         if look > 0 {
@@ -104,15 +104,15 @@ async fn blocking<T: Send + 'static>(
 
 /// Returns what a unit is blocked on: the addresses of servers that have not responded, or the
 /// holder of a PostgreSQL lock. Returns `None` if the connections cannot be listed.
-pub(super) async fn waits_for(unit: &str, stop: Stop) -> Option<BTreeSet<String>> {
+pub(crate) async fn waits_for(unit: &str, stop: Stop) -> Option<BTreeSet<String>> {
     let its: BTreeSet<i32> = pids_of(unit).into_iter().collect();
     if its.is_empty() {
         return Some(BTreeSet::new());
     }
     let connections = sockets::all(stop.clone()).await?;
-    let mut found = answers::owed_to(&its, &connections);
+    let mut found = requests::owed_to(&its, &connections);
     if found.is_empty()
-        && let Some(user) = postgres::locked_by(unit, stop).await
+        && let Some(user) = postgres_locks::locked_by(unit, stop).await
     {
         found.insert(format!("a PostgreSQL lock held by {user}"));
     }
@@ -120,30 +120,30 @@ pub(super) async fn waits_for(unit: &str, stop: Stop) -> Option<BTreeSet<String>
 }
 
 /// Returns the state of the requests that these processes have sent to servers.
-pub(super) async fn requests(its: &BTreeSet<i32>, stop: Stop) -> answers::Requests {
+pub(crate) async fn requests(its: &BTreeSet<i32>, stop: Stop) -> requests::Requests {
     let connections = sockets::all(stop).await.unwrap_or_default();
-    answers::requests(its, &connections, process::cmdline)
+    requests::requests(its, &connections, process::cmdline)
 }
 
 /// Returns the bytes per second that a unit exchanges with its clients; `None` if the connections
 /// cannot be listed.
-pub(super) async fn serves(unit: &str, stop: Stop) -> Option<u64> {
+pub(crate) async fn serves(unit: &str, stop: Stop) -> Option<u64> {
     let its: BTreeSet<i32> = pids_of(unit).into_iter().collect();
     let before = sockets::all(stop.clone()).await?;
-    if answers::clients(&its, &before).next().is_none() {
+    if requests::clients(&its, &before).next().is_none() {
         return Some(0);
     }
     tokio::time::sleep(SECOND).await;
-    Some(answers::moved(&its, &before, &sockets::all(stop).await?))
+    Some(requests::moved(&its, &before, &sockets::all(stop).await?))
 }
 
 /// Returns a data file that the unit is rewriting, if the unit started after the incident opened or
 /// shortly before.
-pub(super) async fn converts(unit: &str, trouble: Duration) -> Option<String> {
+pub(crate) async fn converts(unit: &str, trouble: Duration) -> Option<String> {
     let its = pids_of(unit);
     let is_new = |pid: &i32| process::age(*pid).is_none_or(|age| age <= trouble + SHORTLY_BEFORE);
     let its = its.iter().all(is_new).then_some(its)?;
-    blocking(move || its.into_iter().find_map(data::changing)).await
+    blocking(move || its.into_iter().find_map(data_files::changing)).await
 }
 
 fn pids_of(unit: &str) -> Vec<i32> {
@@ -160,13 +160,13 @@ fn why(its: &[i32]) -> Option<Why> {
             .map(process::cmdline)
             .find(|line| copies(line))
     };
-    let unsaved = || its.iter().find_map(|pid| data::deleted(*pid));
+    let unsaved = || its.iter().find_map(|pid| data_files::deleted(*pid));
     let debugged = its.iter().copied().find(|pid| process::is_debugged(*pid));
     debugged
         .map(Why::Debugged)
         .or_else(|| copied().map(Why::Copied))
         .or_else(|| unsaved().map(Why::Unsaved))
-        .or_else(|| locks::waited_for(its).map(Why::Locked))
+        .or_else(|| file_locks::waited_for(its).map(Why::Locked))
 }
 
 /// Returns whether a command line copies files. A copy daemon only waits for clients.

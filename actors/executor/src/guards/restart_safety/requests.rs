@@ -44,11 +44,11 @@ pub(super) fn owed_to(its: &BTreeSet<i32>, all: &[Connection]) -> BTreeSet<Strin
 
 /// The connections that a service has opened to servers.
 #[derive(Debug, Default)]
-pub(in crate::actions) struct Requests {
+pub(crate) struct Requests {
     /// The bytes moved so far, by local address.
-    pub(in crate::actions) moved: BTreeMap<String, u64>,
+    pub(crate) moved: BTreeMap<String, u64>,
     /// Whether a server has accepted a request and not responded yet.
-    pub(in crate::actions) is_waiting: bool,
+    pub(crate) is_waiting: bool,
 }
 
 /// `title` returns a process's command line, in which a PostgreSQL backend shows its state.

@@ -4,8 +4,8 @@ mod host;
 
 use super::subject::Subject;
 use super::units::{self, Unit};
-use super::{Guards, blocking};
-use crate::actions::{may_restart, now};
+use super::{Guards, blocking, restart_safety};
+use crate::actions::now;
 use host::Usage;
 use regex::Regex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -81,7 +81,7 @@ impl Observation {
             on_disk,
             journal_lines(guards, subject),
             health_body(guards, subject),
-            may_restart::requests(&its, guards.stop.clone()),
+            restart_safety::requests(&its, guards.stop.clone()),
         );
         let (usage, lines) = on_disk.unwrap_or_default();
         let lines = lines.into_iter().chain(journal);

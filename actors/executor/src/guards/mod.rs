@@ -6,15 +6,22 @@
 
 mod attribution;
 mod disruption;
+pub(crate) mod intentionally_stopped;
+pub(crate) mod last_run;
+pub(crate) mod operator_activity;
+pub(crate) mod packages;
 mod progress;
+pub(crate) mod restart_safety;
+pub(crate) mod settling;
+pub(crate) mod start_blocker;
 mod startup;
 mod subject;
 mod units;
 mod withdrawals;
 
-pub(super) use startup::Stalled;
+pub(crate) use startup::Stalled;
 
-use super::{Stop, Tools, process};
+use crate::actions::{Stop, Tools, command, process};
 use crate::journal::{Intent, Phase};
 use crate::run::{Guard, Point, Verdict};
 use hale_model::execution::Mode;
@@ -315,8 +322,8 @@ fn withdrawal_gate(why: String) -> Gate {
 /// Runs a read-only command and returns its output, whatever its exit status; none if it hangs.
 async fn output(argv: &[&str], stop: &Stop) -> Option<String> {
     const PATIENCE: std::time::Duration = std::time::Duration::from_secs(10);
-    let wanted = super::command::Wanted::of(argv.iter().map(|a| (*a).to_owned()).collect());
-    let run = super::command::run(wanted.keeping(1 << 20), &[0], stop.clone());
+    let wanted = command::Wanted::of(argv.iter().map(|a| (*a).to_owned()).collect());
+    let run = command::run(wanted.keeping(1 << 20), &[0], stop.clone());
     let ended = tokio::time::timeout(PATIENCE, run).await.ok()?;
     Some(ended.result.get("stdout")?.as_str()?.to_owned())
 }

@@ -29,7 +29,7 @@ type Leader = (Duration, i32);
 
 /// The starts that were observed to stall, so that the next guard does not wait again.
 #[derive(Debug, Default)]
-pub(in crate::actions) struct Stalled(Mutex<BTreeMap<Leader, Instant>>);
+pub(crate) struct Stalled(Mutex<BTreeMap<Leader, Instant>>);
 
 impl Stalled {
     fn contains(&self, leader: Leader) -> bool {

@@ -5,8 +5,8 @@
 //! directory, such as a release agent or a repair job. The second rule ignores the main process of
 //! a unit, which could be an unrelated server, and sees only its children.
 
-use super::belongings::Belongings;
 use super::scripts;
+use super::unit_paths::Belongings;
 use crate::actions::process;
 use std::fs;
 use std::os::unix::fs::MetadataExt;

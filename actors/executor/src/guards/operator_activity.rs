@@ -2,18 +2,18 @@
 //! settings in an editor, or runs a script that has stopped it and will start it again. Started meanwhile,
 //! it would tear his copy, run with half of a change, or spoil its data together with his tool.
 
-mod belongings;
-mod files;
+mod open_files;
 mod scripts;
+mod unit_paths;
 
 use super::{Stop, command, process};
 use crate::run::ActionResult;
-use belongings::Belongings;
 use hale_playbooks::Env;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
+use unit_paths::Belongings;
 
 /// Between two files a copier has none open, so that it is looked at several times.
 const LOOKS: u32 = 5;
@@ -45,7 +45,7 @@ enum Look {
 }
 
 /// Who has one of the units in hand that a run is about: that of its service, and that in its parameters.
-pub(super) async fn who_has_it(env: &Env, stop: Stop) -> Option<ActionResult> {
+pub(crate) async fn who_has_it(env: &Env, stop: Stop) -> Option<ActionResult> {
     for unit in units(env) {
         if let Some(found) = who_has(&unit, stop.clone()).await {
             return Some(found);
@@ -55,7 +55,7 @@ pub(super) async fn who_has_it(env: &Env, stop: Stop) -> Option<ActionResult> {
 }
 
 /// Returns who is working on a unit that is not running.
-pub(super) async fn who_has(unit: &str, stop: Stop) -> Option<ActionResult> {
+pub(crate) async fn who_has(unit: &str, stop: Stop) -> Option<ActionResult> {
     if !Path::new("/run/systemd/system").exists() || !is_its_own(unit) || process::goes_on(unit) {
         return None;
     }
@@ -87,11 +87,14 @@ fn look(unit: &str, shown: &str) -> Look {
     let others: Vec<(i32, String)> = others.map(|pid| (pid, process::cmdline(pid))).collect();
     for (pid, line) in &others {
         let does = scripts::does(*pid, &belongings);
-        if let Some(does) = does.or_else(|| files::does(*pid, line, &belongings)) {
+        if let Some(does) = does.or_else(|| open_files::does(*pid, line, &belongings)) {
             return Look::InHand(told(unit, *pid, line, &does));
         }
     }
-    match others.iter().any(|(_, line)| files::works_on_files(line)) {
+    match others
+        .iter()
+        .any(|(_, line)| open_files::works_on_files(line))
+    {
         true => Look::Again,
         false => Look::Nobody,
     }
@@ -109,7 +112,7 @@ fn told(unit: &str, pid: i32, line: &str, does: &str) -> ActionResult {
 }
 
 /// The units that a run is about, but for those that are started for others.
-pub(super) fn units(env: &Env) -> BTreeSet<String> {
+pub(crate) fn units(env: &Env) -> BTreeSet<String> {
     let unit = |group: &str| env.get(group)?.get("unit")?.as_str().map(str::to_owned);
     let named = ["service", "params"].into_iter().filter_map(unit);
     named.filter(|unit| is_its_own(unit)).collect()
