@@ -63,6 +63,17 @@ pub enum Error {
     Failed(Box<Output>),
 }
 
+impl Error {
+    /// Returns what a failed program wrote to standard output. `systemctl show` and `journalctl`
+    /// can fail after printing valid results, for example on an invalid name or a damaged file.
+    pub fn stdout(&self) -> &str {
+        match self {
+            Self::Failed(output) => &output.stdout,
+            _ => "",
+        }
+    }
+}
+
 /// The result of a program that was started.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Output {

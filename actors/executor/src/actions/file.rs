@@ -86,7 +86,7 @@ pub(super) async fn run(wanted: Wanted, protected: &[PathBuf], stop: Stop) -> Tr
                 .map_err(|e| format!("the file operation failed: {e}"))?
         }
     };
-    Ok(tell(done, left_alone, stop.is_asked()))
+    Ok(tell(done, left_alone, stop.is_requested()))
 }
 
 fn size(f: &Found) -> u64 {
@@ -150,7 +150,7 @@ fn tell(done: Done, left_alone: usize, was_stopped: bool) -> ActionResult {
 fn each(files: Vec<Found>, operation: &FileOperation, stop: &Stop) -> Done {
     let mut done = Done::default();
     for file in files {
-        if stop.is_asked() {
+        if stop.is_requested() {
             break;
         }
         let freed = match operation {
@@ -247,7 +247,7 @@ async fn compress_all(files: Vec<Found>, stop: &Stop) -> Done {
         return done;
     };
     for file in files {
-        if stop.is_asked() {
+        if stop.is_requested() {
             break;
         }
         let is_compressed = Path::new(&file.path).extension().is_some_and(|e| e == "gz");

@@ -1,8 +1,8 @@
 //! Values of a database, and what the kernel and programs print.
 
 use super::{process, sql_query, systemd_unit};
+use hale_host::Properties;
 use hale_hostile::Parser;
-use serde_json::json;
 use tokio_postgres::types::Type;
 
 /// A column's value: its type by the first byte, then its binary form.
@@ -90,5 +90,5 @@ fn value(bytes: &[u8]) {
 fn printed(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let _ = process::parse(42, &text);
-    let _ = systemd_unit::properties(&json!({ "stdout": text }));
+    let _ = systemd_unit::state_of(&Properties::parse(&text));
 }

@@ -12,17 +12,16 @@ mod log_check;
 mod metric_check;
 pub(crate) mod process;
 mod sql_query;
-mod stop;
 mod systemd_unit;
 mod tag_check;
 
 pub use crate::guards;
 pub use command::transient::helper::serve as serve_step;
 pub use command::{Leftover, end_leftovers};
+pub use hale_host::stop::{Level, Stop};
 pub use log_check::Offsets;
 pub use metric_check::series_matches;
 pub use sql_query::Databases;
-pub use stop::{Level, Stop};
 
 use crate::config::ExecutorConfig;
 use crate::env::Secrets;
@@ -192,12 +191,12 @@ impl Tools {
             } => {
                 let mut wanted = command::Wanted::render(argv, cwd.as_ref(), further, env)?;
                 if let Some(stdin) = stdin {
-                    wanted.read(stdin, env)?;
+                    wanted.set_stdin(stdin, env)?;
                 }
                 if wanted.runs(REDIS_CLIENT)
                     && let Some(name) = context.service.as_ref().and_then(|s| self.passwords.get(s))
                 {
-                    wanted.know(REDIS_PASSWORD, self.secret(context, name).await?);
+                    wanted.set_default_env(REDIS_PASSWORD, self.secret(context, name).await?);
                 }
                 wanted.tag(&context.execution, perform.phase, &step.name);
                 let (runner, id) = (&self.commands, &context.execution);
@@ -260,7 +259,7 @@ impl Tools {
                 tokio::select! {
                     biased;
                     result = self.look(context, perform, env) => result,
-                    () = stop.asked() => Ok(ActionResult::interrupted()),
+                    () = stop.requested() => Ok(ActionResult::interrupted()),
                 }
             }
         }

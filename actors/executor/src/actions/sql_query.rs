@@ -239,7 +239,7 @@ async fn ask(client: &Client, query: &Query<'_>, mut stop: Stop) -> ActionResult
     let mut work = Box::pin(within_a_transaction(client, query));
     let answered = tokio::select! {
         answered = &mut work => Some(answered),
-        () = stop.asked() => None,
+        () = stop.requested() => None,
     };
     if answered.is_none() && !query.writes && timeout(ALMOST_DONE, &mut work).await.is_ok() {
         return ActionResult::interrupted();

@@ -1,28 +1,26 @@
-//! `systemd_unit`: a unit of the host's service manager, through `systemctl`.
+//! `systemd_unit`: checks, starts, stops or reloads a systemd unit.
 
-use super::command::{self, Wanted};
-use super::{Stop, Tried, process};
+use super::{Stop, Tried, command, process};
 use crate::guards::{intentionally_stopped, last_run, restart_safety, start_blocker};
 use crate::run::ActionResult;
-use hale_model::StepStatus;
+use hale_host::systemd::{self, Operation};
+use hale_host::{Error, Properties, Systemd};
 use hale_playbooks::language::UnitOperation;
 use serde_json::{Map, Value};
-use std::path::Path;
 use std::time::Duration;
 
-/// How often a unit that is on its way to a state is looked at.
-const LOOK: Duration = Duration::from_millis(200);
-/// How long a process that systemd has started again is given to fall, before a check tells that it runs.
-const SETTLING: Duration = Duration::from_millis(750);
+/// How often a unit in a transitional state is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long a process that systemd has restarted must run before a check reports it as active.
+const MIN_UPTIME: Duration = Duration::from_millis(750);
 const PROPERTIES: &str = "ActiveState,SubState,Result,NRestarts,MainPID,LoadState";
 
-/// `trouble` is how long ago what the run is for was seen first.
 pub(super) async fn run(
     unit: &str,
     operation: UnitOperation,
     expect_state: Option<&str>,
-    trouble: Duration,
-    mut stop: Stop,
+    incident_age: Duration,
+    stop: Stop,
 ) -> Tried {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.:@\\".contains(c);
     if unit.is_empty() || unit.len() > 255 || unit.starts_with('-') || !unit.chars().all(is_name) {
@@ -30,22 +28,12 @@ pub(super) async fn run(
             "invalid unit name `{unit}`; use a name such as nginx.service"
         ));
     }
-    if !Path::new("/run/systemd/system").exists() {
+    if !systemd::is_booted() {
         return Err(format!(
             "cannot access `{unit}`: this host is not managed by systemd; use a `command` step \
              with the service's own tool, or a `process` step"
         ));
     }
-    let verb = match operation {
-        UnitOperation::MayStart => return Ok(may_start(unit, stop).await),
-        UnitOperation::MayRestart => return Ok(may_be_restarted(unit, trouble, stop).await),
-        UnitOperation::Check => None,
-        UnitOperation::Start => Some("start"),
-        UnitOperation::Stop => Some("stop"),
-        UnitOperation::Restart => Some("restart"),
-        UnitOperation::Reload => Some("reload"),
-        UnitOperation::ResetFailed => Some("reset-failed"),
-    };
     let ends = matches!(operation, UnitOperation::Stop | UnitOperation::Restart);
     if let Some(pid) = ends.then(|| process::debugged(unit)).flatten() {
         return Err(format!(
@@ -53,204 +41,197 @@ pub(super) async fn run(
              nothing was changed"
         ));
     }
-    if let Some(verb) = verb {
-        let starts = matches!(operation, UnitOperation::Start | UnitOperation::Restart);
-        let last = if starts {
-            last_start(unit, stop.clone()).await
-        } else {
-            None
-        };
-        let mut told = systemctl(&[verb, "--", unit], stop.clone()).await;
-        if last.is_some()
-            && told.status == StepStatus::Failed
-            && last == last_start(unit, stop.clone()).await
-        {
-            // It was not even tried: it failed too often in a short time, and systemd has given up on it.
-            systemctl(&["reset-failed", "--", unit], stop.clone()).await;
-            told = systemctl(&[verb, "--", unit], stop.clone()).await;
-        }
-        // systemd has forgotten a unit that rests, its failures included.
-        let is_forgotten = operation == UnitOperation::ResetFailed && says(&told, "not loaded");
-        if told.status != StepStatus::Success && !is_forgotten {
-            return Ok(told);
-        }
-    }
-    let wanted = match verb {
-        None => format!(
-            "--property={PROPERTIES},{},{}",
-            last_run::PROPERTIES,
-            start_blocker::PROPERTIES
-        ),
-        Some(_) => format!("--property={PROPERTIES}"),
+    let step = UnitStep {
+        systemd: Systemd::new(command::runner(&stop)),
+        unit,
+        expect_state,
+        stop,
     };
-    let mut is_settled = verb.is_some();
-    loop {
-        let shown = systemctl(&["show", &wanted, "--", unit], stop.clone()).await;
-        if shown.status != StepStatus::Success {
-            return Ok(shown);
-        }
-        let mut state = properties(&shown.result);
-        if !std::mem::replace(&mut is_settled, true)
-            && let Some(rest) = unsettled(&state, process::age)
+    let result = match operation {
+        UnitOperation::MayStart => step.may_start().await,
+        UnitOperation::MayRestart => step.may_restart(incident_age).await,
+        UnitOperation::Check => step.await_state(true).await,
+        UnitOperation::Start => step.change(Operation::Start).await,
+        UnitOperation::Stop => step.change(Operation::Stop).await,
+        UnitOperation::Restart => step.change(Operation::Restart).await,
+        UnitOperation::Reload => step.change(Operation::Reload).await,
+        UnitOperation::ResetFailed => step.change(Operation::ResetFailed).await,
+    };
+    Ok(result.unwrap_or_else(|error| command::failure(&error)))
+}
+
+struct UnitStep<'a> {
+    systemd: Systemd,
+    unit: &'a str,
+    expect_state: Option<&'a str>,
+    stop: Stop,
+}
+
+impl UnitStep<'_> {
+    /// Applies an operation and waits for the expected state.
+    async fn change(&self, operation: Operation) -> Result<ActionResult, Error> {
+        let before = match operation {
+            Operation::Start | Operation::Restart => self.invocation_id().await,
+            _ => None,
+        };
+        let mut applied = self.systemd.apply(operation, self.unit).await;
+        if before.is_some()
+            && applied.is_err()
+            && !self.stop.is_requested()
+            && before == self.invocation_id().await
         {
-            tokio::select! {
-                () = tokio::time::sleep(rest) => continue,
-                () = stop.asked() => return Ok(ActionResult::interrupted()),
+            // systemd did not attempt the start, because the unit has hit its start rate limit.
+            let _ = self.systemd.apply(Operation::ResetFailed, self.unit).await;
+            applied = self.systemd.apply(operation, self.unit).await;
+        }
+        match applied {
+            // systemd unloads an inactive unit, and its failure state with it.
+            Err(Error::Failed(output))
+                if operation == Operation::ResetFailed && output.stderr.contains("not loaded") => {}
+            applied => applied?,
+        }
+        self.await_state(false).await
+    }
+
+    /// Returns the ID of the latest start attempt, if there was one.
+    async fn invocation_id(&self) -> Option<String> {
+        let shown = self.systemd.show_one(self.unit, "InvocationID").await;
+        Some(shown.ok()?.get("InvocationID").to_owned()).filter(|id| !id.is_empty())
+    }
+
+    /// Polls until the unit is in the expected state or in another stable one. A check also reports
+    /// how the last run ended.
+    async fn await_state(&self, is_check: bool) -> Result<ActionResult, Error> {
+        let unit = self.unit;
+        let properties = match is_check {
+            true => [PROPERTIES, last_run::PROPERTIES, start_blocker::PROPERTIES].join(","),
+            false => PROPERTIES.to_owned(),
+        };
+        let mut is_settled = !is_check;
+        loop {
+            let shown = self.systemd.show_one(unit, &properties).await?;
+            let mut state = state_of(&shown);
+            if !std::mem::replace(&mut is_settled, true)
+                && let Some(delay) = settle_delay(&shown, process::age)
+            {
+                match self.sleep(delay).await {
+                    true => continue,
+                    false => return Ok(ActionResult::interrupted()),
+                }
+            }
+            if is_check {
+                self.add_crash_details(&shown, &mut state).await;
+            }
+            let active = Some(shown.get("ActiveState")).filter(|state| !state.is_empty());
+            let active = active.unwrap_or("unknown");
+            let message = format!("{unit} is {active}");
+            let Some(expected) = self.expect_state.filter(|expected| *expected != active) else {
+                return Ok(ActionResult::success(Value::Object(state), message));
+            };
+            if !matches!(active, "activating" | "deactivating" | "reloading") {
+                let message =
+                    format!("{message}, expected {expected}; see `systemctl status {unit}`");
+                return Ok(ActionResult::failed(Value::Object(state), message));
+            }
+            if !self.sleep(POLL_INTERVAL).await {
+                return Ok(ActionResult::interrupted());
             }
         }
-        if verb.is_none() {
-            let said = shown.result.get("stdout").and_then(Value::as_str);
-            tell_of_its_fall(unit, said.unwrap_or_default(), &mut state, &stop).await;
+    }
+
+    /// Returns `false` if a stop request interrupted the sleep.
+    async fn sleep(&self, duration: Duration) -> bool {
+        let mut stop = self.stop.clone();
+        let stopped = tokio::time::timeout(duration, stop.requested()).await;
+        stopped.is_err()
+    }
+
+    /// Adds `fell_at_start`, and `changed_settings` and `obstacle_gone` as paths or empty strings.
+    async fn add_crash_details(&self, shown: &Properties, state: &mut Map<String, Value>) {
+        let (changed, restored) = tokio::join!(
+            last_run::changed_config_file(self.unit, shown, &self.stop),
+            start_blocker::restored_path(self.unit, shown, &self.stop)
+        );
+        let crashed = last_run::crashed_on_start(shown);
+        state.insert("fell_at_start".into(), crashed.into());
+        for (name, path) in [("changed_settings", changed), ("obstacle_gone", restored)] {
+            let path = path.unwrap_or_default();
+            state.insert(name.into(), path.to_string_lossy().into());
         }
-        let active = state
-            .get("active_state")
-            .and_then(Value::as_str)
-            .unwrap_or("unknown");
-        let is_moving = matches!(active, "activating" | "deactivating" | "reloading");
-        let is_wanted = expect_state.is_none_or(|wanted| wanted == active);
-        let message = format!("{unit} is {active}");
-        if is_wanted {
-            return Ok(ActionResult::success(Value::Object(state), message));
-        }
-        if !is_moving {
-            let wanted = expect_state.unwrap_or_default();
-            let message = format!("{message}, expected {wanted}; see `systemctl status {unit}`");
+    }
+
+    /// Succeeds unless the unit is down and was stopped intentionally.
+    async fn may_start(&self) -> Result<ActionResult, Error> {
+        let unit = self.unit;
+        let properties = [PROPERTIES, intentionally_stopped::PROPERTIES].join(",");
+        let shown = self.systemd.show_one(unit, &properties).await?;
+        let reason = match shown.get("ActiveState") {
+            "inactive" | "failed" => intentionally_stopped::reason(unit, &shown, &self.stop).await,
+            _ => None,
+        };
+        let state = Value::Object(state_of(&shown));
+        Ok(match reason {
+            None => ActionResult::success(state, format!("{unit} may be started")),
+            Some(why) => ActionResult::failed(state, format!("{unit} must stay stopped: {why}")),
+        })
+    }
+
+    /// Succeeds if a restart loses nothing and the unit is not blocked on a file lock. Also reports
+    /// what else it is blocked on, a data file that it is migrating, and its client traffic.
+    async fn may_restart(&self, incident_age: Duration) -> Result<ActionResult, Error> {
+        let unit = self.unit;
+        let mut state = state_of(&self.systemd.show_one(unit, PROPERTIES).await?);
+        if let Some(why) = restart_safety::objection(unit).await {
+            let message = format!("{unit} must not be restarted: {why}");
             return Ok(ActionResult::failed(Value::Object(state), message));
         }
-        tokio::select! {
-            () = tokio::time::sleep(LOOK) => {}
-            () = stop.asked() => return Ok(ActionResult::interrupted()),
+        let migrating = restart_safety::migrating_file(unit, incident_age).await;
+        state.insert("converts".into(), migrating.unwrap_or_default().into());
+        let (blocked_on, traffic) = tokio::join!(
+            restart_safety::blocked_on(unit, self.stop.clone()),
+            restart_safety::client_bytes_per_second(unit, self.stop.clone())
+        );
+        // An unknown value is omitted, so that a check on it fails.
+        if let Some(blocked_on) = blocked_on {
+            state.insert("waits_for".into(), blocked_on.into_iter().collect());
         }
+        if let Some(traffic) = traffic {
+            state.insert("serves".into(), traffic.into());
+        }
+        let message = format!("{unit} may be restarted");
+        Ok(ActionResult::success(Value::Object(state), message))
     }
 }
 
-/// Adds what only a check tells: how its last run went, and `obstacle_gone`, a path or nothing.
-async fn tell_of_its_fall(unit: &str, shown: &str, state: &mut Map<String, Value>, stop: &Stop) {
-    let (_, gone) = tokio::join!(
-        last_run::tell(unit, shown, state, stop.clone()),
-        start_blocker::gone(unit, shown, stop.clone())
-    );
-    let gone = gone.map(|path| path.to_string_lossy().into_owned());
-    state.insert("obstacle_gone".into(), gone.unwrap_or_default().into());
-}
-
-fn says(told: &ActionResult, words: &str) -> bool {
-    let said = told.result.get("stderr").and_then(Value::as_str);
-    said.is_some_and(|said| said.contains(words))
-}
-
-/// A unit that runs, or that nobody keeps down.
-async fn may_start(unit: &str, stop: Stop) -> ActionResult {
-    let wanted = format!(
-        "--property={PROPERTIES},{}",
-        intentionally_stopped::PROPERTIES
-    );
-    let shown = systemctl(&["show", &wanted, "--", unit], stop.clone()).await;
-    if shown.status != StepStatus::Success {
-        return shown;
-    }
-    let state = properties(&shown.result);
-    let active = state.get("active_state").and_then(Value::as_str);
-    let is_down = matches!(active, Some("inactive" | "failed"));
-    let why = if is_down {
-        let said = shown.result.get("stdout").and_then(Value::as_str);
-        intentionally_stopped::why(unit, said.unwrap_or_default(), stop).await
-    } else {
-        None
+/// Converts properties to result fields: `ActiveState=active` becomes `active_state: "active"`.
+pub(super) fn state_of(properties: &Properties) -> Map<String, Value> {
+    let field = |(name, value): (&str, &str)| {
+        let name = match name {
+            "ActiveState" => "active_state",
+            "SubState" => "sub_state",
+            "LoadState" => "load_state",
+            "NRestarts" => "restarts",
+            "MainPID" => "main_pid",
+            "Result" => "result",
+            _ => return None,
+        };
+        let number = value.parse::<u64>();
+        Some((
+            name.to_owned(),
+            number.map_or_else(|_| value.into(), Value::from),
+        ))
     };
-    match why {
-        None => ActionResult::success(Value::Object(state), format!("{unit} may be started")),
-        Some(why) => {
-            let message = format!("{unit} must stay stopped: {why}");
-            ActionResult::failed(Value::Object(state), message)
-        }
-    }
+    properties.iter().filter_map(field).collect()
 }
 
-/// A unit that loses nothing by a restart, and waits for nobody's lock on a file. For what else it waits, whether it
-/// is changing its data, and how much it does for its clients, is told.
-async fn may_be_restarted(unit: &str, trouble: Duration, stop: Stop) -> ActionResult {
-    let wanted = format!("--property={PROPERTIES}");
-    let shown = systemctl(&["show", &wanted, "--", unit], stop.clone()).await;
-    if shown.status != StepStatus::Success {
-        return shown;
-    }
-    let mut state = properties(&shown.result);
-    if let Some(why) = restart_safety::why_not(unit).await {
-        let message = format!("{unit} must not be restarted: {why}");
-        return ActionResult::failed(Value::Object(state), message);
-    }
-    let converts = restart_safety::converts(unit, trouble)
-        .await
-        .unwrap_or_default();
-    state.insert("converts".into(), converts.into());
-    let (waits_for, serves) = tokio::join!(
-        restart_safety::waits_for(unit, stop.clone()),
-        restart_safety::serves(unit, stop)
-    );
-    // What can't be seen is left out, so that a check of it fails.
-    if let Some(waits_for) = waits_for {
-        state.insert("waits_for".into(), waits_for.into_iter().collect());
-    }
-    if let Some(serves) = serves {
-        state.insert("serves".into(), serves.into());
-    }
-    ActionResult::success(Value::Object(state), format!("{unit} may be restarted"))
-}
-
-/// What systemd calls the last attempt to start it, if there was one.
-async fn last_start(unit: &str, stop: Stop) -> Option<String> {
-    let shown = ["show", "--property=InvocationID", "--value", "--", unit];
-    let shown = systemctl(&shown, stop).await;
-    let name = shown.result.get("stdout")?.as_str()?.trim();
-    (!name.is_empty()).then(|| name.to_owned())
-}
-
-async fn systemctl(arguments: &[&str], stop: Stop) -> ActionResult {
-    let mut argv = vec!["systemctl", "--no-ask-password", "--no-pager"];
-    argv.extend(arguments);
-    let argv = argv.into_iter().map(str::to_owned).collect();
-    command::run(Wanted::of(argv), &[0], stop).await
-}
-
-/// `ActiveState=active` becomes `active_state: "active"`; numbers become numbers.
-pub(super) fn properties(result: &Value) -> Map<String, Value> {
-    let text = result
-        .get("stdout")
-        .and_then(Value::as_str)
-        .unwrap_or_default();
-    text.lines()
-        .filter_map(|line| line.split_once('='))
-        .filter_map(|(name, value)| {
-            let name = match name {
-                "ActiveState" => "active_state",
-                "SubState" => "sub_state",
-                "LoadState" => "load_state",
-                "NRestarts" => "restarts",
-                "MainPID" => "main_pid",
-                "Result" => "result",
-                _ => return None,
-            };
-            let value = value
-                .parse::<u64>()
-                .map_or_else(|_| value.into(), Value::from);
-            Some((name.to_owned(), value))
-        })
-        .collect()
-}
-
-/// For how much longer it can't be told whether a unit runs: one that falls at each start is active for a
-/// moment each time. `age` is that of a process, if it is still there.
-fn unsettled(
-    state: &Map<String, Value>,
-    age: impl Fn(i32) -> Option<Duration>,
-) -> Option<Duration> {
-    let number = |name: &str| state.get(name)?.as_i64().filter(|n| *n > 0);
-    let is_active = state.get("active_state").is_some_and(|s| s == "active");
-    let pid = number("restarts")
-        .and(number("main_pid"))
-        .filter(|_| is_active)?;
-    age(i32::try_from(pid).ok()?).map_or(Some(LOOK), |age| SETTLING.checked_sub(age))
+/// Returns how long to wait before an active state can be trusted: a unit in a crash loop is active
+/// briefly after each start. `age` returns the age of a process that still exists.
+fn settle_delay(shown: &Properties, age: impl Fn(i32) -> Option<Duration>) -> Option<Duration> {
+    let positive = |name: &str| shown.number(name).filter(|n| *n > 0);
+    let is_active = shown.get("ActiveState") == "active";
+    let pid = positive("NRestarts").and(positive("MainPID"));
+    let pid = i32::try_from(pid.filter(|_| is_active)?).ok()?;
+    age(pid).map_or(Some(POLL_INTERVAL), |age| MIN_UPTIME.checked_sub(age))
 }
 
 #[cfg(test)]
@@ -259,29 +240,33 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn only_what_systemd_has_just_started_again_is_given_time_to_fall() {
-        let rest = |active: &str, restarts: u8, age_ms: Option<u64>| {
+    fn only_a_just_restarted_unit_is_given_time_to_crash() {
+        let delay = |active: &str, restarts: u8, age_ms: Option<u64>| {
             let shown = format!("ActiveState={active}\nNRestarts={restarts}\nMainPID=7\n");
-            let state = properties(&json!({ "stdout": shown }));
-            unsettled(&state, |_| age_ms.map(Duration::from_millis))
+            settle_delay(&Properties::parse(&shown), |_| {
+                age_ms.map(Duration::from_millis)
+            })
         };
         assert_eq!(
-            rest("active", 4, Some(50)),
+            delay("active", 4, Some(50)),
             Some(Duration::from_millis(700))
         );
-        assert_eq!(rest("active", 4, None), Some(LOOK), "it has fallen already");
-        assert_eq!(rest("active", 4, Some(2000)), None);
-        assert_eq!(rest("active", 0, Some(50)), None, "it has never fallen");
-        assert_eq!(rest("activating", 4, Some(50)), None);
+        assert_eq!(
+            delay("active", 4, None),
+            Some(POLL_INTERVAL),
+            "already crashed"
+        );
+        assert_eq!(delay("active", 4, Some(2000)), None);
+        assert_eq!(delay("active", 0, Some(50)), None, "never crashed");
+        assert_eq!(delay("activating", 4, Some(50)), None);
     }
 
     #[test]
-    fn properties_are_read_as_systemctl_shows_them() {
-        let out =
-            json!({"stdout": "ActiveState=failed\nSubState=failed\nNRestarts=3\nMainPID=0\n"});
-        let read = Value::Object(properties(&out));
+    fn properties_become_result_fields() {
+        let shown =
+            Properties::parse("ActiveState=failed\nSubState=failed\nNRestarts=3\nMainPID=0\n");
         let expected =
             json!({"active_state": "failed", "sub_state": "failed", "restarts": 3, "main_pid": 0});
-        assert_eq!(read, expected);
+        assert_eq!(Value::Object(state_of(&shown)), expected);
     }
 }

@@ -1,27 +1,29 @@
-//! Who requested a withdrawal and when, as far as the journal records it.
+//! Finds the user and the time of a withdrawal in the journal.
 
 use super::{Stop, units};
+use hale_host::journal::Query;
+use hale_host::systemd;
 use hale_model::Timestamp;
 
 /// How many of the latest entries are searched.
-const ENTRIES: u32 = 200;
+const ENTRIES: usize = 200;
 const MAX_COMMAND_CHARS: usize = 160;
 
 /// Returns `: alice ran `…` at …` for the latest logged command that contains one of the verbs and
 /// names the object, or an empty string. With `at`, only a command shortly before then counts.
 pub(super) async fn of(verbs: &[&str], object: &str, at: Option<Timestamp>, stop: &Stop) -> String {
-    if verbs.is_empty() || !units::are_managed() {
+    if verbs.is_empty() || !systemd::is_booted() {
         return String::new();
     }
     let sources = ["SYSLOG_IDENTIFIER=sudo", "SYSLOG_IDENTIFIER=userdel"];
-    let entries = units::journal(&sources, ENTRIES, stop).await;
+    let entries = units::journal(&Query::latest(ENTRIES).matching(&sources), stop).await;
     let described = entries.iter().rev().find_map(|entry| {
-        let when = units::time_of(entry)?;
+        let when = entry.time()?;
         // A unit may take the default stop timeout of 90 s.
         if at.is_some_and(|at| when > at || at.since(when).as_secs() > 100) {
             return None;
         }
-        let who = describe(entry["MESSAGE"].as_str()?, verbs, object)?;
+        let who = describe(entry.field("MESSAGE")?, verbs, object)?;
         Some(format!(": {who} at {when}"))
     });
     described.unwrap_or_default()

@@ -1,33 +1,25 @@
-//! Whether a unit that does not run is to stay so: somebody has put it aside, or it says itself that it
-//! is not for this host now. Whoever starts it all the same acts against its owner.
+//! Detects a stopped unit that must stay stopped: an operator has masked or disabled it, or its own
+//! start conditions exclude this host. Starting it would override its owner's intent.
 
 use super::{Stop, command};
+use hale_host::journal::Query;
+use hale_host::{Journal, Properties, Systemd};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-/// What `systemctl show` has to tell for it.
+/// The unit properties that [`reason`] reads.
 pub(crate) const PROPERTIES: &str = "UnitFileState,ActiveEnterTimestampMonotonic";
-/// systemd's messages that a unit is started, runs, and is stopped (sd-messages(3)).
-const STARTS: &str = "MESSAGE_ID=7d4958e842da4a758f6c1cdc7b36dcc5";
-const RUNS: &str = "MESSAGE_ID=39f53479d3a045ac8e11786248231fbf";
-const STOPS: &str = "MESSAGE_ID=de5b426a63be47a7b6ac3eaac82e2f6f";
-/// Where units are enabled by links in directories.
+/// The directory in which symbolic links enable units.
 const ENABLED: &str = "/etc/systemd/system";
-/// Whoever disables a unit within this time before he stops it, or later, means both.
+/// Disabling a unit up to this long before stopping it, or any time after, is one operation.
 const AT_ONCE: Duration = Duration::from_secs(5);
 
-/// Why it is to stay down, in words; `None` if nothing speaks against a start. `shown` is what
-/// `systemctl show` tells of it.
-pub(crate) async fn why(unit: &str, shown: &str, stop: Stop) -> Option<String> {
-    let property = |name: &str| {
-        let mut all = shown.lines().filter_map(|line| line.split_once('='));
-        all.find(|(found, _)| *found == name)
-            .map_or("", |(_, value)| value)
-    };
-    let has_run = !matches!(property("ActiveEnterTimestampMonotonic"), "" | "0");
-    match property("UnitFileState") {
+/// Returns why the unit must stay stopped; `None` if it may be started.
+pub(crate) async fn reason(unit: &str, shown: &Properties, stop: &Stop) -> Option<String> {
+    let has_run = !matches!(shown.get("ActiveEnterTimestampMonotonic"), "" | "0");
+    match shown.get("UnitFileState") {
         "masked" | "masked-runtime" => return Some("it is masked".into()),
-        "disabled" => match last_done(unit, stop.clone()).await {
+        "disabled" => match last_done(unit, stop).await {
             Last::Nothing if !has_run => {
                 return Some("it is disabled and has not been started since boot".into());
             }
@@ -39,40 +31,32 @@ pub(crate) async fn why(unit: &str, shown: &str, stop: Stop) -> Option<String> {
                     "it is disabled, and the journal does not show when it last ran".into(),
                 );
             }
-            // The journal may no longer reach so far back.
+            // The entry may have been rotated out of the journal.
             Last::Nothing | Last::Stopped(_) | Last::Started => {}
         },
         _ => {}
     }
-    let argv = ["systemd-analyze", "condition", &format!("--unit={unit}")].map(str::to_owned);
-    let said = command::run(command::Wanted::of(argv.into()), &[0, 1], stop).await;
-    let text = |name| said.result.get(name).and_then(|v| v.as_str());
-    let lines = [text("stdout"), text("stderr")].into_iter().flatten();
-    unmet(lines.flat_map(str::lines))
+    let systemd = Systemd::new(command::runner(stop));
+    unmet(systemd.condition_report(unit).await.ok()?.lines())
 }
 
-/// What was last done with a unit since the host was booted.
+/// A unit's latest start or stop since boot.
 #[derive(Debug, PartialEq)]
 enum Last {
     Nothing,
     Started,
     Stopped(SystemTime),
-    /// The journal can't be read.
+    /// The journal is unreadable.
     Unknown,
 }
 
-async fn last_done(unit: &str, stop: Stop) -> Last {
-    let argv = ["journalctl", "--boot", "--unit", unit, STARTS, RUNS, STOPS];
-    let more = ["--lines=1", "--output=short-unix", "--quiet", "--no-pager"];
-    let argv = argv.into_iter().chain(more).map(str::to_owned).collect();
-    let said = command::run(command::Wanted::of(argv), &[0], stop).await;
-    match said.result.get("stdout").and_then(|v| v.as_str()) {
-        Some(line) if said.result.get("exit").and_then(|v| v.as_i64()) == Some(0) => last_in(line),
-        _ => Last::Unknown,
-    }
+async fn last_done(unit: &str, stop: &Stop) -> Last {
+    let journal = Journal::new(command::runner(stop));
+    let lines = journal.timestamped(&Query::last_transition(unit)).await;
+    lines.map_or(Last::Unknown, |lines| last_in(&lines))
 }
 
-/// `1766540000.123456 host systemd[1]: Stopping shop.service - The shop...`
+/// Parses `1766540000.123456 host systemd[1]: Stopping shop.service - The shop...`
 fn last_in(said: &str) -> Last {
     let Some(line) = said.lines().rfind(|line| !line.trim().is_empty()) else {
         return Last::Nothing;
@@ -86,7 +70,7 @@ fn last_in(said: &str) -> Last {
         .map_or(Last::Unknown, Last::Stopped)
 }
 
-/// Whether a unit was enabled or disabled since then, or shortly before.
+/// Returns whether any unit was enabled or disabled after the stop, or shortly before it.
 fn was_enabled_changed_since(home: &Path, stopped: SystemTime) -> bool {
     let since = stopped.checked_sub(AT_ONCE).unwrap_or(stopped);
     let wanted_by = std::fs::read_dir(home).into_iter().flatten().flatten();
@@ -97,8 +81,8 @@ fn was_enabled_changed_since(home: &Path, stopped: SystemTime) -> bool {
         .any(|found| found.modified().is_ok_and(|at| at > since))
 }
 
-/// The condition by which it is not for this host now: one about a file, a directory or the host. Others
-/// (of the kernel, of its capabilities) say what can't be, not what somebody wants.
+/// Describes an unmet condition on a file, a directory or the host. Other conditions, such as those
+/// on the kernel or on capabilities, express a limitation rather than an operator's intent.
 fn unmet<'a>(said: impl Iterator<Item = &'a str>) -> Option<String> {
     let said: Vec<&str> = said.collect();
     if !said.iter().any(|line| line.contains("Conditions failed")) {

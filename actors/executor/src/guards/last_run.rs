@@ -1,26 +1,23 @@
-//! How a unit's last run went: whether it fell as it began, and whether somebody has changed its settings
-//! since it last ran well. Then the next start would most likely end like the last.
+//! Examines a unit's last run: whether it crashed on start, and whether its configuration changed
+//! since its last good run. If both hold, another start would most likely fail the same way.
 
 use super::{Stop, command};
-use serde_json::{Map, Value};
+use hale_host::journal::{Query, UNIT_PROCESS_EXITED, UNIT_STARTED};
+use hale_host::{Journal, Properties};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// Who ends by himself within this time trips over something that he meets at each start.
+/// A process that fails within this time has most likely hit an error that recurs on every start.
 const AT_START: Duration = Duration::from_secs(10);
-/// How many of its starts and ends the journal is asked for.
+/// How many start and exit messages are read from the journal.
 const MOST_TOLD: usize = 200;
-/// How far back the journal is asked.
+/// How far back the journal is read.
 const REACH: Duration = Duration::from_hours(30 * 24);
-/// What `systemctl show` has to tell for it.
-pub(crate) const PROPERTIES: &str = "ExecMainStartTimestampMonotonic,ExecMainExitTimestampMonotonic,\
-                                     ExecMainCode,ExecMainStatus,ExecStart,FragmentPath,DropInPaths,\
-                                     EnvironmentFiles,Type,Result,ActiveEnterTimestampMonotonic,\
-                                     InactiveExitTimestampMonotonic";
-/// systemd's messages that a unit was started, and that its process has ended (sd-messages(3)).
-const STARTED: &str = "MESSAGE_ID=39f53479d3a045ac8e11786248231fbf";
-const ENDED: &str = "MESSAGE_ID=98e322203f7a4ed290d09fe03c09fe15";
-/// Where programs keep their settings, in files or directories that are called after them.
+/// The unit properties that this module reads.
+pub(crate) const PROPERTIES: &str = "ExecMainStartTimestampMonotonic,\
+    ExecMainExitTimestampMonotonic,ExecMainCode,ExecMainStatus,ExecStart,FragmentPath,DropInPaths,\
+    EnvironmentFiles,Type,Result,ActiveEnterTimestampMonotonic,InactiveExitTimestampMonotonic";
+/// Directories in which programs keep configuration under their own name.
 const HOMES: [&str; 4] = ["/etc", "/etc/default", "/opt", "/usr/local/etc"];
 const SETTINGS: [&str; 11] = [
     "conf",
@@ -35,95 +32,81 @@ const SETTINGS: [&str; 11] = [
     "properties",
     "xml",
 ];
-/// What programs write themselves.
+/// Names of directories that programs write to at run time.
 const WRITTEN: [&str; 6] = ["cache", "data", "log", "run", "state", "tmp"];
 const MOST_FILES: usize = 2000;
 const MOST_DEPTH: usize = 3;
 
-/// Adds `fell_at_start` and `changed_settings`, the path of a file or nothing, to what is known of a unit.
-pub(crate) async fn tell(unit: &str, shown: &str, state: &mut Map<String, Value>, stop: Stop) {
-    let fell = fell_at_start(shown);
-    let is_job = property(shown, "Type") == Some("oneshot");
-    let mut changed = None;
-    if fell && let Some((good, fall)) = last_runs(unit, is_job, stop).await {
-        let (unit, named) = (unit.to_owned(), named_in(shown));
-        let look = move || {
-            let changed = changed_between(good, fall, named);
-            changed.or_else(|| changed_between(good, fall, called_after(&unit)))
-        };
-        changed = tokio::task::spawn_blocking(look).await.ok().flatten();
+/// Returns a configuration file that changed between the last good run and a crash on start.
+pub(crate) async fn changed_config_file(
+    unit: &str,
+    shown: &Properties,
+    stop: &Stop,
+) -> Option<PathBuf> {
+    if !fell_at_start(shown) {
+        return None;
     }
-    let changed = changed.map(|path| path.to_string_lossy().into_owned());
-    state.insert("fell_at_start".into(), fell.into());
-    state.insert(
-        "changed_settings".into(),
-        changed.unwrap_or_default().into(),
-    );
+    let (good, fall) = last_runs(unit, shown.get("Type") == "oneshot", stop).await?;
+    let (unit, named) = (unit.to_owned(), named_in(shown));
+    let scan = move || {
+        let changed = changed_between(good, fall, named);
+        changed.or_else(|| changed_between(good, fall, called_after(&unit)))
+    };
+    tokio::task::spawn_blocking(scan).await.ok().flatten()
 }
 
-pub(crate) fn property<'a>(shown: &'a str, name: &str) -> Option<&'a str> {
-    let mut values = shown.lines().filter_map(|l| l.split_once('='));
-    values.find(|(found, _)| *found == name).map(|(_, v)| v)
-}
-
-pub(crate) fn fell_at_start(shown: &str) -> bool {
-    let number = |name: &str| property(shown, name)?.parse::<u64>().ok();
+/// Returns whether the unit's last start ended with an error before the unit was up.
+pub(crate) fn fell_at_start(shown: &Properties) -> bool {
+    let number = |name: &str| shown.number(name);
     let began = number("ExecMainStartTimestampMonotonic");
     let ended = number("ExecMainExitTimestampMonotonic");
-    // 1 is an exit of its own (CLD_EXITED); whoever was killed is not to blame.
+    // 1 is CLD_EXITED. A process that was killed did not fail by itself.
     let ended_badly = number("ExecMainCode") == Some(1) && number("ExecMainStatus") != Some(0);
     let lived = began.zip(ended).and_then(|(b, e)| e.checked_sub(b));
     if ended_badly && lived.is_some_and(|us| Duration::from_micros(us) < AT_START) {
         return true;
     }
-    // One that says when it is ready may take longer, and of one that forks the process may not be known: neither
-    // has run since it was started.
+    // A unit that reports readiness may take longer to fail, and the process of a forking unit may
+    // be unknown. Neither has been active since its start.
     let has_run = number("ActiveEnterTimestampMonotonic");
     let was_started = number("InactiveExitTimestampMonotonic").filter(|at| *at > 0);
-    // On its way to the next try systemd takes every unit for one that was started anew.
-    let waits = property(shown, "SubState").is_some_and(|s| s.starts_with("auto-restart"));
-    let fell = matches!(property(shown, "Result"), Some("exit-code" | "protocol"));
+    // While it waits to restart a unit, systemd reports it as newly started.
+    let waits = shown.get("SubState").starts_with("auto-restart");
+    let fell = matches!(shown.get("Result"), "exit-code" | "protocol");
     fell && !waits && was_started > has_run
 }
 
-/// When it was last started for longer than a moment, and when it last ended, as the journal has it.
+/// Returns the start of the unit's last good run and the time of its last exit, from the journal.
 async fn last_runs(
     unit: &str,
     is_job: bool,
-    stop: Stop,
+    stop: &Stop,
 ) -> Option<(SystemTime, Option<SystemTime>)> {
-    let argv = [
-        "journalctl",
-        "--unit",
-        unit,
-        STARTED,
-        ENDED,
-        &format!("--lines={MOST_TOLD}"),
-    ];
-    let more = [
-        &format!("--since=-{}s", REACH.as_secs()),
-        "--reverse",
-        "--output=short-unix",
-        "--quiet",
-        "--no-pager",
-    ];
-    let argv = argv.into_iter().chain(more).map(str::to_owned).collect();
-    let said = command::run(command::Wanted::of(argv), &[0], stop).await;
-    // The newest come first: else some versions of systemd tell of the oldest only.
-    let said: Vec<&str> = said.result.get("stdout")?.as_str()?.lines().rev().collect();
+    let query = Query::latest(MOST_TOLD)
+        .unit(unit)
+        .matching(&[UNIT_STARTED, UNIT_PROCESS_EXITED])
+        .newest_first_within(REACH);
+    let said = read_journal(&query, stop).await;
+    let said: Vec<&str> = said.trim_end().lines().rev().collect();
     let end = said
         .iter()
         .rfind(|line| line.contains(": Main process exited"));
     let end = end.and_then(|line| line.split_once(' ')?.0.parse().ok());
-    // Of a job systemd tells no start: one that has only ever failed did not run well long ago.
+    // systemd logs no start for a one-shot unit, so an exit without one implies no earlier good run.
     if is_job && !said.iter().any(|line| line.contains(": Finished ")) {
         return None;
     }
     Some((good_start_in(&said.join("\n"))?, end.and_then(at_second)))
 }
 
-/// A time as the journal writes it, in seconds since the epoch.
-pub(crate) fn at_second(at: f64) -> Option<SystemTime> {
+/// Returns the matching journal lines that can be read, each with its timestamp.
+pub(super) async fn read_journal(query: &Query, stop: &Stop) -> String {
+    let lines = Journal::new(command::runner(stop)).timestamped(query).await;
+    lines.unwrap_or_else(|error| error.stdout().to_owned())
+}
+
+/// Converts a journal timestamp, in seconds since the epoch.
+pub(super) fn at_second(at: f64) -> Option<SystemTime> {
     SystemTime::UNIX_EPOCH.checked_add(Duration::try_from_secs_f64(at).ok()?)
 }
 
@@ -133,14 +116,14 @@ fn good_start_in(said: &str) -> Option<SystemTime> {
         Some((at.parse::<f64>().ok()?, rest))
     });
     let lines: Vec<(f64, &str)> = lines.collect();
-    // Of a job systemd tells only that it is done.
+    // For a one-shot unit, systemd logs only the completion.
     let done = lines.iter().rfind(|(_, rest)| rest.contains(": Finished "));
     let done = done.map(|(at, _)| *at);
     let is_start = |(at, rest): &(f64, &str)| (*at, rest.contains(": Started "));
     let told: Vec<(f64, bool)> = lines.iter().map(is_start).collect();
     let is_good =
         |pair: &[(f64, bool)]| pair[0].1 && pair[1].0 - pair[0].0 > AT_START.as_secs_f64();
-    // Of one that had run for longer than the journal reaches back only the end is told.
+    // A run that started before the queried period shows only its exit.
     let long_ago = told.first().filter(|_| told.len() < MOST_TOLD);
     let long_ago = long_ago.filter(|(_, is_start)| !is_start);
     let long_ago = long_ago.map(|(ended, _)| ended - REACH.as_secs_f64());
@@ -150,8 +133,8 @@ fn good_start_in(said: &str) -> Option<SystemTime> {
     at_second(at)
 }
 
-/// The first of these files that was changed after a good start and before a fall. What was written later has not been
-/// tried yet: it may be the mended one.
+/// Returns the first file that changed after a good start and before a crash. A later change has
+/// not been tried yet and may be the fix.
 fn changed_between(
     good: SystemTime,
     fall: Option<SystemTime>,
@@ -165,12 +148,12 @@ fn changed_between(
     files.into_iter().find(is_newer)
 }
 
-/// The files that a unit names: its own, those of its environment, and what its command line holds.
-fn named_in(shown: &str) -> Vec<PathBuf> {
+/// Returns the unit files, the environment file and the paths on the command line of a unit.
+fn named_in(shown: &Properties) -> Vec<PathBuf> {
     let files = ["FragmentPath", "DropInPaths", "EnvironmentFiles"];
-    let files = files.into_iter().filter_map(|name| property(shown, name));
+    let files = files.into_iter().map(|name| shown.get(name));
     // `{ path=/usr/bin/python3 ; argv[]=/usr/bin/python3 /opt/shop.py --config=/etc/shop.ini ; …`
-    let started = property(shown, "ExecStart").and_then(|all| all.split_once("argv[]="));
+    let started = shown.get("ExecStart").split_once("argv[]=");
     let started = started.map(|(_, argv)| argv.split(" ; ").next().unwrap_or(argv));
     let words = files.chain(started).flat_map(|text| text.split([' ', '=']));
     let paths = words
@@ -179,7 +162,8 @@ fn named_in(shown: &str) -> Vec<PathBuf> {
     paths.filter(|path| !is_written(path)).collect()
 }
 
-/// The settings that are called after a unit: `/etc/shop/*`, `/etc/default/shop`, `/opt/shop/shop.ini`.
+/// Returns the configuration files named after a unit, such as `/etc/shop/*`, `/etc/default/shop`
+/// and `/opt/shop/shop.ini`.
 fn called_after(unit: &str) -> Vec<PathBuf> {
     let stem = unit.trim_end_matches(".service");
     let stem = stem.split_once('@').map_or(stem, |(template, _)| template);
@@ -224,7 +208,7 @@ fn is_setting(path: &Path) -> bool {
     extension.is_some_and(|e| SETTINGS.iter().any(|s| e.eq_ignore_ascii_case(s)))
 }
 
-/// Whether a program may have written it while it ran.
+/// Returns whether a program may have written the file at run time.
 fn is_written(path: &Path) -> bool {
     let at_work = ["/var", "/run", "/tmp", "/dev", "/proc", "/sys"];
     at_work.iter().any(|root| path.starts_with(root))
@@ -236,6 +220,10 @@ fn is_written(path: &Path) -> bool {
 mod tests {
     use super::*;
 
+    fn crashed(shown: &str) -> bool {
+        fell_at_start(&Properties::parse(shown))
+    }
+
     #[test]
     fn who_ends_with_an_error_right_after_his_start_fell() {
         let shown = |code: u8, status: u8, ended: u64| {
@@ -244,24 +232,24 @@ mod tests {
                  ExecMainCode={code}\nExecMainStatus={status}\n"
             )
         };
-        assert!(fell_at_start(&shown(1, 1, 5_400_000)));
-        assert!(!fell_at_start(&shown(1, 0, 5_400_000)), "it did its work");
-        assert!(!fell_at_start(&shown(2, 9, 5_400_000)), "it was killed");
-        assert!(!fell_at_start(&shown(1, 1, 15_000_001)), "it ran before");
-        assert!(!fell_at_start(&shown(1, 1, 4_000_000)), "it runs again");
-        assert!(!fell_at_start(""));
+        assert!(crashed(&shown(1, 1, 5_400_000)));
+        assert!(!crashed(&shown(1, 0, 5_400_000)), "it succeeded");
+        assert!(!crashed(&shown(2, 9, 5_400_000)), "it was killed");
+        assert!(!crashed(&shown(1, 1, 15_000_001)), "it ran before");
+        assert!(!crashed(&shown(1, 1, 4_000_000)), "it runs again");
+        assert!(!crashed(""));
         let waited = |result: &str, ran: u64| {
             format!(
                 "ExecMainStartTimestampMonotonic=0\nExecMainExitTimestampMonotonic=0\nResult={result}\n\
                  InactiveExitTimestampMonotonic=70\nActiveEnterTimestampMonotonic={ran}\n"
             )
         };
-        assert!(fell_at_start(&waited("protocol", 60)), "it never got ready");
-        assert!(fell_at_start(&waited("exit-code", 0)));
-        assert!(!fell_at_start(&waited("exit-code", 71)), "it ran since");
-        assert!(!fell_at_start(&waited("signal", 60)), "it was killed");
+        assert!(crashed(&waited("protocol", 60)), "it never got ready");
+        assert!(crashed(&waited("exit-code", 0)));
+        assert!(!crashed(&waited("exit-code", 71)), "it ran since");
+        assert!(!crashed(&waited("signal", 60)), "it was killed");
         let again = waited("exit-code", 60) + "SubState=auto-restart\n";
-        assert!(!fell_at_start(&again), "it may have run for long");
+        assert!(!crashed(&again), "it may have run for a long time");
     }
 
     #[test]
@@ -295,8 +283,11 @@ mod tests {
             "/opt/shop.py",
             "/srv/shop.ini",
         ];
-        assert_eq!(named_in(shown), named.map(PathBuf::from));
-        assert_eq!(named_in(""), Vec::<PathBuf>::new());
+        assert_eq!(
+            named_in(&Properties::parse(shown)),
+            named.map(PathBuf::from)
+        );
+        assert_eq!(named_in(&Properties::default()), Vec::<PathBuf>::new());
     }
 
     #[test]
@@ -310,6 +301,10 @@ mod tests {
         assert_eq!(changed(before, Some(written)), Some(file.path().to_owned()));
         assert_eq!(changed(written, None), None);
         let earlier = before - Duration::from_secs(1);
-        assert_eq!(changed(earlier, Some(before)), None, "mended since it fell");
+        assert_eq!(
+            changed(earlier, Some(before)),
+            None,
+            "fixed after the crash"
+        );
     }
 }

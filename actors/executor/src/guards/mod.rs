@@ -24,6 +24,7 @@ pub(crate) use startup::Stalled;
 use crate::actions::{Stop, Tools, command, process};
 use crate::journal::{Intent, Phase};
 use crate::run::{Guard, Point, Verdict};
+use hale_host::Runner;
 use hale_model::execution::Mode;
 use hale_model::ledger::Window;
 use hale_model::port::{Port, port};
@@ -33,7 +34,12 @@ use hale_playbooks::language::Step;
 use hale_playbooks::{Env, Playbook};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use subject::Subject;
+
+/// The timeout of one command or file system scan.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_OUTPUT_BYTES: usize = 1 << 20;
 
 /// The name of the gate that a withdrawal closes.
 pub const WITHDRAWAL: &str = "withdrawal";
@@ -319,18 +325,20 @@ fn withdrawal_gate(why: String) -> Gate {
     gate(WITHDRAWAL, why, "a state that no operator requested", flip)
 }
 
-/// Runs a read-only command and returns its output, whatever its exit status; none if it hangs.
-async fn output(argv: &[&str], stop: &Stop) -> Option<String> {
-    const PATIENCE: std::time::Duration = std::time::Duration::from_secs(10);
-    let wanted = command::Wanted::of(argv.iter().map(|a| (*a).to_owned()).collect());
-    let run = command::run(wanted.keeping(1 << 20), &[0], stop.clone());
-    let ended = tokio::time::timeout(PATIENCE, run).await.ok()?;
-    Some(ended.result.get("stdout")?.as_str()?.to_owned())
+/// Returns the runner for the read-only commands of [`Guards`].
+fn runner(stop: &Stop) -> Runner {
+    let runner = command::runner(stop).timeout(READ_TIMEOUT);
+    runner.max_output_bytes(MAX_OUTPUT_BYTES)
 }
 
-/// Reads the file system off the async threads, with a time limit: a mount may hang.
+/// Runs a read-only command and returns its output, whatever its exit status; none if it hangs.
+async fn output(argv: &[&str], stop: &Stop) -> Option<String> {
+    let output = runner(stop).run(argv).await.ok()?;
+    Some(output.stdout.trim_end().to_owned())
+}
+
+/// Reads the file system off the async threads, with a timeout: a mount may hang.
 async fn blocking<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    const PATIENCE: std::time::Duration = std::time::Duration::from_secs(10);
     let read = tokio::task::spawn_blocking(read);
-    tokio::time::timeout(PATIENCE, read).await.ok()?.ok()
+    tokio::time::timeout(READ_TIMEOUT, read).await.ok()?.ok()
 }

@@ -1,6 +1,6 @@
-//! In whose hands a unit is that is down or held still: somebody copies or repairs its files, has its
-//! settings in an editor, or runs a script that has stopped it and will start it again. Started meanwhile,
-//! it would tear his copy, run with half of a change, or spoil its data together with his tool.
+//! Detects manual work on a stopped or suspended unit: open data files, a configuration file in an
+//! editor, or a running stop/start script. Starting the unit during such work can corrupt a backup,
+//! load a partial configuration, or damage data that a repair tool is writing.
 
 mod open_files;
 mod scripts;
@@ -8,24 +8,26 @@ mod unit_paths;
 
 use super::{Stop, command, process};
 use crate::run::ActionResult;
+use hale_host::{Properties, Systemd, systemd};
 use hale_playbooks::Env;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 use unit_paths::Belongings;
 
-/// Between two files a copier has none open, so that it is looked at several times.
+/// A copy tool has no file open between two files, so the processes are scanned several times.
 const LOOKS: u32 = 5;
 const BETWEEN: Duration = Duration::from_millis(100);
-/// How long a look may take: some milliseconds as a rule, seconds on a host that a copier keeps busy.
+/// A scan usually takes milliseconds, but seconds on a host that is busy copying.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Who began so short a time ago may be done in a moment, and is waited for where the check waits. A person
-/// is told of any other.
+/// A younger process may finish soon, so a check that retries waits for it. An older one causes an
+/// escalation.
 const MAY_END_SOON: Duration = Duration::from_secs(10);
-/// How much of a command line is told.
+/// The longest command line in a message.
 const MAX_TOLD_CHARS: usize = 120;
-/// The kinds of units that keep nothing and are started for others.
+const PROPERTIES: &str = "User,WorkingDirectory,ActiveState,ActiveExitTimestampMonotonic";
+/// Unit types that hold no data and only support other units.
 const OF_OTHERS: [&str; 7] = [
     "socket",
     "timer",
@@ -36,15 +38,15 @@ const OF_OTHERS: [&str; 7] = [
     "target",
 ];
 
-/// What a look at the host's processes found.
+/// The result of one scan of the host's processes.
 enum Look {
     InHand(ActionResult),
     Nobody,
-    /// Somebody works on files, and may have none of these open just now.
+    /// A file tool is running, and may be between two of the unit's files.
     Again,
 }
 
-/// Who has one of the units in hand that a run is about: that of its service, and that in its parameters.
+/// Returns a failed check if there is manual work on one of the run's [`units`].
 pub(crate) async fn who_has_it(env: &Env, stop: Stop) -> Option<ActionResult> {
     for unit in units(env) {
         if let Some(found) = who_has(&unit, stop.clone()).await {
@@ -54,12 +56,13 @@ pub(crate) async fn who_has_it(env: &Env, stop: Stop) -> Option<ActionResult> {
     None
 }
 
-/// Returns who is working on a unit that is not running.
+/// Returns a failed check if there is manual work on a unit that is not running.
 pub(crate) async fn who_has(unit: &str, stop: Stop) -> Option<ActionResult> {
-    if !Path::new("/run/systemd/system").exists() || !is_its_own(unit) || process::goes_on(unit) {
+    if !systemd::is_booted() || !is_its_own(unit) || process::goes_on(unit) {
         return None;
     }
-    let shown = shown(unit, stop).await;
+    let systemd = Systemd::new(command::runner(&stop));
+    let shown = systemd.show_one(unit, PROPERTIES).await.unwrap_or_default();
     for _ in 0..LOOKS {
         let (unit, shown) = (unit.to_owned(), shown.clone());
         // An open file may be on a mount that hangs.
@@ -73,11 +76,11 @@ pub(crate) async fn who_has(unit: &str, stop: Stop) -> Option<ActionResult> {
     None
 }
 
-fn look(unit: &str, shown: &str) -> Look {
+fn look(unit: &str, shown: &Properties) -> Look {
     let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
     let belongings = Belongings::of(unit, shown, &users);
     if belongings.is_active && !process::pids().any(|pid| process::is_of(pid, unit)) {
-        // It has done its work, as one that starts containers; or it stands for its instances.
+        // The unit has finished its work, such as starting containers, or it groups instances.
         let instances = belongings.instances();
         if instances.is_none_or(|instances| process::instance_goes_on(&instances)) {
             return Look::Nobody;
@@ -111,7 +114,7 @@ fn told(unit: &str, pid: i32, line: &str, does: &str) -> ActionResult {
     }
 }
 
-/// The units that a run is about, but for those that are started for others.
+/// Returns the units of a run's service and parameters, except for auxiliary ones.
 pub(crate) fn units(env: &Env) -> BTreeSet<String> {
     let unit = |group: &str| env.get(group)?.get("unit")?.as_str().map(str::to_owned);
     let named = ["service", "params"].into_iter().filter_map(unit);
@@ -123,23 +126,8 @@ fn is_its_own(unit: &str) -> bool {
     !unit.is_empty() && !ends.is_some_and(|e| OF_OTHERS.contains(&e))
 }
 
-async fn shown(unit: &str, stop: Stop) -> String {
-    let argv = [
-        "systemctl",
-        "--no-pager",
-        "show",
-        "--property=User,WorkingDirectory,ActiveState,ActiveExitTimestampMonotonic",
-        "--",
-        unit,
-    ];
-    let wanted = command::Wanted::of(argv.map(str::to_owned).into());
-    let shown = command::run(wanted, &[0], stop).await;
-    let shown = shown.result.get("stdout").and_then(Value::as_str);
-    shown.unwrap_or_default().to_owned()
-}
-
-/// A process of this host that is neither the unit's, nor another instance's of the same template, nor this
-/// node.
+/// Returns whether a process runs on the host itself and belongs neither to the unit, nor to another
+/// instance of its template, nor to this node.
 fn is_other(pid: i32, unit: &str) -> bool {
     let groups = process::groups(pid);
     let template = unit.split_once('@').map(|(name, _)| format!("{name}@"));

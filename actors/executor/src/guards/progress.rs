@@ -6,6 +6,7 @@ use super::subject::Subject;
 use super::units::{self, Unit};
 use super::{Guards, blocking, restart_safety};
 use crate::actions::now;
+use hale_host::journal::{Entry, Query};
 use host::Usage;
 use regex::Regex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -110,12 +111,13 @@ async fn journal_lines(guards: &Guards<'_>, subject: &Subject) -> Vec<String> {
         return vec![];
     };
     let own = format!("_SYSTEMD_UNIT={unit}");
-    let entries = units::journal(&["--boot", &own], LINES as u32, &guards.stop).await;
-    let line = |entry: &serde_json::Value| {
-        let at = units::time_of(entry).filter(|at| now().since(*at) < RECENT)?;
+    let query = Query::latest(LINES).this_boot().matching(&[&own]);
+    let entries = units::journal(&query, &guards.stop).await;
+    let line = |entry: &Entry| {
+        let at = entry.time().filter(|at| now().since(*at) < RECENT)?;
         Some(format!(
             "{at} {}",
-            entry["MESSAGE"].as_str().filter(|m| !m.starts_with(' '))?
+            entry.field("MESSAGE").filter(|m| !m.starts_with(' '))?
         ))
     };
     entries.iter().filter_map(line).collect()

@@ -1,69 +1,68 @@
-//! Whether what kept a unit from starting has gone since: a file that was away during a deployment is back, and
-//! systemd, whose tries were over in a second or two, does not know.
+//! Detects that the path whose absence kept a unit from starting is available again. For example, a
+//! file was missing during a deployment, and systemd used up its retries within seconds.
 
-use super::last_run::{at_second, fell_at_start, property};
-use super::{Stop, command};
+use super::Stop;
+use super::last_run::{at_second, fell_at_start, read_journal};
+use hale_host::Properties;
+use hale_host::journal::Query;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// What `systemctl show` has to tell for it, beside [`super::last_run::PROPERTIES`].
+/// The unit properties that this module reads, in addition to [`super::last_run::PROPERTIES`].
 pub(crate) const PROPERTIES: &str = "WorkingDirectory";
-/// What a program says of a path that is not there, or not for it.
+const MAX_JOURNAL_LINES: usize = 80;
+const MAX_JOURNAL_AGE: Duration = Duration::from_hours(24);
+/// Error messages for a missing or inaccessible path.
 const COMPLAINTS: [&str; 4] = [
     "no such file or directory",
     "enoent",
     "permission denied",
     "eacces",
 ];
-/// Where systemd puts a unit's file systems together, and so names what it misses.
+/// The directories in which systemd assembles a unit's mounts. They prefix the paths in its errors.
 const STAGES: [&str; 2] = ["/run/systemd/unit-root", "/run/systemd/mount-rootfs"];
 
-/// The path that a failed unit complained of last, if that has come back or was given other rights since.
-pub(crate) async fn gone(unit: &str, shown: &str, stop: Stop) -> Option<PathBuf> {
-    let could_not_start = fell_at_start(shown) || property(shown, "Result") == Some("resources");
-    if !could_not_start || property(shown, "ActiveState") != Some("failed") {
+/// Returns the path in a failed unit's last error, if it has since been restored or its permissions
+/// have changed.
+pub(crate) async fn restored_path(unit: &str, shown: &Properties, stop: &Stop) -> Option<PathBuf> {
+    let could_not_start = fell_at_start(shown) || shown.get("Result") == "resources";
+    if !could_not_start || shown.get("ActiveState") != "failed" {
         return None;
     }
-    let argv = [
-        "journalctl",
-        "--unit",
-        unit,
-        "--lines=80",
-        "--since=-1d",
-        "--reverse",
-        "--output=short-unix",
-        "--quiet",
-        "--no-pager",
-    ];
-    let argv = argv.map(str::to_owned).to_vec();
-    let said = command::run(command::Wanted::of(argv), &[0], stop).await;
-    let (at, paths) = last_complaint(said.result.get("stdout")?.as_str()?, shown)?;
-    let look = tokio::task::spawn_blocking(move || mended_since(at, paths));
-    look.await.ok().flatten()
+    let query = Query::latest(MAX_JOURNAL_LINES).unit(unit);
+    let journal = read_journal(&query.newest_first_within(MAX_JOURNAL_AGE), stop).await;
+    let (at, paths) = last_complaint(&journal, shown)?;
+    let scan = tokio::task::spawn_blocking(move || mended_since(at, paths));
+    scan.await.ok().flatten()
 }
 
-/// When it last complained of paths in its last attempt to start, and of which. The newest line comes first.
-fn last_complaint(journal: &str, shown: &str) -> Option<(SystemTime, Vec<PathBuf>)> {
-    // Each attempt ends with its result; so does systemd's refusal of another, which is none.
+/// Returns the time and the paths of the last path error in the last start attempt. `journal` has
+/// the newest line first.
+fn last_complaint(journal: &str, shown: &Properties) -> Option<(SystemTime, Vec<PathBuf>)> {
+    // Each attempt ends with its result. So does a rate-limited start, which is not an attempt.
     let mut attempts = journal.split(": Failed with result").skip(1);
     let attempt = attempts.find(|a| !a.contains("Start request repeated too quickly"))?;
-    // What it said in a run before, which ended well, is nothing to go by.
+    // Messages from an earlier run that ended cleanly are irrelevant.
     let has_ended = |line: &str| line.contains(": Stopped ") || line.contains(": Deactivated ");
     let mut lines = attempt.lines().take_while(|line| !has_ended(line));
     lines.find_map(|line| {
         let (at, said) = line.split_once(' ')?;
         let lower = said.to_ascii_lowercase();
         COMPLAINTS.iter().find(|words| lower.contains(*words))?;
-        // systemd says what failed at each step twice, and only in the earlier line for what.
+        // systemd logs a failed step twice, and only the earlier line identifies the cause.
         if said.contains("Failed at step ") {
             return None;
         }
         let paths = if said.contains("working directory failed") {
-            paths_in(property(shown, "WorkingDirectory")?)
+            paths_in(shown.get("WorkingDirectory"))
         } else if said.contains("Failed to load environment files") {
-            let needed = |l: &&str| l.starts_with("EnvironmentFiles=") && l.ends_with("=no)");
-            shown.lines().filter(needed).flat_map(paths_in).collect()
+            let is_required = |file: &&str| file.ends_with("=no)");
+            shown
+                .all("EnvironmentFiles")
+                .filter(is_required)
+                .flat_map(paths_in)
+                .collect()
         } else {
             paths_in(said)
         };
@@ -83,18 +82,18 @@ fn paths_in(text: &str) -> Vec<PathBuf> {
     paths.map(unstaged).collect()
 }
 
-/// The first of them that was mended after a time, if none is still missing.
+/// Returns the first path that was restored after a time, provided that none is still missing.
 fn mended_since(then: SystemTime, paths: Vec<PathBuf>) -> Option<PathBuf> {
     let is_mended = |path: &Path| path.ancestors().any(|part| is_another(part, then));
-    // What it wanted to make itself lacked only its directory.
+    // A file that the unit creates itself needs only its directory.
     let is_in_reach =
         |path: &PathBuf| path.exists() || path.parent().is_some_and(|d| is_another(d, then));
     let are_all_there = paths.iter().all(is_in_reach);
     paths.into_iter().find(|p| are_all_there && is_mended(p))
 }
 
-/// Whether it was made, moved here or given other rights after a time. That something was written into it, which
-/// changes its status too (inode(7)), says nothing.
+/// Returns whether a path was created, moved here or given other permissions after a time. A write
+/// also updates the status change time (inode(7)), but does not count.
 fn is_another(path: &Path, then: SystemTime) -> bool {
     let Ok(found) = path.symlink_metadata() else {
         return false;
@@ -122,7 +121,10 @@ mod tests {
     fn complaint(said: &str) -> Option<Vec<PathBuf>> {
         let shown = "WorkingDirectory=!/srv/shop\nEnvironmentFiles=/etc/may (ignore_errors=yes)\n\
             EnvironmentFiles=/etc/must (ignore_errors=no)\n";
-        let (at, paths) = last_complaint(&format!("{GIVEN_UP}{said}\n{BEFORE}"), shown)?;
+        let (at, paths) = last_complaint(
+            &format!("{GIVEN_UP}{said}\n{BEFORE}"),
+            &Properties::parse(shown),
+        )?;
         assert_eq!(Some(at), at_second(7.0));
         Some(paths)
     }
@@ -154,10 +156,10 @@ mod tests {
         let earlier =
             "7.0 h systemd[1]: Stopped shop.service.\n6.5 h shop[7]: /srv/a: Permission denied";
         assert_eq!(complaint(earlier), None);
-        assert_eq!(last_complaint("", ""), None);
+        assert_eq!(last_complaint("", &Properties::default()), None);
     }
 
-    /// A time that is after all that was done, and before what is done next, by the coarse clock of file systems.
+    /// Returns a time between the previous and the next change, even on the coarse file system clock.
     async fn meanwhile() -> SystemTime {
         tokio::time::sleep(Duration::from_millis(30)).await;
         let now = SystemTime::now();

@@ -1,6 +1,7 @@
 //! Resolves a step's target to a unit, a configured service and processes.
 
 use super::{Guards, blocking, output, process, units};
+use hale_host::systemd;
 use hale_model::ServiceName;
 use hale_playbooks::effects::Target;
 use serde_json::Value;
@@ -58,7 +59,7 @@ impl Guards<'_> {
                     ..self.own()
                 };
             }
-            // The incident's service is the likeliest target, so its guards apply.
+            // The incident's service is the most likely target, so its guards apply.
             Target::Unknown => return self.own(),
             Target::Pids(pids) => pids.clone(),
             Target::Named(name) => process::named(name),
@@ -94,7 +95,7 @@ impl Guards<'_> {
         let unit = facts.get("unit").and_then(Value::as_str).map(str::to_owned);
         Subject {
             name: unit.clone().unwrap_or_else(|| service.to_string()),
-            unit: unit.filter(|_| units::are_managed()),
+            unit: unit.filter(|_| systemd::is_booted()),
             service: Some(service.clone()),
             facts,
             chosen: None,
@@ -114,7 +115,7 @@ impl Guards<'_> {
         let service = own.chain(self.services.keys()).find(is_its);
         Subject {
             name: unit.to_owned(),
-            unit: Some(unit.to_owned()).filter(|_| units::are_managed()),
+            unit: Some(unit.to_owned()).filter(|_| systemd::is_booted()),
             ..service
                 .map(|name| self.of_service(name))
                 .unwrap_or_default()

@@ -1,12 +1,11 @@
-//! What systemd and its journal know of a unit.
+//! Reads the state and the job history of units.
 
-use super::{Stop, output, process};
+use super::{Stop, process, runner};
+use hale_host::journal::{Entry, Query};
+use hale_host::{Journal, Properties, Systemd};
 use hale_model::Timestamp;
-use serde_json::Value;
-use std::collections::BTreeMap;
-use std::path::Path;
 
-const PROPERTIES: &str = "--property=Id,LoadState,ActiveState,SubState,UnitFileState,Result,Type,\
+const PROPERTIES: &str = "Id,LoadState,ActiveState,SubState,UnitFileState,Result,Type,\
     FreezerState,ExecMainCode,ExecMainStatus,ActiveEnterTimestampMonotonic,\
     InactiveExitTimestampMonotonic,TriggeredBy,Requires,Wants,BindsTo,PartOf,ConsistsOf,\
     StopWhenUnneeded,ConditionResult,ConditionTimestampMonotonic,StatusText,WorkingDirectory,\
@@ -14,7 +13,7 @@ const PROPERTIES: &str = "--property=Id,LoadState,ActiveState,SubState,UnitFileS
 
 /// A unit's properties.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Unit(BTreeMap<String, String>);
+pub(super) struct Unit(pub(super) Properties);
 
 /// The latest job that systemd ran for a unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,25 +24,21 @@ pub(super) struct Job {
 }
 
 impl Unit {
-    pub(super) fn parse(shown: &str) -> Self {
-        let pairs = shown.lines().filter_map(|line| line.split_once('='));
-        Self(pairs.map(|(k, v)| (k.to_owned(), v.to_owned())).collect())
-    }
-
     pub(super) fn get(&self, property: &str) -> &str {
-        self.0.get(property).map_or("", String::as_str)
+        self.0.get(property)
     }
 
-    pub(super) fn list(&self, property: &str) -> impl Iterator<Item = &str> {
-        self.get(property).split_ascii_whitespace()
+    pub(super) fn list(&self, property: &str) -> std::str::SplitAsciiWhitespace<'_> {
+        self.0.list(property)
     }
 
+    /// Returns a numeric property; 0 if it is absent.
     pub(super) fn number(&self, property: &str) -> u64 {
-        self.get(property).parse().unwrap_or(0)
+        self.0.number(property).unwrap_or(0)
     }
 
     pub(super) fn id(&self) -> &str {
-        self.get("Id")
+        self.0.id()
     }
 
     pub(super) fn is_down(&self) -> bool {
@@ -64,11 +59,6 @@ impl Unit {
     }
 }
 
-/// Returns whether systemd runs this host.
-pub(super) fn are_managed() -> bool {
-    Path::new("/run/systemd/system").exists()
-}
-
 /// Returns a unit's name without its type.
 pub(super) fn stem(unit: &str) -> &str {
     let kinds = [".service", ".timer", ".socket", ".path"];
@@ -85,69 +75,44 @@ pub(super) fn service_of(pid: i32) -> Option<String> {
         .map(str::to_owned)
 }
 
-/// Returns the properties of units; none if systemd does not answer.
-pub(super) async fn show(units: &[&str], stop: &Stop) -> Option<Vec<Unit>> {
-    if units.is_empty() {
-        return Some(vec![]);
-    }
-    let mut argv = vec!["systemctl", "--no-pager", "show", PROPERTIES, "--"];
-    argv.extend(units);
-    let shown = output(&argv, stop).await.filter(|text| !text.is_empty())?;
-    Some(shown.split("\n\n").map(Unit::parse).collect())
+/// Returns the properties of the units that systemd reports on.
+pub(super) async fn show(units: &[&str], stop: &Stop) -> Vec<Unit> {
+    let shown = Systemd::new(runner(stop)).show(units, PROPERTIES).await;
+    let shown = shown.unwrap_or_else(|error| Properties::parse_all(error.stdout()));
+    shown.into_iter().map(Unit).collect()
 }
 
+/// Returns the properties of a unit; none if systemd does not respond.
 pub(super) async fn show_one(unit: &str, stop: &Stop) -> Option<Unit> {
-    show(&[unit], stop).await?.pop()
+    show(&[unit], stop).await.pop()
 }
 
 /// Returns the latest job for a unit in this boot, if the journal has it.
 pub(super) async fn last_job(name: &str, stop: &Stop) -> Option<Job> {
-    let unit = format!("UNIT={name}");
-    let jobs = ["JOB_TYPE=start", "JOB_TYPE=stop", "JOB_TYPE=restart"];
-    let entry = journal(&[&["--boot", "_PID=1", &unit], &jobs[..]].concat(), 1, stop).await;
-    let entry = entry.last()?;
+    let query = Query::latest(1)
+        .this_boot()
+        .matching(&["_PID=1", &format!("UNIT={name}")])
+        .matching(&["JOB_TYPE=start", "JOB_TYPE=stop", "JOB_TYPE=restart"]);
+    let entry = journal(&query, stop).await.pop()?;
     // The first half of a restart is logged as a stop.
-    let queued = [
-        "systemctl",
-        "--no-pager",
-        "--no-legend",
-        "list-jobs",
-        "--",
-        name,
-    ];
-    let is_stop = entry["JOB_TYPE"] == "stop"
-        && !output(&queued, stop)
-            .await
-            .is_some_and(|jobs| jobs.contains(" restart "));
+    let is_stop = entry.field("JOB_TYPE") == Some("stop") && !is_restarting(name, stop).await;
     Some(Job {
         is_stop,
-        has_failed: entry["JOB_RESULT"]
-            .as_str()
+        has_failed: entry
+            .field("JOB_RESULT")
             .is_some_and(|result| result != "done"),
-        at: time_of(entry)?,
+        at: entry.time()?,
     })
 }
 
-/// Returns the latest journal entries that match, oldest first.
-pub(super) async fn journal(matches: &[&str], lines: u32, stop: &Stop) -> Vec<Value> {
-    let lines = format!("--lines={lines}");
-    let fields = "--output-fields=MESSAGE,JOB_TYPE,JOB_RESULT";
-    let mut argv = vec![
-        "journalctl",
-        "--quiet",
-        "--no-pager",
-        "--output=json",
-        fields,
-        &lines,
-    ];
-    argv.extend(matches);
-    let text = output(&argv, stop).await.unwrap_or_default();
-    text.lines()
-        .filter_map(|line| serde_json::from_str(line).ok())
-        .collect()
+async fn is_restarting(name: &str, stop: &Stop) -> bool {
+    let jobs = Systemd::new(runner(stop)).job_types(name).await;
+    jobs.is_ok_and(|jobs| jobs.iter().any(|job| job == "restart"))
 }
 
-pub(super) fn time_of(entry: &Value) -> Option<Timestamp> {
-    let micros: i64 = entry["__REALTIME_TIMESTAMP"].as_str()?.parse().ok()?;
-    Some(Timestamp::from_millis(micros / 1000))
+/// Returns the matching journal entries that can be read.
+pub(super) async fn journal(query: &Query, stop: &Stop) -> Vec<Entry> {
+    let fields = "MESSAGE,JOB_TYPE,JOB_RESULT";
+    let entries = Journal::new(runner(stop)).entries(query, fields).await;
+    entries.unwrap_or_else(|error| Entry::parse_all(error.stdout()))
 }

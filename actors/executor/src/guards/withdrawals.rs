@@ -214,7 +214,7 @@ impl Guards<'_> {
             .filter(|n| !n.ends_with(".slice") && !n.ends_with(".target"))
             .collect();
         let related = [&triggers[..], &needs[..]].concat();
-        for other in units::show(&related, &self.stop).await.unwrap_or_default() {
+        for other in units::show(&related, &self.stop).await {
             let is_trigger = triggers.contains(&other.id());
             // These stop as a consequence of this unit's state.
             let follows = other.get("StopWhenUnneeded") == "yes"
@@ -354,7 +354,7 @@ mod tests {
 
     fn of(properties: &str, is_stop: Option<bool>, is_server: bool) -> Option<Requested> {
         let at = Timestamp::from_secs(1);
-        let unit = Unit::parse(&properties.replace(' ', "\n"));
+        let unit = Unit(hale_host::Properties::parse(&properties.replace(' ', "\n")));
         requested(
             &unit,
             is_stop.map(|is_stop| Job {

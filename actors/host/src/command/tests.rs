@@ -32,8 +32,9 @@ async fn output_and_exit_status_are_returned() {
     let runner = Runner::isolated();
     let output = sh(&runner, "echo one; echo two >&2; exit 2").await.unwrap();
     assert_eq!((&*output.stdout, &*output.stderr), ("one\n", "two\n"));
-    let error = output.checked().unwrap_err().to_string();
-    assert_eq!(error, "`sh` exited with status 2: two");
+    let error = output.checked().unwrap_err();
+    assert_eq!(error.stdout(), "one\n");
+    assert_eq!(error.to_string(), "`sh` exited with status 2: two");
     let killed = sh(&runner, "kill -9 $$").await.unwrap();
     assert_eq!((killed.exit, killed.signal), (None, Some(9)));
 }

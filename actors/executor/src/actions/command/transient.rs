@@ -63,7 +63,7 @@ impl Runner {
         let limit = START_TIMEOUT.min(perform.timeout / 2);
         let started = tokio::select! {
             biased;
-            () = stop.asked() => return ActionResult::interrupted(),
+            () = stop.requested() => return ActionResult::interrupted(),
             started = timeout(limit, self.start(&unit, &description)) => started,
         };
         match started.unwrap_or_else(|_| Err(format!("timed out after {limit:?}"))) {
@@ -109,22 +109,22 @@ async fn supervise(
     // Write errors are ignored: a helper that has gone shows as end of file on the receiver.
     let send = async {
         let _ = sender.send(request).await;
-        stop.asked().await;
+        stop.requested().await;
         let _ = sender.send(&StopRequest::Terminate).await;
-        stop.at_once().await;
+        stop.immediate().await;
         let _ = sender.send(&StopRequest::Kill).await;
         std::future::pending().await
     };
     let response = tokio::select! {
         response = receiver.receive::<Response>() => response.ok(),
         () = send => None,
-        () = async { kill.at_once().await; sleep(KILL_TIMEOUT).await } => None,
+        () = async { kill.immediate().await; sleep(KILL_TIMEOUT).await } => None,
     };
     if let Some(response) = response {
         return ActionResult::new(response.status, response.result, response.message);
     }
     unit.kill_processes().await;
-    let status = match stop.is_asked() {
+    let status = match stop.is_requested() {
         true => StepStatus::Interrupted,
         false => StepStatus::Failed,
     };

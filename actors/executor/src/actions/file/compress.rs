@@ -1,18 +1,18 @@
 //! Compressing a file beside itself, also where the disk has no room for another file.
 
-use super::super::{Stop, command, process};
+use super::super::{Stop, process};
 use super::{Found, delete, open, size};
+use hale_host::Runner;
 use rustix::fs::{AtFlags, FallocateFlags, Mode, OFlags, fallocate, fstatvfs, openat, unlinkat};
 use std::ffi::CString;
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::process::Stdio;
 use std::time::Duration;
 
-// A full disk needs room soon: the usual level takes three times as long for a fifth less.
-const ARGUMENTS: [&str; 3] = ["-n", "-c", "-1"];
+// A full disk needs space quickly: the default level takes 3 times as long and saves 20% more.
+const GZIP: [&str; 4] = ["gzip", "-n", "-c", "-1"];
 /// What begins like this was compressed (RFC 1952 section 2.3.1).
 const MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// How much is compressed at a time where there is no room.
@@ -33,7 +33,7 @@ pub(super) async fn gzip(file: &Found, stop: Stop) -> io::Result<u64> {
     let whole = pipe_through_gzip(source, target.try_clone()?, stop.clone()).await;
     let whole = whole.and_then(|()| target.sync_all());
     let mut made = whole.and_then(|()| begins_as_gzip(&target));
-    let is_stuck = made.is_err() && !stop.is_asked() && is_full(&target);
+    let is_stuck = made.is_err() && !stop.is_requested() && is_full(&target);
     if let (true, Ok(source)) = (is_stuck, open(file, OFlags::RDWR)) {
         target.set_len(0)?;
         let pieces = Pieces::new(source, target.try_clone()?);
@@ -64,26 +64,14 @@ fn begins_as_gzip(file: &File) -> io::Result<()> {
     }
 }
 
-async fn pipe_through_gzip(source: File, target: File, mut stop: Stop) -> io::Result<()> {
-    let mut child = tokio::process::Command::new("gzip")
-        .args(ARGUMENTS)
-        .env_clear()
-        .env("PATH", command::PATH)
-        .stdin(source)
-        .stdout(target)
-        .stderr(Stdio::null())
-        .kill_on_drop(true)
-        .spawn()?;
-    tokio::select! {
-        ended = child.wait() => match ended?.success() {
-            true => Ok(()),
-            false => Err(io::Error::other("gzip failed")),
-        },
-        () = stop.asked() => {
-            child.kill().await?;
-            Err(io::Error::other("it was stopped; the file is as it was"))
-        }
+async fn pipe_through_gzip(source: File, target: File, stop: Stop) -> io::Result<()> {
+    let runner = Runner::isolated().stop(stop);
+    let output = runner.run_with_files(&GZIP, source, target).await;
+    let output = output.map_err(io::Error::other)?;
+    if output.was_stopped {
+        return Err(io::Error::other("interrupted; the file is unchanged"));
     }
+    output.checked().map(drop).map_err(io::Error::other)
 }
 
 /// Whether the file system has no room for a piece.
@@ -148,7 +136,7 @@ impl Pieces {
 
     /// Moves a piece; says whether there was one.
     fn next(&mut self, piece: &mut [u8], stop: &Stop) -> io::Result<bool> {
-        if stop.is_asked() {
+        if stop.is_requested() {
             return Err(io::Error::other("interrupted"));
         }
         let n = read(&self.source, piece, self.at)?;
@@ -248,26 +236,10 @@ fn read(source: &File, piece: &mut [u8], at: u64) -> io::Result<usize> {
 }
 
 fn deflate(piece: &[u8]) -> io::Result<Vec<u8>> {
-    let mut child = std::process::Command::new("gzip")
-        .args(ARGUMENTS)
-        .env_clear()
-        .env("PATH", command::PATH)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()?;
-    let (stdin, stdout) = (child.stdin.take(), child.stdout.take());
-    let packed = std::thread::scope(|scope| {
-        let feeding = scope.spawn(move || stdin.map_or(Ok(()), |mut to| to.write_all(piece)));
-        let mut packed = vec![];
-        let read = stdout.map_or(Ok(0), |mut from| from.read_to_end(&mut packed));
-        let fed = feeding.join().unwrap_or(Ok(()));
-        read.and(fed).map(|()| packed)
-    });
-    let ended = child.wait()?;
-    match packed {
-        Ok(packed) if ended.success() && packed.starts_with(&MAGIC) => Ok(packed),
-        Ok(_) => Err(io::Error::other("gzip failed")),
-        Err(e) => Err(e),
+    let packed = Runner::isolated().filter_blocking(&GZIP, piece);
+    let packed = packed.map_err(io::Error::other)?;
+    match packed.starts_with(&MAGIC) {
+        true => Ok(packed),
+        false => Err(io::Error::other("gzip produced invalid output")),
     }
 }

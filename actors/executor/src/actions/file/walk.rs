@@ -155,7 +155,7 @@ pub(super) fn walk(
                     "more than {too_many} under {place}; narrow the path"
                 ));
             }
-            if stop.is_asked() {
+            if stop.is_requested() {
                 return Err("interrupted before any file was changed".into());
             }
             let Ok(entry) = entry else { continue };

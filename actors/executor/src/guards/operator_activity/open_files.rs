@@ -121,7 +121,7 @@ mod tests {
             .spawn()
             .unwrap();
         let does = |line, unit, shown| {
-            let belongings = Belongings::of(unit, shown, "");
+            let belongings = Belongings::parse(unit, shown, "");
             does(copier.id() as i32, line, &belongings)
         };
         let copied = does("cp -a shop /srv", "shop.service", "");

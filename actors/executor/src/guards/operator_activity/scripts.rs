@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn a_script_that_starts_again_what_it_stops_has_it_in_hand() {
-        let nats = Belongings::of("nats-server.service", "", "");
+        let nats = Belongings::parse("nats-server.service", "", "");
         let says = |text: &str| stops_and_starts(text, &nats);
         assert!(says(
             "set -e\nsystemctl stop nats\n./migrate\nsystemctl start nats\n"
@@ -154,7 +154,7 @@ mod tests {
             .spawn()
             .unwrap();
         let pid = deploy.id() as i32;
-        let does = |unit| does(pid, &Belongings::of(unit, "", ""));
+        let does = |unit| does(pid, &Belongings::parse(unit, "", ""));
         // The child has this test's command line until it executes the shell.
         while fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.starts_with(b"sh\0"))
         {

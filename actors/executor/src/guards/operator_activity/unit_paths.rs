@@ -1,5 +1,6 @@
 //! Recognizes the files that belong to a unit.
 
+use hale_host::Properties;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -35,26 +36,21 @@ pub(super) struct Belongings {
 
 impl Belongings {
     /// Derives the attributes from a unit's properties. `users` is the content of passwd(5).
-    pub(super) fn of(unit: &str, shown: &str, users: &str) -> Self {
+    pub(super) fn of(unit: &str, shown: &Properties, users: &str) -> Self {
         let stem = unit.trim_end_matches(".service");
         let stem = stem.split_once('@').map_or(stem, |(template, _)| template);
         let short = stem.strip_suffix("-server").unwrap_or(stem);
-        let property = |name: &str| {
-            let mut values = shown.lines().filter_map(|line| line.split_once('='));
-            values.find(|(found, _)| *found == name).map(|(_, v)| v)
-        };
-        let directory =
-            property("WorkingDirectory").map(|d| PathBuf::from(d.trim_start_matches('!')));
-        let user = property("User").and_then(|user| uid(user, users));
+        let directory = PathBuf::from(shown.get("WorkingDirectory").trim_start_matches('!'));
+        let user = uid(shown.get("User"), users);
         Self {
             names: [stem, short].map(str::to_owned).into(),
             // `/`, `/srv` and `~` are shared with other programs.
-            directory: directory.filter(|d| d.is_absolute() && d.components().count() > 2),
+            directory: Some(directory).filter(|d| d.is_absolute() && d.components().count() > 2),
             user: user.filter(|user| SERVICE_USERS.contains(user)),
-            is_active: property("ActiveState") == Some("active"),
-            has_fallen: property("ActiveState") == Some("failed"),
-            ended: property("ActiveExitTimestampMonotonic")
-                .and_then(|at| at.parse().ok())
+            is_active: shown.get("ActiveState") == "active",
+            has_fallen: shown.get("ActiveState") == "failed",
+            ended: shown
+                .number("ActiveExitTimestampMonotonic")
                 .filter(|at| *at > 0)
                 .map(Duration::from_micros),
         }
@@ -145,6 +141,13 @@ fn uid(user: &str, users: &str) -> Option<u32> {
 }
 
 #[cfg(test)]
+impl Belongings {
+    pub(super) fn parse(unit: &str, shown: &str, users: &str) -> Self {
+        Self::of(unit, &Properties::parse(shown), users)
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
 
@@ -153,7 +156,7 @@ mod tests {
 
     #[test]
     fn the_files_of_a_unit_are_known_by_name_place_and_owner() {
-        let of = |unit, shown| Belongings::of(unit, shown, USERS);
+        let of = |unit, shown| Belongings::parse(unit, shown, USERS);
         let holds = |b: &Belongings, file: &str, owner| b.hold(Path::new(file), Some(owner));
         let pg = of(
             "postgresql@15-main.service",
@@ -186,7 +189,7 @@ mod tests {
 
     #[test]
     fn who_was_at_it_long_before_the_end_has_nothing_to_do_with_it() {
-        let ended = Belongings::of(
+        let ended = Belongings::parse(
             "shop.service",
             "ActiveExitTimestampMonotonic=100000000\n",
             "",
@@ -195,7 +198,7 @@ mod tests {
         assert!(began(0) && began(40));
         assert!(!began(41) && !began(200));
         assert!(!ended.were_used_before(None));
-        let never = Belongings::of("shop.service", "ActiveExitTimestampMonotonic=0\n", "");
+        let never = Belongings::parse("shop.service", "ActiveExitTimestampMonotonic=0\n", "");
         assert!(!never.were_used_before(Some(Duration::ZERO)));
         assert!(!never.went_down_before(Some(Duration::ZERO)));
     }
@@ -204,7 +207,7 @@ mod tests {
     fn who_began_since_the_end_may_be_at_work_because_of_it() {
         let of = |state: &str| {
             let shown = format!("ActiveState={state}\nActiveExitTimestampMonotonic=100000000\n");
-            Belongings::of("shop.service", &shown, "")
+            Belongings::parse("shop.service", &shown, "")
         };
         let began = |state, seconds| of(state).went_down_before(Some(Duration::from_secs(seconds)));
         assert!(began("inactive", 41) && !began("inactive", 39));
@@ -224,7 +227,7 @@ mod tests {
 
     #[test]
     fn a_text_names_a_unit_as_a_word() {
-        let redis = Belongings::of("redis-server.service", "", "");
+        let redis = Belongings::parse("redis-server.service", "", "");
         assert!(
             redis.are_named_in("vi /etc/redis/redis.conf") && redis.are_named_in("redis-server")
         );

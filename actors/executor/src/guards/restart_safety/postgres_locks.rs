@@ -4,7 +4,7 @@
 
 use super::super::{Stop, command, process};
 use super::sockets::{self, Connection};
-use serde_json::Value;
+use hale_host::command::inherited_env;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -79,14 +79,14 @@ async fn blocked(stop: Stop) -> Vec<Blocked> {
         "-c",
         BLOCKED,
     ];
-    let mut wanted = command::Wanted::of(argv.map(str::to_owned).into());
     // A fixed search path keeps the superuser from calling functions that other users have created.
     let options = "-c search_path=pg_catalog -c statement_timeout=2s";
-    wanted.know("PGOPTIONS", options.into());
-    wanted.know("PGCONNECT_TIMEOUT", "2".into());
-    let said = command::run(wanted, &[0], stop).await;
-    let said = said.result.get("stdout").and_then(Value::as_str);
-    said.unwrap_or_default().lines().filter_map(parse).collect()
+    let mut env = inherited_env();
+    env.insert("PGOPTIONS".into(), options.into());
+    env.insert("PGCONNECT_TIMEOUT".into(), "2".into());
+    let output = command::runner(&stop).env(env).run(&argv).await;
+    let rows = output.map(|output| output.stdout).unwrap_or_default();
+    rows.trim_end().lines().filter_map(parse).collect()
 }
 
 /// Parses a row such as `4711|40000|4712|-1|reports`.

@@ -1,16 +1,12 @@
 //! Lists connections with ss(8).
 
 use super::super::{Stop, command};
-use hale_model::StepStatus;
-use serde_json::Value;
+use hale_host::Output;
+use hale_model::products::PROXY_PROGRAMS;
 use std::collections::BTreeSet;
 
 /// The limit for the output of `ss`: about 20,000 connections.
 const MAX_BYTES: usize = 8 << 20;
-/// Programs that only pass on what they are asked: tunnels, pools and proxies.
-const PASS_ON: &str = " autossh chisel cloud-sql-proxy cloud_sql_proxy envoy frpc ghostunnel haproxy maxscale mcrouter \
-    nginx nutcracker odyssey pgbouncer pgpool proxysql redir rinetd socat spiped ssh stunnel stunnel4 traefik \
-    twemproxy ";
 
 /// One end of a connection.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -56,17 +52,9 @@ pub(super) async fn all(stop: Stop) -> Option<Vec<Connection>> {
         "state",
         "listening",
     ];
-    let wanted = command::Wanted::of(argv.map(str::to_owned).into()).keeping(MAX_BYTES);
-    let said = command::run(wanted, &[0], stop).await;
-    let is_whole = said.result.get("dropped_bytes").and_then(Value::as_u64) == Some(0);
-    let is_seen = said.status == StepStatus::Success && is_whole;
-    let said = said.result.get("stdout").and_then(Value::as_str);
-    Some(
-        said.filter(|_| is_seen)?
-            .lines()
-            .filter_map(parse)
-            .collect(),
-    )
+    let runner = command::runner(&stop).max_output_bytes(MAX_BYTES);
+    let output = runner.run(&argv).await.and_then(Output::checked).ok()?;
+    (output.dropped_bytes == 0).then(|| output.stdout.lines().filter_map(parse).collect())
 }
 
 impl Connection {
@@ -98,7 +86,7 @@ impl Connection {
 
     /// Returns the owners of this connection that are tunnels, pools or proxies.
     pub(super) fn passed_on_by(&self) -> impl Iterator<Item = i32> {
-        let passes_on = |(name, _): &&(String, i32)| PASS_ON.contains(&format!(" {name} "));
+        let passes_on = |(name, _): &&(String, i32)| PROXY_PROGRAMS.contains(&name.as_str());
         self.processes.iter().filter(passes_on).map(|(_, pid)| *pid)
     }
 }

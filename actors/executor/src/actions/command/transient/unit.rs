@@ -1,12 +1,10 @@
 //! Names and starts a step's transient unit, and kills the processes in it.
 
-use crate::actions::Stop;
-use crate::actions::command::{self, Wanted};
-use hale_model::StepStatus;
+use hale_host::systemd::{self, TransientUnit};
+use hale_host::{Error, Runner, Systemd};
 use rustix::process::{Pid, Signal, geteuid, getpid, kill_process};
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
-use std::path::Path;
 use std::{fs, io};
 
 const PREFIX: &str = "hale-step-";
@@ -16,21 +14,21 @@ const MAX_KILL_ROUNDS: usize = 20;
 
 const PROPERTIES: [&str; 4] = [
     // A daemon that the step starts on purpose outlives the helper.
-    "--property=KillMode=process",
+    "KillMode=process",
     // The unit starts during a stuck boot, and a shutdown lets the node finish the step.
-    "--property=DefaultDependencies=no",
+    "DefaultDependencies=no",
     // Connecting to a hung journald would block the start.
-    "--property=StandardOutput=null",
-    "--property=StandardError=null",
+    "StandardOutput=null",
+    "StandardError=null",
 ];
 /// Keeps the helper alive to report an OOM-killed command. Requires systemd 243.
-const OOM_POLICY: &str = "--property=OOMPolicy=continue";
+const OOM_POLICY: &str = "OOMPolicy=continue";
 
 /// Returns whether this process can start system units and be reached from them.
 pub(super) fn is_available() -> bool {
     let network = |process: &str| fs::read_link(format!("/proc/{process}/ns/net")).ok();
     geteuid().is_root()
-        && Path::new("/run/systemd/system").exists()
+        && systemd::is_booted()
         && network("1").is_none_or(|init| Some(init) == network("self"))
 }
 
@@ -60,36 +58,25 @@ impl Unit {
 
     /// Queues the unit's start job. The helper gets the unit's name as its last argument.
     pub(super) async fn start(&self, description: &str, helper: &[String]) -> Result<(), String> {
-        match self.systemd_run(description, &[OOM_POLICY], helper).await {
+        // Dropping this future kills the client process, so no stop request is needed.
+        let systemd = Systemd::new(Runner::inherited());
+        let argv = helper.iter().map(String::as_str).chain([self.name()]);
+        let unit = TransientUnit {
+            name: self.name(),
+            description,
+            properties: &[&PROPERTIES[..], &[OOM_POLICY]].concat(),
+            argv: &argv.collect::<Vec<_>>(),
+        };
+        let started = match systemd.start_transient(unit).await {
             // An older systemd rejects the property, and does not stop units on OOM kills.
-            Err(error) if error.contains("OOMPolicy") => {
-                self.systemd_run(description, &[], helper).await
+            Err(Error::Failed(output)) if output.stderr.contains("OOMPolicy") => {
+                let properties = &PROPERTIES;
+                let unit = TransientUnit { properties, ..unit };
+                systemd.start_transient(unit).await
             }
             result => result,
-        }
-    }
-
-    async fn systemd_run(
-        &self,
-        description: &str,
-        options: &[&str],
-        helper: &[String],
-    ) -> Result<(), String> {
-        let mut argv = vec!["systemd-run", "--quiet", "--collect", "--no-block"];
-        argv.extend(["--unit", self.name(), "--description", description]);
-        argv.extend(PROPERTIES);
-        argv.extend(options);
-        argv.push("--");
-        argv.extend(helper.iter().map(String::as_str));
-        argv.push(self.name());
-        let wanted = Wanted::of(argv.into_iter().map(str::to_owned).collect());
-        // Dropping this future kills `systemd-run`, so no stop request is needed.
-        let (_level, stop) = Stop::channel();
-        let done = command::run(wanted, &[0], stop).await;
-        match done.status {
-            StepStatus::Success => Ok(()),
-            _ => Err(done.message),
-        }
+        };
+        started.map_err(|error| error.to_string())
     }
 
     /// Sends SIGKILL to every process in the unit except the caller, without asking systemd.
