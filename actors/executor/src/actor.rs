@@ -114,7 +114,7 @@ pub enum Message {
     /// itself. It carries the run's intent if a guard requires approval for it.
     Ended(ExecutionId, bool, Option<Box<Intent>>),
     /// The ledger took a question, or did not: from the actor to itself.
-    QuestionPut(ApprovalId, Result<(), Refusal>),
+    ApprovalSubmitted(ApprovalId, Result<(), Refusal>),
     /// An approved plan can be begun, or not any more: from the actor to itself.
     Approved(Box<Asked>, Result<Box<Setup>, String>),
     /// A run by hand is planned, or can't be: from the actor to itself.
@@ -138,7 +138,7 @@ pub struct State {
     grants: Grants,
     /// Runs that wait for their scope or for room.
     waiting: VecDeque<Setup>,
-    questions: BTreeMap<ApprovalId, Asked>,
+    pending_approvals: BTreeMap<ApprovalId, Asked>,
     /// Incidents that were handed to a human: told once.
     escalated: VecDeque<IncidentId>,
     /// What came before the journal was read, in order.
@@ -183,7 +183,7 @@ impl Actor for Executor {
             running: BTreeMap::new(),
             grants: Grants::default(),
             waiting: VecDeque::new(),
-            questions: BTreeMap::new(),
+            pending_approvals: BTreeMap::new(),
             escalated: VecDeque::new(),
             early: Some(vec![]),
             is_frozen: None,
@@ -207,7 +207,7 @@ impl Actor for Executor {
             Message::ApprovalChanged(approval) => {
                 state.take(&myself, Early::Answered(approval)).await;
             }
-            Message::QuestionPut(id, put) => state.question_put(&id, put),
+            Message::ApprovalSubmitted(id, put) => state.approval_submitted(&id, put),
             Message::Approved(asked, setup) => state.approved(&myself, *asked, setup),
             Message::IncidentResolved(id) => state.take(&myself, Early::Resolved(id)).await,
             Message::Frozen(frozen) => {
@@ -316,11 +316,11 @@ impl State {
 
     /// Remembers that a human was told; false if one was before.
     fn is_first_escalation(&mut self, incident: &IncidentId) -> bool {
-        const REMEMBERED: usize = 1024;
+        const MAX_REMEMBERED: usize = 1024;
         if self.escalated.contains(incident) {
             return false;
         }
-        if self.escalated.len() >= REMEMBERED {
+        if self.escalated.len() >= MAX_REMEMBERED {
             self.escalated.pop_front();
         }
         self.escalated.push_back(incident.clone());

@@ -250,7 +250,7 @@ impl Run {
             State::Acting {
                 until, stopping, ..
             } => Some(acting::wake(*until, *stopping)),
-            State::Guarding { since, .. } => Some(*since + guarding::PATIENCE),
+            State::Guarding { since, .. } => Some(*since + guarding::GUARD_TIMEOUT),
             State::Pausing { until, .. } => Some(*until),
             State::Regaining { since, .. } => Some(*since + self.setup.limits.regain_wait),
         };
@@ -418,7 +418,9 @@ impl Run {
                 self.mind_the_action(ticket, cursor, until, stopping);
             }
             State::Pausing { cursor, until } if self.now >= until => self.go(cursor),
-            State::Guarding { ticket, since, .. } if self.now >= since + guarding::PATIENCE => {
+            State::Guarding { ticket, since, .. }
+                if self.now >= since + guarding::GUARD_TIMEOUT =>
+            {
                 self.guarded(
                     ticket,
                     Verdict::Refused("the safety checks timed out".into()),

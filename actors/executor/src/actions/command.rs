@@ -24,7 +24,7 @@ const MAX_EXCERPT_BYTES: usize = 300;
 /// A command with its templates rendered. It is serialized for the helper of a transient unit,
 /// which may be of a different version.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Wanted {
+pub(crate) struct Invocation {
     argv: Vec<String>,
     cwd: String,
     env: BTreeMap<String, String>,
@@ -33,11 +33,11 @@ pub(crate) struct Wanted {
     max_output_bytes: usize,
 }
 
-impl Wanted {
+impl Invocation {
     pub(crate) fn render(
         argv: &[Template],
         cwd: Option<&Template>,
-        further: &[(String, Template)],
+        extra_env: &[(String, Template)],
         env: &Env,
     ) -> Result<Self, String> {
         let mut arguments = vec![];
@@ -61,7 +61,7 @@ impl Wanted {
                 _ => arguments.push(text(template, env)?),
             }
         }
-        let mut wanted = Self {
+        let mut invocation = Self {
             argv: arguments,
             cwd: "/".into(),
             env: inherited_env(),
@@ -69,12 +69,12 @@ impl Wanted {
             max_output_bytes: MAX_TEXT_BYTES,
         };
         if let Some(cwd) = cwd {
-            wanted.cwd = text(cwd, env)?;
+            invocation.cwd = text(cwd, env)?;
         }
-        for (name, value) in further {
-            wanted.env.insert(name.clone(), text(value, env)?);
+        for (name, value) in extra_env {
+            invocation.env.insert(name.clone(), text(value, env)?);
         }
-        Ok(wanted)
+        Ok(invocation)
     }
 
     /// Returns whether the command runs this program, directly or through a wrapper like `timeout`.
@@ -128,18 +128,25 @@ pub(crate) fn runner(stop: &Stop) -> Runner {
 }
 
 /// Runs the command. Unless it exited by itself, its process group is gone when this returns.
-pub(super) async fn run(wanted: Wanted, expect_exit: &[i32], stop: Stop) -> ActionResult {
-    let runner = runner(&stop).env(wanted.env).cwd(&wanted.cwd);
-    let runner = runner.max_output_bytes(wanted.max_output_bytes);
-    let output = match &wanted.stdin {
-        Some(input) => runner.run_with_input(&wanted.argv, input.as_bytes()).await,
-        None => runner.run(&wanted.argv).await,
+pub(super) async fn run(invocation: Invocation, expect_exit: &[i32], stop: Stop) -> ActionResult {
+    let runner = runner(&stop).env(invocation.env).cwd(&invocation.cwd);
+    let runner = runner.max_output_bytes(invocation.max_output_bytes);
+    let output = match &invocation.stdin {
+        Some(input) => {
+            runner
+                .run_with_input(&invocation.argv, input.as_bytes())
+                .await
+        }
+        None => runner.run(&invocation.argv).await,
     };
     match output {
         Ok(output) => result_of(&output, expect_exit),
         // The cause may be the working directory rather than the program.
         Err(Error::Spawn { program, source }) => {
-            let message = format!("failed to start `{program}` in {}: {source}", wanted.cwd);
+            let message = format!(
+                "failed to start `{program}` in {}: {source}",
+                invocation.cwd
+            );
             ActionResult::failed(Value::Null, message)
         }
         Err(error) => failure(&error),
@@ -203,11 +210,11 @@ pub struct Leftover {
 /// Recovery calls this before it does anything else for the run.
 pub fn end_leftovers(execution: &ExecutionId, phase: Phase, step: &str) -> Vec<Leftover> {
     let tag = tag_of(phase, step);
-    let wanted = [format!("{EXECUTION}={execution}"), format!("{STEP}={tag}")];
+    let markers = [format!("{EXECUTION}={execution}"), format!("{STEP}={tag}")];
     let mut found = vec![];
     // The next pass finds a child that a process forked just before it was killed.
     for _ in 0..5 {
-        let living: Vec<i32> = tagged(&wanted);
+        let living: Vec<i32> = tagged(&markers);
         if living.is_empty() {
             break;
         }
@@ -225,7 +232,7 @@ pub fn end_leftovers(execution: &ExecutionId, phase: Phase, step: &str) -> Vec<L
     found
 }
 
-fn tagged(wanted: &[String]) -> Vec<i32> {
+fn tagged(markers: &[String]) -> Vec<i32> {
     let Ok(entries) = std::fs::read_dir("/proc") else {
         return vec![];
     };
@@ -235,7 +242,7 @@ fn tagged(wanted: &[String]) -> Vec<i32> {
     pids.filter(|pid| {
         let environ = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
         let has = |w: &String| environ.split(|b| *b == 0).any(|var| var == w.as_bytes());
-        *pid != std::process::id() as i32 && wanted.iter().all(has)
+        *pid != std::process::id() as i32 && markers.iter().all(has)
     })
     .collect()
 }

@@ -8,8 +8,8 @@ use hale_model::ledger::{Lease, Scope};
 use hale_playbooks::ScopeKind;
 use serde_json::{Value, json};
 
-/// How much of a command line is told.
-const MAX_TOLD_CHARS: usize = 200;
+/// The longest command line in a message.
+const MAX_COMMAND_CHARS: usize = 200;
 
 pub(super) fn run(
     leases: Result<Vec<Lease>, String>,
@@ -34,7 +34,7 @@ pub(super) fn run(
         _ => Scope::Host(context.host.clone()),
     };
     if let (Some(line), false) = (installed, matches!(scope, Scope::Custom(_))) {
-        let line: String = line.chars().take(MAX_TOLD_CHARS).collect();
+        let line: String = line.chars().take(MAX_COMMAND_CHARS).collect();
         let message =
             format!("a package installation is in progress and may stop or start services: {line}");
         return ActionResult::failed(json!({"installing": line}), message);

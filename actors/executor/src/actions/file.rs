@@ -20,12 +20,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use walk::{Found, Walked};
 
-/// How long the files that are open may be looked at.
-const LOOK_WITHIN: Duration = Duration::from_secs(10);
+/// The timeout for listing open files.
+const OPEN_FILES_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many bytes are moved at a time when a file is cut.
 const CHUNK_BYTES: usize = 1 << 20;
-/// The most paths that are told.
-const MAX_TOLD: usize = 50;
+/// The maximum number of paths in a result.
+const MAX_REPORTED_PATHS: usize = 50;
 
 /// What to do, with its texts rendered.
 pub(super) struct Wanted {
@@ -76,7 +76,7 @@ pub(super) async fn run(wanted: Wanted, protected: &[PathBuf], stop: Stop) -> Tr
             ),
         ));
     }
-    let left_alone = walked.left_alone;
+    let skipped = walked.skipped;
     let done = match wanted.operation {
         FileOperation::Compress => compress_all(walked.files, &stop).await,
         operation => {
@@ -86,7 +86,7 @@ pub(super) async fn run(wanted: Wanted, protected: &[PathBuf], stop: Stop) -> Tr
                 .map_err(|e| format!("the file operation failed: {e}"))?
         }
     };
-    Ok(tell(done, left_alone, stop.is_requested()))
+    Ok(tell(done, skipped, stop.is_requested()))
 }
 
 fn size(f: &Found) -> u64 {
@@ -123,14 +123,14 @@ fn stat(walked: &Walked, now: i64) -> ActionResult {
     ActionResult::success(result, message)
 }
 
-fn tell(done: Done, left_alone: usize, was_stopped: bool) -> ActionResult {
-    let told: Vec<&PathBuf> = done.touched.iter().take(MAX_TOLD).collect();
+fn tell(done: Done, skipped: usize, was_stopped: bool) -> ActionResult {
+    let told: Vec<&PathBuf> = done.touched.iter().take(MAX_REPORTED_PATHS).collect();
     let result = json!({
         "count": done.touched.len(),
         "paths": told,
         "freed_bytes": done.freed_bytes,
-        "failed": done.failed.iter().take(MAX_TOLD).collect::<Vec<_>>(),
-        "left_alone": left_alone,
+        "failed": done.failed.iter().take(MAX_REPORTED_PATHS).collect::<Vec<_>>(),
+        "left_alone": skipped,
     });
     let message = format!(
         "{} files, {} bytes freed",
@@ -241,7 +241,7 @@ async fn compress_all(files: Vec<Found>, stop: &Stop) -> Done {
     let mut done = Done::default();
     // What is written after it was compressed would be lost.
     let written = tokio::task::spawn_blocking(process::written_files);
-    let Ok(Ok(written)) = tokio::time::timeout(LOOK_WITHIN, written).await else {
+    let Ok(Ok(written)) = tokio::time::timeout(OPEN_FILES_TIMEOUT, written).await else {
         let why = "timed out listing the open files; a file system may be hung";
         done.failed.push(why.to_owned());
         return done;

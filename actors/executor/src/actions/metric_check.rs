@@ -6,8 +6,8 @@ use hale_playbooks::{Env, Expr};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The most series that one check tells of.
-const MAX_TOLD: usize = 20;
+/// The maximum number of series in a result.
+const MAX_REPORTED_SERIES: usize = 20;
 
 /// Whether a series is meant by a pattern: a metric's path, or a glob over it, with those labels
 /// that must match (their values may be globs too): `system.disk_*{mount="/var"}`.
@@ -49,7 +49,11 @@ pub(super) fn run(
             format!("no series matches `{pattern}`; `hale metrics` lists the collected series");
         return ActionResult::failed(json!({"series": []}), message);
     }
-    let told: Vec<Value> = found.iter().take(MAX_TOLD).map(|r| tell(r)).collect();
+    let told: Vec<Value> = found
+        .iter()
+        .take(MAX_REPORTED_SERIES)
+        .map(|r| tell(r))
+        .collect();
     let result = json!({"series": told, "count": found.len(), "value": found[0].value});
     let wrong = found
         .iter()

@@ -93,7 +93,7 @@ impl ActionResult {
             status,
             result,
             message: message.into(),
-            is_for_a_person: false,
+            must_escalate: false,
         }
     }
 
@@ -176,8 +176,8 @@ impl Tools {
         let step = &perform.step;
         if matches!(step.action, Action::ConcurrencyCheck { .. }) {
             settling::wait(env, stop.clone()).await;
-            if let Some(in_hand) = operator_activity::who_has_it(env, stop.clone()).await {
-                return Ok(in_hand);
+            if let Some(activity) = operator_activity::on_run_units(env, stop.clone()).await {
+                return Ok(activity);
             }
         }
         match &step.action {
@@ -189,7 +189,7 @@ impl Tools {
                 env: further,
                 stdin,
             } => {
-                let mut wanted = command::Wanted::render(argv, cwd.as_ref(), further, env)?;
+                let mut wanted = command::Invocation::render(argv, cwd.as_ref(), further, env)?;
                 if let Some(stdin) = stdin {
                     wanted.set_stdin(stdin, env)?;
                 }
@@ -251,21 +251,21 @@ impl Tools {
             } => {
                 let unit = text(unit, env)?;
                 let expect_state = expect_state.as_deref();
-                systemd_unit::run(&unit, *operation, expect_state, seen_for(env), stop).await
+                systemd_unit::run(&unit, *operation, expect_state, incident_age(env), stop).await
             }
             // The others are safe to cancel at any point.
             _ => {
                 let mut stop = stop;
                 tokio::select! {
                     biased;
-                    result = self.look(context, perform, env) => result,
+                    result = self.act_cancellable(context, perform, env) => result,
                     () = stop.requested() => Ok(ActionResult::interrupted()),
                 }
             }
         }
     }
 
-    async fn look(&self, context: &Context, perform: &Perform, env: &Env) -> Tried {
+    async fn act_cancellable(&self, context: &Context, perform: &Perform, env: &Env) -> Tried {
         match &perform.step.action {
             Action::Condition { condition } => condition::run(condition, env),
             Action::TagCheck { tag, expect_value } => Ok(tag_check::run(
@@ -390,7 +390,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 }
 
 /// Returns how long the run's incident has been open.
-fn seen_for(env: &Env) -> Duration {
+fn incident_age(env: &Env) -> Duration {
     let opened = env
         .get("incident")
         .and_then(|i| i.get("opened_at")?.as_str()?.parse().ok());

@@ -21,13 +21,13 @@ use tokio::time::{Instant, sleep};
 /// The kernel's clock for processes: USER_HZ is 100 on every architecture Linux runs on.
 const TICKS_PER_SECOND: f64 = 100.0;
 /// How long CPU use is measured.
-const MEASURE: Duration = Duration::from_secs(1);
+const CPU_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a process has to exit after SIGKILL.
-const AFTER_KILL: Duration = Duration::from_secs(2);
+const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest prefix of a command line that is matched, in bytes.
 const MAX_CMDLINE_BYTES: usize = 16 << 10;
 /// The maximum number of PIDs in a result.
-const MAX_TOLD: usize = 100;
+const MAX_REPORTED_PIDS: usize = 100;
 const MAX_REGEX_BYTES: usize = 1 << 20;
 /// The flag of a kernel thread in /proc/PID/stat (PF_KTHREAD).
 const KERNEL_THREAD: u64 = 0x0020_0000;
@@ -47,7 +47,7 @@ pub(crate) struct Process {
 
 /// The match criteria, with their templates rendered.
 #[derive(Default)]
-struct Wanted {
+struct Criteria {
     name: Option<String>,
     pids: Vec<i32>,
     is_by_pid: bool,
@@ -58,20 +58,24 @@ struct Wanted {
 }
 
 pub(crate) async fn run(matching: &ProcessMatch, operation: &ProcessOperation, env: &Env) -> Tried {
-    let wanted = Wanted::render(matching, env)?;
-    let mut found = find(&wanted).await;
+    let criteria = Criteria::render(matching, env)?;
+    let mut found = find(&criteria).await;
     if matching.parent {
         found = parents(&found);
     }
-    let told: Vec<Value> = found.iter().take(MAX_TOLD).map(|p| json!(p.pid)).collect();
-    let result = json!({"count": found.len(), "pids": told});
+    let reported: Vec<Value> = found
+        .iter()
+        .take(MAX_REPORTED_PIDS)
+        .map(|p| json!(p.pid))
+        .collect();
+    let result = json!({"count": found.len(), "pids": reported});
     if *operation == ProcessOperation::Count {
         return Ok(ActionResult::success(
             result,
             format!("{} processes match", found.len()),
         ));
     }
-    if let Some(p) = found.iter().find(|p| p.is_untouchable()) {
+    if let Some(p) = found.iter().find(|p| p.is_protected()) {
         let message = format!(
             "{} ({}) is a protected process; narrow the match",
             p.name, p.pid
@@ -100,10 +104,10 @@ pub(crate) async fn run(matching: &ProcessMatch, operation: &ProcessOperation, e
 
 /// Returns the processes that a step would act on now.
 pub(crate) async fn matching(matching: &ProcessMatch, env: &Env) -> Vec<i32> {
-    let Ok(wanted) = Wanted::render(matching, env) else {
+    let Ok(criteria) = Criteria::render(matching, env) else {
         return vec![];
     };
-    let found = find(&wanted).await;
+    let found = find(&criteria).await;
     let found = if matching.parent {
         parents(&found)
     } else {
@@ -132,9 +136,9 @@ pub(crate) fn with_descendants(roots: &[i32]) -> Vec<i32> {
     parents.keys().copied().filter(descends).collect()
 }
 
-impl Wanted {
+impl Criteria {
     fn render(matching: &ProcessMatch, env: &Env) -> Result<Self, String> {
-        let mut wanted = Self {
+        let mut criteria = Self {
             state: matching.state.as_ref().and_then(|s| s.chars().next()),
             min_cpu_percent: matching.min_cpu_percent,
             min_age: matching.min_age,
@@ -142,27 +146,27 @@ impl Wanted {
         };
         if let Some(name) = &matching.name {
             // The kernel keeps 15 bytes of a process name.
-            wanted.name = Some(text(name, env)?.chars().take(15).collect());
+            criteria.name = Some(text(name, env)?.chars().take(15).collect());
         }
         if let Some(pid) = &matching.pid {
             let pid = text(pid, env)?;
-            wanted.pids.push(
+            criteria.pids.push(
                 pid.trim()
                     .parse()
                     .map_err(|_| format!("`{pid}` is not a PID"))?,
             );
-            wanted.is_by_pid = true;
+            criteria.is_by_pid = true;
         }
         if let Some(file) = &matching.pid_file {
             let file = text(file, env)?;
-            wanted.is_by_pid = true;
+            criteria.is_by_pid = true;
             match fs::read_to_string(&file) {
                 Ok(content) => {
                     let first = content.lines().next().unwrap_or_default().trim();
                     let pid = first
                         .parse()
                         .map_err(|_| format!("{file} does not contain a PID"))?;
-                    wanted.pids.push(pid);
+                    criteria.pids.push(pid);
                 }
                 // A stopped service has no PID file, so nothing matches.
                 Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
@@ -174,17 +178,17 @@ impl Wanted {
             let regex = RegexBuilder::new(&pattern)
                 .size_limit(MAX_REGEX_BYTES)
                 .build();
-            wanted.cmdline =
+            criteria.cmdline =
                 Some(regex.map_err(|e| format!("invalid regular expression `{pattern}`: {e}"))?);
         }
-        if wanted.name.is_none()
-            && !wanted.is_by_pid
-            && wanted.cmdline.is_none()
-            && wanted.state.is_none()
+        if criteria.name.is_none()
+            && !criteria.is_by_pid
+            && criteria.cmdline.is_none()
+            && criteria.state.is_none()
         {
             return Err("the match is empty; set `name`, `pid_file`, `pid` or `cmdline`".into());
         }
-        Ok(wanted)
+        Ok(criteria)
     }
 
     fn fits(&self, p: &Process, uptime: f64) -> bool {
@@ -202,17 +206,17 @@ impl Wanted {
     }
 }
 
-async fn find(wanted: &Wanted) -> Vec<Process> {
+async fn find(criteria: &Criteria) -> Vec<Process> {
     let uptime = uptime();
     let found: Vec<Process> = all()
         .into_iter()
-        .filter(|p| wanted.fits(p, uptime))
+        .filter(|p| criteria.fits(p, uptime))
         .collect();
-    let Some(min) = wanted.min_cpu_percent else {
+    let Some(min) = criteria.min_cpu_percent else {
         return found;
     };
     let begun = Instant::now();
-    sleep(MEASURE).await;
+    sleep(CPU_SAMPLE_INTERVAL).await;
     let seconds = begun.elapsed().as_secs_f64();
     let is_busy = |p: &Process| {
         let Some(later) = read(p.pid).filter(|l| l.started_ticks == p.started_ticks) else {
@@ -275,7 +279,7 @@ async fn send(
             killed += usize::from(pidfd_send_signal(fd, Signal::KILL).is_ok());
         }
         if killed > 0 {
-            wait_for(&held, AFTER_KILL).await;
+            wait_for(&held, KILL_TIMEOUT).await;
         }
     }
     let left = held.iter().filter(|(p, _)| is_alive(p)).count();
@@ -352,7 +356,7 @@ fn renice(found: &[Process], result: Value, nice: i32) -> ActionResult {
 
 impl Process {
     /// Returns whether this is init, a kernel thread or the node itself.
-    fn is_untouchable(&self) -> bool {
+    fn is_protected(&self) -> bool {
         self.pid <= 2 || self.flags & KERNEL_THREAD != 0 || self.pid == std::process::id() as i32
     }
 
@@ -374,11 +378,11 @@ pub(crate) fn pids() -> impl Iterator<Item = i32> {
 /// Returns a process of the unit that a debugger has stopped, if any.
 pub(crate) fn debugged(unit: &str) -> Option<i32> {
     let mut stopped = pids().filter_map(read).filter(|p| p.state == 't');
-    stopped.find(|p| is_of(p.pid, unit)).map(|p| p.pid)
+    stopped.find(|p| is_in_unit(p.pid, unit)).map(|p| p.pid)
 }
 
 /// Returns whether a signal has stopped a process.
-pub(crate) fn is_held_still(pid: i32) -> bool {
+pub(crate) fn is_suspended(pid: i32) -> bool {
     read(pid).is_some_and(|p| p.state == 'T')
 }
 
@@ -386,7 +390,7 @@ pub(crate) fn is_debugged(pid: i32) -> bool {
     read(pid).is_some_and(|p| p.state == 't')
 }
 
-pub(crate) fn is_living(pid: i32) -> bool {
+pub(crate) fn is_running(pid: i32) -> bool {
     read(pid).is_some_and(|p| !"ZX".contains(p.state))
 }
 
@@ -412,24 +416,24 @@ pub(crate) fn age(pid: i32) -> Option<Duration> {
 }
 
 /// Returns the processes that have neither exited nor been stopped by a signal or debugger.
-pub(crate) fn awake() -> impl Iterator<Item = i32> {
-    let awake = |p: &Process| !"TtZX".contains(p.state);
-    pids().filter_map(read).filter(awake).map(|p| p.pid)
+pub(crate) fn active() -> impl Iterator<Item = i32> {
+    let active = |p: &Process| !"TtZX".contains(p.state);
+    pids().filter_map(read).filter(active).map(|p| p.pid)
 }
 
 /// Returns whether a unit has an [`active`] process.
-pub(crate) fn goes_on(unit: &str) -> bool {
-    awake().any(|pid| is_of(pid, unit))
+pub(crate) fn has_active_process(unit: &str) -> bool {
+    active().any(|pid| is_in_unit(pid, unit))
 }
 
 /// Returns the files, by device and inode, that any process has open for writing.
 pub(crate) fn written_files() -> BTreeSet<(u64, u64)> {
-    open_files(pids(), |fd| is_written(fd))
+    open_files(pids(), |fd| is_open_for_writing(fd))
 }
 
 /// Returns whether a descriptor is open for writing. Its link in `/proc` has the descriptor's
 /// access mode (proc_pid_fd(5)).
-pub(crate) fn is_written(fd: &Path) -> bool {
+pub(crate) fn is_open_for_writing(fd: &Path) -> bool {
     fs::symlink_metadata(fd).is_ok_and(|m| m.mode() & 0o200 != 0)
 }
 
@@ -459,17 +463,17 @@ pub(crate) fn groups(pid: i32) -> String {
 
 /// Returns whether an instance of a template unit has an [`active`] process. `template` ends with
 /// `@`.
-pub(crate) fn instance_goes_on(template: &str) -> bool {
+pub(crate) fn has_active_instance(template: &str) -> bool {
     let is_instance = |pid| {
         groups(pid)
             .split(['/', '\n'])
             .any(|part| part.starts_with(template))
     };
-    awake().any(is_instance)
+    active().any(is_instance)
 }
 
 /// Returns the start time of a process, measured from boot.
-pub(crate) fn began(pid: i32) -> Option<Duration> {
+pub(crate) fn start_time(pid: i32) -> Option<Duration> {
     let ticks = read(pid)?.started_ticks as f64;
     Duration::try_from_secs_f64(ticks / TICKS_PER_SECOND).ok()
 }
@@ -479,18 +483,18 @@ pub(crate) fn parent(pid: i32) -> Option<i32> {
 }
 
 /// Returns whether cron or at started the process, directly or indirectly.
-pub(crate) fn is_of_cron(pid: i32) -> bool {
+pub(crate) fn is_started_by_cron(pid: i32) -> bool {
     let mut ancestors = std::iter::successors(read(pid), |p| read(p.parent));
     ancestors.any(|p| matches!(p.name.as_str(), "cron" | "crond" | "atd"))
 }
 
-pub(crate) fn is_of(pid: i32, unit: &str) -> bool {
-    groups(pid).lines().any(|line| is_group_of(line, unit))
+pub(crate) fn is_in_unit(pid: i32, unit: &str) -> bool {
+    groups(pid).lines().any(|line| is_cgroup_of(line, unit))
 }
 
 /// Returns whether a process belongs to the host itself, and not to a container or to the chroot of
 /// an image build.
-pub(crate) fn is_here(pid: i32) -> bool {
+pub(crate) fn is_on_host(pid: i32) -> bool {
     ["ns/pid", "root"].iter().all(|what| {
         let own = fs::read_link(format!("/proc/self/{what}")).ok();
         let other = fs::read_link(format!("/proc/{pid}/{what}")).ok();
@@ -501,7 +505,7 @@ pub(crate) fn is_here(pid: i32) -> bool {
 
 /// Returns whether a line of `/proc/PID/cgroup` names a unit. As in systemd, a name without a type
 /// is a service.
-pub(crate) fn is_group_of(line: &str, unit: &str) -> bool {
+pub(crate) fn is_cgroup_of(line: &str, unit: &str) -> bool {
     let mut parts = line.split('/').skip(1);
     parts.any(|part| part == unit || part.strip_suffix(".service") == Some(unit))
 }
@@ -585,16 +589,16 @@ mod tests {
     #[test]
     fn a_process_is_of_the_unit_in_whose_group_it_is() {
         let line = "0::/system.slice/system-mariadb.slice/mariadb@shop.service/worker";
-        assert!(is_group_of(line, "mariadb@shop.service") && is_group_of(line, "mariadb@shop"));
+        assert!(is_cgroup_of(line, "mariadb@shop.service") && is_cgroup_of(line, "mariadb@shop"));
         for other in ["mariadb", "shop.service", "mariadb@shop.servic", ""] {
-            assert!(!is_group_of(line, other), "{other}");
+            assert!(!is_cgroup_of(line, other), "{other}");
         }
         assert_eq!(debugged("no-such.service"), None);
     }
 
     #[test]
     fn the_first_process_the_kernel_and_this_node_are_never_touched() {
-        assert!(read(1).is_some_and(|p| p.is_untouchable()));
-        assert!(read(std::process::id() as i32).is_some_and(|p| p.is_untouchable()));
+        assert!(read(1).is_some_and(|p| p.is_protected()));
+        assert!(read(std::process::id() as i32).is_some_and(|p| p.is_protected()));
     }
 }

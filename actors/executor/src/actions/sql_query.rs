@@ -19,17 +19,17 @@ use tokio_postgres::{Client, Config, NoTls, Row};
 pub(super) use values::read as read_value;
 use values::{Bound, MAX_RESULT_BYTES, MAX_ROWS};
 
-/// How long a connection may take to be made.
-const CONNECT: Duration = Duration::from_secs(5);
-/// What the server gets less than the step has, so that its own answer comes first.
-const HEAD_START: Duration = Duration::from_millis(200);
+/// The timeout for establishing a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The server's timeout is this much shorter than the step's, so that its error arrives first.
+const SERVER_TIMEOUT_MARGIN: Duration = Duration::from_millis(200);
 /// How long a cancelled query may take to end.
-const CANCEL: Duration = Duration::from_secs(2);
-/// How long a query that only reads may still take once it is not wanted any more. Most are done by then, and each
-/// one that is cancelled is an error in the server's log.
-const ALMOST_DONE: Duration = Duration::from_millis(400);
-/// What can't run within a transaction, by how it begins.
-const ALONE: [&str; 5] = [
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a read-only query may continue after a stop request. Most finish in this time, and each
+/// cancellation is an error in the server's log.
+const CANCEL_DELAY: Duration = Duration::from_millis(400);
+/// Prefixes of the statements that cannot run in a transaction.
+const NON_TRANSACTIONAL: [&str; 5] = [
     "VACUUM",
     "ALTER SYSTEM",
     "CREATE INDEX CONCURRENTLY",
@@ -164,10 +164,10 @@ impl Databases {
             to.password((self.secrets)(secret.clone()).await?);
         }
         to.application_name("hale-executor")
-            .connect_timeout(CONNECT);
-        let connected = timeout(CONNECT, to.connect(NoTls)).await;
+            .connect_timeout(CONNECT_TIMEOUT);
+        let connected = timeout(CONNECT_TIMEOUT, to.connect(NoTls)).await;
         let (client, connection) = connected
-            .map_err(|_| format!("timed out after {} s", CONNECT.as_secs()))?
+            .map_err(|_| format!("timed out after {} s", CONNECT_TIMEOUT.as_secs()))?
             .map_err(|e| values::in_words(&e))?;
         // It ends when the client is dropped.
         tokio::spawn(connection);
@@ -241,17 +241,17 @@ async fn ask(client: &Client, query: &Query<'_>, mut stop: Stop) -> ActionResult
         answered = &mut work => Some(answered),
         () = stop.requested() => None,
     };
-    if answered.is_none() && !query.writes && timeout(ALMOST_DONE, &mut work).await.is_ok() {
+    if answered.is_none() && !query.writes && timeout(CANCEL_DELAY, &mut work).await.is_ok() {
         return ActionResult::interrupted();
     }
     let answered = match answered {
         Some(answered) => answered,
         None => {
-            let _ = timeout(CANCEL, cancel.cancel_query(NoTls)).await;
-            let has_ended = timeout(CANCEL, &mut work).await.is_ok();
+            let _ = timeout(CANCEL_TIMEOUT, cancel.cancel_query(NoTls)).await;
+            let has_ended = timeout(CANCEL_TIMEOUT, &mut work).await.is_ok();
             drop(work);
             if !has_ended {
-                let _ = timeout(CANCEL, client.batch_execute("ROLLBACK")).await;
+                let _ = timeout(CANCEL_TIMEOUT, client.batch_execute("ROLLBACK")).await;
             }
             return ActionResult::interrupted();
         }
@@ -270,11 +270,11 @@ async fn within_a_transaction(
     let words = |e: tokio_postgres::Error| values::in_words(&e);
     let time = query
         .timeout
-        .saturating_sub(HEAD_START)
-        .max(HEAD_START)
+        .saturating_sub(SERVER_TIMEOUT_MARGIN)
+        .max(SERVER_TIMEOUT_MARGIN)
         .as_millis();
     let start = query.text.trim_start().to_ascii_uppercase();
-    let is_alone = query.writes && ALONE.iter().any(|word| start.starts_with(word));
+    let is_alone = query.writes && NON_TRANSACTIONAL.iter().any(|word| start.starts_with(word));
     let begin = match (is_alone, query.writes) {
         (true, _) => format!("SET statement_timeout = {time}"),
         (_, true) => format!("BEGIN READ WRITE; SET LOCAL statement_timeout = {time}"),

@@ -16,26 +16,31 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// Delay before a request is resubmitted after the ledger did not respond.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl State {
     /// Requests an operator's approval of a plan.
-    pub(super) fn ask(&mut self, myself: &ActorRef<Message>, setup: Setup, decision: Decision) {
+    pub(super) fn request_approval(
+        &mut self,
+        myself: &ActorRef<Message>,
+        setup: Setup,
+        decision: Decision,
+    ) {
         let incident = setup.intent.incident.clone();
-        let asked = match question(&self.shared, setup, decision.clone()) {
+        let asked = match build_request(&self.shared, setup, decision.clone()) {
             Ok(asked) => asked,
             Err(e) => return self.escalate(incident, decision, e.to_string()),
         };
-        self.questions
+        self.pending_approvals
             .insert(asked.approval.id.clone(), asked.clone());
-        put(Arc::clone(&self.shared), myself.clone(), asked);
+        submit(Arc::clone(&self.shared), myself.clone(), asked);
     }
 
-    pub(super) fn question_put(&mut self, id: &ApprovalId, put: Result<(), Refusal>) {
-        let Some(asked) = self.questions.get(id).cloned() else {
+    pub(super) fn approval_submitted(&mut self, id: &ApprovalId, result: Result<(), Refusal>) {
+        let Some(asked) = self.pending_approvals.get(id).cloned() else {
             return;
         };
-        match put {
+        match result {
             Ok(()) => {
                 let plan = &asked.plan;
                 let text = format!(
@@ -50,7 +55,7 @@ impl State {
                     .tell_of(&asked.incident, Stage::Asked, text, detail);
             }
             Err(refusal) => {
-                self.questions.remove(id);
+                self.pending_approvals.remove(id);
                 let why = format!("failed to request approval: {refusal}");
                 self.close(&asked, OutcomeStatus::Escalated, why, Mode::Autonomous);
             }
@@ -58,36 +63,36 @@ impl State {
     }
 
     pub(super) fn approval_changed(&mut self, myself: &ActorRef<Message>, approval: Approval) {
-        let Some(asked) = self.questions.get(&approval.id).cloned() else {
+        let Some(asked) = self.pending_approvals.get(&approval.id).cloned() else {
             return;
         };
         let by = approval
             .answered_by
             .clone()
-            .unwrap_or_else(|| "someone".into());
+            .unwrap_or_else(|| "an operator".into());
         match approval.state {
             ApprovalState::Waiting | ApprovalState::Used => {}
             ApprovalState::Approved => {
-                self.questions.remove(&approval.id);
+                self.pending_approvals.remove(&approval.id);
                 let text = format!("{by} approved `{}`", asked.plan.playbook);
                 let detail = json!({"approval": approval.id, "by": by});
                 self.shared
                     .tell_of(&asked.incident, Stage::Answered, text, detail);
-                self.plan_again(myself, asked, by);
+                self.replan(myself, asked, by);
             }
             ApprovalState::Denied => {
-                self.questions.remove(&approval.id);
+                self.pending_approvals.remove(&approval.id);
                 let why = format!("denied by {by}");
                 self.close(&asked, OutcomeStatus::Denied, why, Mode::Autonomous);
             }
             ApprovalState::Expired => {
-                self.questions.remove(&approval.id);
+                self.pending_approvals.remove(&approval.id);
                 let minutes = asked.approval.ttl_ms as f64 / 60_000.0;
                 let why = format!("the approval request expired after {minutes} min");
                 self.close(&asked, OutcomeStatus::Expired, why, Mode::Autonomous);
             }
             ApprovalState::Superseded => {
-                self.questions.remove(&approval.id);
+                self.pending_approvals.remove(&approval.id);
                 let why = "the approval request was withdrawn".to_owned();
                 self.close(&asked, OutcomeStatus::Escalated, why, Mode::Autonomous);
             }
@@ -95,11 +100,11 @@ impl State {
     }
 
     /// Plans the run again: the approved plan must still match the incident's current state.
-    fn plan_again(&self, myself: &ActorRef<Message>, asked: Asked, by: String) {
+    fn replan(&self, myself: &ActorRef<Message>, asked: Asked, by: String) {
         let playbook = self.playbooks.get(&asked.plan.playbook).cloned();
         let (shared, myself) = (Arc::clone(&self.shared), myself.clone());
         tokio::spawn(async move {
-            let setup = again(&shared, &asked, playbook, by).await;
+            let setup = replanned_setup(&shared, &asked, playbook, by).await;
             let _ = myself.cast(Message::Approved(Box::new(asked), setup.map(Box::new)));
         });
     }
@@ -143,7 +148,7 @@ impl State {
     /// Withdraws a pending request from the ledger.
     pub(super) fn withdraw(&mut self, asked: &Asked, why: &str) {
         let id = asked.approval.id.clone();
-        self.questions.remove(&id);
+        self.pending_approvals.remove(&id);
         let (shared, playbook, why) = (
             Arc::clone(&self.shared),
             asked.plan.playbook.clone(),
@@ -156,14 +161,14 @@ impl State {
             let entry = shared.sign(EntryKind::Approval, body);
             let state = ApprovalState::Superseded;
             let approval = id.clone();
-            let answer = shared
+            let response = shared
                 .ledger(Command::CloseApproval {
                     approval,
                     state,
                     entry,
                 })
                 .await;
-            if let Err(e) = answer {
+            if let Err(e) = response {
                 tracing::warn!(approval = %id, "failed to withdraw the approval request; it will expire: {e}");
             }
             forget(&shared, &id).await;
@@ -187,7 +192,7 @@ async fn forget(shared: &Shared, id: &ApprovalId) {
     }
 }
 
-fn question(shared: &Shared, setup: Setup, decision: Decision) -> Result<Asked, crate::Error> {
+fn build_request(shared: &Shared, setup: Setup, decision: Decision) -> Result<Asked, crate::Error> {
     let at = wall();
     let id = ApprovalId::at(at, entropy());
     let plan = setup.intent.plan;
@@ -218,7 +223,7 @@ fn question(shared: &Shared, setup: Setup, decision: Decision) -> Result<Asked, 
 }
 
 /// Journals the request and submits it to the ledger, retrying until the request would expire.
-pub(super) fn put(shared: Arc<Shared>, myself: ActorRef<Message>, asked: Asked) {
+pub(super) fn submit(shared: Arc<Shared>, myself: ActorRef<Message>, asked: Asked) {
     tokio::spawn(async move {
         let id = asked.approval.id.clone();
         let approval = asked.approval.clone();
@@ -232,22 +237,22 @@ pub(super) fn put(shared: Arc<Shared>, myself: ActorRef<Message>, asked: Asked) 
         if let Err(why) = (shared.ports.journal)(write).await {
             tracing::warn!(approval = %id, "failed to journal the approval request: {why}");
         }
-        let answer = loop {
+        let response = loop {
             match shared.ledger(Command::AskApproval(approval.clone())).await {
                 Ok(Answer::Refused(refusal)) => break Err(refusal),
                 Ok(_) => break Ok(()),
                 Err(e) if wall() < ends => {
                     tracing::warn!(approval = %id, "failed to submit the approval request; retrying: {e}");
-                    sleep(PAUSE).await;
+                    sleep(RETRY_DELAY).await;
                 }
                 Err(e) => break Err(Refusal::BadEntry(e.to_string())),
             }
         };
-        let _ = myself.cast(Message::QuestionPut(id, answer));
+        let _ = myself.cast(Message::ApprovalSubmitted(id, response));
     });
 }
 
-async fn again(
+async fn replanned_setup(
     shared: &Shared,
     asked: &Asked,
     playbook: Option<Arc<hale_playbooks::Playbook>>,
@@ -267,9 +272,9 @@ async fn again(
         .map_err(|e| e.to_string())?;
     let digest = plan::digest(&setup.intent.plan).map_err(|e| e.to_string())?;
     if digest != asked.approval.plan_digest {
-        let (agreed, now) = (asked.approval.plan_digest.short(), digest.short());
+        let (approved, now) = (asked.approval.plan_digest.short(), digest.short());
         return Err(format!(
-            "the plan changed after approval was requested: approved {agreed}, current {now}"
+            "the plan changed after approval was requested: approved {approved}, current {now}"
         ));
     }
     // The run keeps the execution ID of the approved plan.

@@ -18,7 +18,7 @@ use hale_model::{
 use hale_playbooks::language::{FailAction, Probe, Step, Weight};
 use hale_playbooks::{Env, EvalError, Playbook};
 use ractor::RpcReplyPort;
-use schedule::{Answer, Place, Turns};
+use schedule::{ProbeId, ProbeResult, Schedule};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZero;
@@ -26,27 +26,26 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// No probe may take longer, whatever its playbook says.
-const AT_MOST: Duration = Duration::from_secs(7);
-/// So many for each processor are begun together: more would only keep each other from answering.
-const AT_ONCE: usize = 2;
-/// Who has run for so long waits for something, and takes no processor from others.
-const BUSY_FOR: Duration = Duration::from_millis(100);
-/// So many of those that could not find out, and said so within this time, look once more, one after
-/// the other.
-const MOST_AGAIN: usize = 4;
-const AGAIN_WITHIN: Duration = Duration::from_secs(1);
-/// What no result has: an `expect` names it to have no value on purpose, and to be asked once more.
+/// Caps the timeout that a playbook sets for a probe.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(7);
+/// Probes started together per CPU. More would only slow each other down.
+const PROBES_PER_CPU: usize = 2;
+/// A probe that runs longer is assumed to be waiting, and no longer counts against the CPUs.
+const CPU_BOUND_PERIOD: Duration = Duration::from_millis(100);
+/// The number of inconclusive probes that are retried, one at a time.
+const MAX_RETRIES: usize = 4;
+const RETRY_TIMEOUT: Duration = Duration::from_secs(1);
+/// A field that no result has. An `expect` reads it to mark the probe as inconclusive.
 const UNTOLD: &str = "`can_not_be_told`";
-/// How long those that are not waited for are given to end in order.
-const ENDED_WITHIN: Duration = Duration::from_secs(1);
-/// So many reasons why it can't run are told.
-const MAX_LACKING: usize = 3;
-/// What people are shown of what was seen, in bytes.
+/// How long cancelled probes have to clean up.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum number of reported reasons why a playbook cannot run.
+const MAX_MISSING_VALUES: usize = 3;
+/// The longest probe output that is shown, in bytes.
 const MAX_SAW_BYTES: usize = 200;
 
 /// What the probes found; nothing where they do not apply.
-type Found = BTreeMap<Place, Option<Finding>>;
+type Found = BTreeMap<ProbeId, Option<Finding>>;
 
 impl State {
     /// Runs the probes beside the mailbox.
@@ -82,8 +81,8 @@ async fn diagnose(
     };
     // What they see is gathered before the share is asked for: nobody waits for that.
     let envs = shared.envs_of(&incident, playbooks).await;
-    let looking = match playbooks.iter().any(|p| !p.diagnose.is_empty()) {
-        true => Some(shared_lease::begin(shared, &incident, &context.execution).await),
+    let lease = match playbooks.iter().any(|p| !p.diagnose.is_empty()) {
+        true => Some(shared_lease::acquire(shared, &incident, &context.execution).await),
         false => None,
     };
     let (stopper, stop) = Stop::channel();
@@ -104,7 +103,7 @@ async fn diagnose(
             looks.insert((p, n), (probe, env));
         }
     }
-    let look = |place: &Place| {
+    let look = |place: &ProbeId| {
         let (probe, env) = looks[place];
         let (shared, context) = (Arc::clone(shared), context.clone());
         let (probe, env, stop) = (probe.clone(), env.clone(), stop.clone());
@@ -115,58 +114,65 @@ async fn diagnose(
         open.is_empty() || enough.is_enough(&with(all.clone(), found), &open)
     };
     let begun = Instant::now();
-    let at_once = AT_ONCE * std::thread::available_parallelism().map_or(1, NonZero::get);
+    let at_once = PROBES_PER_CPU * std::thread::available_parallelism().map_or(1, NonZero::get);
     let count = |p| looks.range((p, 0)..(p + 1, 0)).count();
-    let mut turns = Turns::new((0..playbooks.len()).map(count));
-    let mut busy: BTreeMap<Place, Instant> = BTreeMap::new();
+    let mut schedule = Schedule::new((0..playbooks.len()).map(count));
+    let mut busy: BTreeMap<ProbeId, Instant> = BTreeMap::new();
     let mut found = Found::new();
     loop {
-        busy.retain(|_, since| since.elapsed() < BUSY_FOR);
+        busy.retain(|_, since| since.elapsed() < CPU_BOUND_PERIOD);
         while busy.len() < at_once
-            && let Some(place) = turns.next()
+            && let Some(place) = schedule.next()
         {
             let look = look(&place);
             running.spawn(async move { (place, look.await) });
             busy.insert(place, Instant::now());
         }
-        let Ok(done) = tokio::time::timeout(BUSY_FOR, running.join_next()).await else {
+        let Ok(done) = tokio::time::timeout(CPU_BOUND_PERIOD, running.join_next()).await else {
             continue;
         };
         match done {
-            Some(Ok((place, (answer, finding)))) => {
+            Some(Ok((place, (result, finding)))) => {
                 busy.remove(&place);
-                turns.answered(place, answer);
+                schedule.record(place, result);
                 found.insert(place, finding);
             }
             Some(Err(e)) => tracing::error!("probe task failed: {e}"),
             None => break,
         }
-        if turns.is_left() && is_enough_for(&found, turns.open()) {
+        if schedule.has_pending() && is_enough_for(&found, schedule.open()) {
             // A query is cancelled at its server too, and a program's children end with it.
             let _ = stopper.send(Level::AtOnce);
             let ended = async { while running.join_next().await.is_some() {} };
-            let _ = tokio::time::timeout(ENDED_WITHIN, ended).await;
-            turns = Turns::default();
+            let _ = tokio::time::timeout(CANCEL_TIMEOUT, ended).await;
+            schedule = Schedule::default();
             break;
         }
     }
     running.shutdown().await;
     // What is short may have been short for one because of the others: a last free connection.
-    let matters = |(p, _): &Place| !is_enough_for(&found, [*p].into());
-    let again: Vec<Place> = turns.unsure().filter(matters).take(MOST_AGAIN).collect();
+    let matters = |(p, _): &ProbeId| !is_enough_for(&found, [*p].into());
+    let again: Vec<ProbeId> = schedule
+        .inconclusive()
+        .filter(matters)
+        .take(MAX_RETRIES)
+        .collect();
     for place in again {
-        if let Ok((_, again)) = tokio::time::timeout(AGAIN_WITHIN, look(&place)).await {
+        if let Ok((_, again)) = tokio::time::timeout(RETRY_TIMEOUT, look(&place)).await {
             found.insert(place, again);
         }
     }
     // One that broke off has no answer, and nobody decided to do without it.
-    for (place, (probe, _)) in looks.iter().filter(|(place, _)| !turns.is_running(place)) {
+    for (place, (probe, _)) in looks
+        .iter()
+        .filter(|(place, _)| !schedule.is_running(place))
+    {
         let left_out = || Some(not_waited_for(probe, begun.elapsed()));
         found.entry(*place).or_insert_with(left_out);
     }
     let all = with(all, &found);
-    let share = match looking {
-        Some(looking) => Some(shared_lease::end(shared, looking).await),
+    let share = match lease {
+        Some(lease) => Some(shared_lease::release(shared, lease).await),
         None => None,
     };
     Diagnosis { found: all, share }
@@ -215,7 +221,7 @@ fn impossible(playbook: &Playbook, env: &Env) -> Vec<Finding> {
         .flatten()
         .filter(always)
         .filter_map(|step| Some((step, lacks(step, env)?)));
-    let all = failing.chain(lacking).take(MAX_LACKING);
+    let all = failing.chain(lacking).take(MAX_MISSING_VALUES);
     all.map(|(step, saw)| ruled_out(&step.name, saw)).collect()
 }
 
@@ -253,12 +259,12 @@ async fn find(
     probe: &Probe,
     env: Env,
     stop: Stop,
-) -> (Answer, Option<Finding>) {
+) -> (ProbeResult, Option<Finding>) {
     let begun = Instant::now();
     let step = &probe.step;
     let holds = step.when.as_ref().map(|when| when.holds(&env));
     if holds.is_some_and(|h| h != Ok(true)) {
-        return (Answer::Told, None);
+        return (ProbeResult::Final, None);
     }
     let looks = Step {
         expect: None,
@@ -270,7 +276,7 @@ async fn find(
         phase: Phase::PreChecks,
         step: looks,
         env: env.clone(),
-        timeout: step.timeout.min(AT_MOST),
+        timeout: step.timeout.min(PROBE_TIMEOUT),
     };
     let line = look(shared, context, perform, stop).await;
     let expected = step.expect.as_ref().map(|expect| {
@@ -296,10 +302,10 @@ async fn find(
     let held = expected.map(|(_, value)| value.ok().and_then(|v| v.as_bool()));
     let found = meaning(&line, held);
     let is_strong = probe.weight >= Weight::Strong;
-    let answer = match found {
-        Some(false) if is_strong => Answer::Refutes,
-        None if !says_nothing && begun.elapsed() < AGAIN_WITHIN => Answer::Unsure,
-        _ => Answer::Told,
+    let result = match found {
+        Some(false) if is_strong => ProbeResult::Refutes,
+        None if !says_nothing && begun.elapsed() < RETRY_TIMEOUT => ProbeResult::Inconclusive,
+        _ => ProbeResult::Final,
     };
     let finding = Finding {
         probe: step.name.clone(),
@@ -310,7 +316,7 @@ async fn find(
         saw: crate::plan::cut(&hale_model::redact::text(&saw), MAX_SAW_BYTES),
         took_ms: begun.elapsed().as_millis() as u64,
     };
-    (answer, Some(finding))
+    (result, Some(finding))
 }
 
 /// What failed with something to show for it has looked and not found it; what failed without could

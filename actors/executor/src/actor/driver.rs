@@ -25,7 +25,7 @@ const MAX_EVENTS: usize = 64;
 const MAX_SLEEP: Duration = Duration::from_secs(1);
 /// How often a journal write is tried: where the disk is full, room that was kept back is freed meanwhile, and
 /// the store is opened again.
-const JOURNAL_TRIES: u32 = 40;
+const MAX_JOURNAL_ATTEMPTS: u32 = 40;
 
 /// A run that begins, or one that a dead node left.
 pub(super) enum Start {
@@ -395,7 +395,7 @@ async fn write(
         };
         tries += 1;
         match (shared.ports.journal)(write).await {
-            Err(_) if tries < JOURNAL_TRIES => sleep(Duration::from_millis(200)).await,
+            Err(_) if tries < MAX_JOURNAL_ATTEMPTS => sleep(Duration::from_millis(200)).await,
             result => return result,
         }
     }

@@ -22,8 +22,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
-/// A longer `wait` among the checks is shown and not sat out: somebody waits for the answer.
-const LONGEST_WAIT: Duration = Duration::from_secs(5);
+/// A dry run reports a longer `wait` check without waiting, because the caller is blocked.
+const MAX_DRY_RUN_WAIT: Duration = Duration::from_secs(5);
 
 /// A playbook that a human starts.
 #[derive(Debug, Clone, PartialEq)]
@@ -212,7 +212,8 @@ async fn tell(shared: &Shared, setup: Setup) -> Result<DryRun, Error> {
             env: env.clone(),
             timeout: step.timeout,
         };
-        let is_long = matches!(step.action, Action::Wait { duration } if duration > LONGEST_WAIT);
+        let is_long =
+            matches!(step.action, Action::Wait { duration } if duration > MAX_DRY_RUN_WAIT);
         if is_long || !only_looks(&perform) {
             told.steps.push(would(Phase::PreChecks, step, &env));
             continue;

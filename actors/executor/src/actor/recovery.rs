@@ -16,9 +16,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How often, and after which pause, an incident is asked for that nobody seems to know.
-const INCIDENT_TRIES: u32 = 12;
-const INCIDENT_PAUSE: Duration = Duration::from_millis(250);
+/// How often an incident that is not known yet is looked up.
+const MAX_INCIDENT_LOOKUPS: u32 = 12;
+const INCIDENT_LOOKUP_DELAY: Duration = Duration::from_millis(250);
 
 /// What a dead node left.
 pub struct Recovered {
@@ -128,12 +128,12 @@ async fn find(shared: &Shared) -> Recovered {
 /// An incident as it is now. Whoever knows may be starting too, so that no answer is not at once
 /// taken for an incident that is over.
 async fn known_incident(shared: &Shared, id: &IncidentId) -> Option<Incident> {
-    for _ in 0..INCIDENT_TRIES {
+    for _ in 0..MAX_INCIDENT_LOOKUPS {
         let found = (shared.ports.incident)(id.clone()).await;
         if found.is_some() {
             return found;
         }
-        sleep(INCIDENT_PAUSE).await;
+        sleep(INCIDENT_LOOKUP_DELAY).await;
     }
     None
 }
@@ -174,7 +174,7 @@ impl State {
         for (asked, known) in questions {
             if !resumed.contains(&asked.approval.id) {
                 let is_open = open.contains(&asked.plan.incident);
-                self.question_found(myself, asked, known, is_open);
+                self.approval_recovered(myself, asked, known, is_open);
             }
         }
         let early = self.early.take().unwrap_or_default();
@@ -253,7 +253,7 @@ impl State {
         );
     }
 
-    fn question_found(
+    fn approval_recovered(
         &mut self,
         myself: &ActorRef<Message>,
         asked: Asked,
@@ -266,7 +266,7 @@ impl State {
             // Its run, or its report, has records of its own.
             return self.forget(&id);
         }
-        self.questions.insert(id, asked.clone());
+        self.pending_approvals.insert(id, asked.clone());
         let is_answered = matches!(state, Some(ApprovalState::Denied | ApprovalState::Expired));
         match known {
             _ if !is_open && !is_answered => {
@@ -276,7 +276,7 @@ impl State {
                 self.close(&asked, OutcomeStatus::SelfResolved, why, Mode::Autonomous);
             }
             // It never reached the ledger.
-            None => approvals::put(Arc::clone(&self.shared), myself.clone(), asked),
+            None => approvals::submit(Arc::clone(&self.shared), myself.clone(), asked),
             Some(known) => self.approval_changed(myself, known),
         }
     }

@@ -96,7 +96,7 @@ impl State {
             return;
         }
         if route == Route::Ask {
-            return self.ask(myself, setup, decision);
+            return self.request_approval(myself, setup, decision);
         }
         if let Err(waiting) = self.begin(myself, setup) {
             let why = crate::Error::Busy(waiting).to_string();
@@ -129,7 +129,7 @@ impl State {
     fn is_asked_already(&mut self, setup: &Setup, route: Route) -> bool {
         let plan = &setup.intent.plan;
         let asked = self
-            .questions
+            .pending_approvals
             .values()
             .find(|q| q.plan.incident == plan.incident);
         let Some(asked) = asked.cloned() else {
@@ -177,7 +177,7 @@ impl State {
             );
         }
         let asked: Vec<_> = self
-            .questions
+            .pending_approvals
             .values()
             .filter(|q| q.plan.incident == *id)
             .cloned()

@@ -24,14 +24,14 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::{sleep, timeout};
 
-/// How long the ledger may take to answer.
-const LEDGER_PATIENCE: Duration = Duration::from_secs(10);
-/// How often databases are connected to, to see whether they still let anybody in.
-const RECONNECT: Duration = Duration::from_secs(10);
-/// Progress that waits for who watches; more is left out.
+/// The timeout of a ledger request.
+const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often each database is checked for accepting connections.
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(10);
+/// The capacity of the progress queue. Further events are dropped.
 const MAX_PROGRESS: usize = 256;
-/// How long whoever watches may take.
-const PROGRESS_PATIENCE: Duration = Duration::from_secs(2);
+/// The timeout for publishing one progress event.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct Shared {
     pub(super) config: ExecutorConfig,
@@ -69,7 +69,7 @@ impl Shared {
         let tell = ports.progress.clone();
         let teller = tokio::spawn(async move {
             while let Some(p) = told.recv().await {
-                let _ = timeout(PROGRESS_PATIENCE, tell(p)).await;
+                let _ = timeout(PROGRESS_TIMEOUT, tell(p)).await;
             }
         });
         Self {
@@ -104,7 +104,7 @@ impl Shared {
                 }
                 was_told = failed;
                 drop(shared);
-                sleep(RECONNECT).await;
+                sleep(RECONNECT_INTERVAL).await;
             }
         });
     }
@@ -119,7 +119,7 @@ impl Shared {
 
     /// Asks the ledger, with an end to the waiting.
     pub(super) async fn ledger(&self, command: Command) -> Result<Answer, LedgerError> {
-        self.ledger_within(LEDGER_PATIENCE, command).await
+        self.ledger_within(LEDGER_TIMEOUT, command).await
     }
 
     /// Asks the ledger, and waits so long.
@@ -319,7 +319,7 @@ where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<T, String>>,
 {
-    const SLOWEST: Duration = Duration::from_secs(30);
+    const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
     let mut pause = Duration::from_millis(200);
     loop {
         match attempt().await {
@@ -327,7 +327,7 @@ where
             Err(why) => tracing::warn!("{what}: {why}; retrying"),
         }
         sleep(pause).await;
-        pause = (pause * 2).min(SLOWEST);
+        pause = (pause * 2).min(MAX_RETRY_DELAY);
     }
 }
 

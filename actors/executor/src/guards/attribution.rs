@@ -6,7 +6,7 @@ use hale_host::systemd;
 use hale_model::Timestamp;
 
 /// How many of the latest entries are searched.
-const ENTRIES: usize = 200;
+const MAX_ENTRIES: usize = 200;
 const MAX_COMMAND_CHARS: usize = 160;
 
 /// Returns `: alice ran `…` at …` for the latest logged command that contains one of the verbs and
@@ -16,7 +16,7 @@ pub(super) async fn of(verbs: &[&str], object: &str, at: Option<Timestamp>, stop
         return String::new();
     }
     let sources = ["SYSLOG_IDENTIFIER=sudo", "SYSLOG_IDENTIFIER=userdel"];
-    let entries = units::journal(&Query::latest(ENTRIES).matching(&sources), stop).await;
+    let entries = units::journal(&Query::latest(MAX_ENTRIES).matching(&sources), stop).await;
     let described = entries.iter().rev().find_map(|entry| {
         let when = entry.time()?;
         // A unit may take the default stop timeout of 90 s.

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 /// How long a package manager or an operator's short command is waited for.
 const MAX_WAIT: Duration = Duration::from_secs(120);
-const BETWEEN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Guards<'_> {
     /// Waits until the effect disrupts nothing, or refuses it. Returns whether it waited.
@@ -27,7 +27,7 @@ impl Guards<'_> {
             if is_final || began.elapsed() >= MAX_WAIT {
                 return Err(Verdict::Refused(why));
             }
-            sleep(BETWEEN).await;
+            sleep(POLL_INTERVAL).await;
         }
         if !matches!(effect, Effect::Start(_)) {
             self.await_startup(subject).await?;
@@ -36,12 +36,12 @@ impl Guards<'_> {
                 None => self.pids(subject).await,
             };
             let restarts = matches!(effect, Effect::Restart(_));
-            if let Some(why) = restart_safety::would_lose(pids, restarts).await {
+            if let Some(why) = restart_safety::termination_objection(pids, restarts).await {
                 let name = &subject.name;
                 return Err(Verdict::Refused(format!("{name} must keep running: {why}")));
             }
         }
-        Ok(began.elapsed() >= BETWEEN)
+        Ok(began.elapsed() >= POLL_INTERVAL)
     }
 
     /// Describes other work on the subject, and returns whether waiting for it is pointless.
@@ -56,7 +56,7 @@ impl Guards<'_> {
             return Some((format!("a package manager is running: {line}"), false));
         }
         let unit = subject.unit.as_deref()?;
-        let found = operator_activity::who_has(unit, self.stop.clone()).await?;
-        Some((found.message, found.is_for_a_person))
+        let found = operator_activity::on_unit(unit, self.stop.clone()).await?;
+        Some((found.message, found.must_escalate))
     }
 }

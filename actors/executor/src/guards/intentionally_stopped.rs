@@ -10,39 +10,39 @@ use std::time::{Duration, SystemTime};
 /// The unit properties that [`reason`] reads.
 pub(crate) const PROPERTIES: &str = "UnitFileState,ActiveEnterTimestampMonotonic";
 /// The directory in which symbolic links enable units.
-const ENABLED: &str = "/etc/systemd/system";
+const UNIT_LINK_DIR: &str = "/etc/systemd/system";
 /// Disabling a unit up to this long before stopping it, or any time after, is one operation.
-const AT_ONCE: Duration = Duration::from_secs(5);
+const DISABLE_MARGIN: Duration = Duration::from_secs(5);
 
 /// Returns why the unit must stay stopped; `None` if it may be started.
 pub(crate) async fn reason(unit: &str, shown: &Properties, stop: &Stop) -> Option<String> {
     let has_run = !matches!(shown.get("ActiveEnterTimestampMonotonic"), "" | "0");
     match shown.get("UnitFileState") {
         "masked" | "masked-runtime" => return Some("it is masked".into()),
-        "disabled" => match last_done(unit, stop).await {
-            Last::Nothing if !has_run => {
+        "disabled" => match last_transition_of(unit, stop).await {
+            Transition::Nothing if !has_run => {
                 return Some("it is disabled and has not been started since boot".into());
             }
-            Last::Stopped(at) if was_enabled_changed_since(Path::new(ENABLED), at) => {
+            Transition::Stopped(at) if was_enabled_changed_since(Path::new(UNIT_LINK_DIR), at) => {
                 return Some("it was stopped and disabled".into());
             }
-            Last::Unknown => {
+            Transition::Unknown => {
                 return Some(
                     "it is disabled, and the journal does not show when it last ran".into(),
                 );
             }
             // The entry may have been rotated out of the journal.
-            Last::Nothing | Last::Stopped(_) | Last::Started => {}
+            Transition::Nothing | Transition::Stopped(_) | Transition::Started => {}
         },
         _ => {}
     }
     let systemd = Systemd::new(command::runner(stop));
-    unmet(systemd.condition_report(unit).await.ok()?.lines())
+    unmet_condition(systemd.condition_report(unit).await.ok()?.lines())
 }
 
 /// A unit's latest start or stop since boot.
 #[derive(Debug, PartialEq)]
-enum Last {
+enum Transition {
     Nothing,
     Started,
     Stopped(SystemTime),
@@ -50,31 +50,31 @@ enum Last {
     Unknown,
 }
 
-async fn last_done(unit: &str, stop: &Stop) -> Last {
+async fn last_transition_of(unit: &str, stop: &Stop) -> Transition {
     let journal = Journal::new(command::runner(stop));
     let lines = journal.timestamped(&Query::last_transition(unit)).await;
-    lines.map_or(Last::Unknown, |lines| last_in(&lines))
+    lines.map_or(Transition::Unknown, |lines| parse_transition(&lines))
 }
 
 /// Parses `1766540000.123456 host systemd[1]: Stopping shop.service - The shop...`
-fn last_in(said: &str) -> Last {
-    let Some(line) = said.lines().rfind(|line| !line.trim().is_empty()) else {
-        return Last::Nothing;
+fn parse_transition(output: &str) -> Transition {
+    let Some(line) = output.lines().rfind(|line| !line.trim().is_empty()) else {
+        return Transition::Nothing;
     };
     if !line.contains(": Stopping ") {
-        return Last::Started;
+        return Transition::Started;
     }
     let at = line.split(' ').next().and_then(|at| at.parse().ok());
     let at = at.and_then(|at| Duration::try_from_secs_f64(at).ok());
     at.and_then(|at| SystemTime::UNIX_EPOCH.checked_add(at))
-        .map_or(Last::Unknown, Last::Stopped)
+        .map_or(Transition::Unknown, Transition::Stopped)
 }
 
 /// Returns whether any unit was enabled or disabled after the stop, or shortly before it.
-fn was_enabled_changed_since(home: &Path, stopped: SystemTime) -> bool {
-    let since = stopped.checked_sub(AT_ONCE).unwrap_or(stopped);
-    let wanted_by = std::fs::read_dir(home).into_iter().flatten().flatten();
-    let directories = wanted_by.map(|entry| entry.path()).chain([home.to_owned()]);
+fn was_enabled_changed_since(root: &Path, stopped: SystemTime) -> bool {
+    let since = stopped.checked_sub(DISABLE_MARGIN).unwrap_or(stopped);
+    let wanted_by = std::fs::read_dir(root).into_iter().flatten().flatten();
+    let directories = wanted_by.map(|entry| entry.path()).chain([root.to_owned()]);
     directories
         .filter_map(|path| std::fs::symlink_metadata(path).ok())
         .filter(std::fs::Metadata::is_dir)
@@ -83,17 +83,17 @@ fn was_enabled_changed_since(home: &Path, stopped: SystemTime) -> bool {
 
 /// Describes an unmet condition on a file, a directory or the host. Other conditions, such as those
 /// on the kernel or on capabilities, express a limitation rather than an operator's intent.
-fn unmet<'a>(said: impl Iterator<Item = &'a str>) -> Option<String> {
-    let said: Vec<&str> = said.collect();
-    if !said.iter().any(|line| line.contains("Conditions failed")) {
+fn unmet_condition<'a>(output: impl Iterator<Item = &'a str>) -> Option<String> {
+    let output: Vec<&str> = output.collect();
+    if !output.iter().any(|line| line.contains("Conditions failed")) {
         return None;
     }
     let kinds = ["Path", "File", "Directory", "Host"].map(|kind| format!("Condition{kind}"));
-    let is_its = |line: &str| {
+    let is_intentional = |line: &str| {
         line.trim_end().trim_end_matches('.').ends_with("failed")
             && kinds.iter().any(|kind| line.contains(kind.as_str()))
     };
-    let line = said.into_iter().find(|line| is_its(line))?;
+    let line = output.into_iter().find(|line| is_intentional(line))?;
     let condition = line.find("Condition").map_or(line, |at| &line[at..]);
     Some(format!("its start condition is not met: {condition}"))
 }
@@ -103,35 +103,42 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_last_done_is_read_from_the_journal() {
+    fn the_last_transition_is_parsed_from_the_journal() {
         let at = SystemTime::UNIX_EPOCH + Duration::from_millis(1_500_000_000_500);
         let stopping = "1500000000.500000 host systemd[1]: Stopping shop.service - The shop...\n";
-        assert_eq!(last_in(stopping), Last::Stopped(at));
+        assert_eq!(parse_transition(stopping), Transition::Stopped(at));
         let started = "1500000000.500000 host systemd[1]: Started shop.service - The shop.\n";
-        assert_eq!(last_in(started), Last::Started);
-        assert_eq!(last_in("\n"), Last::Nothing);
-        assert_eq!(last_in("soon host systemd[1]: Stopping it"), Last::Unknown);
-        assert_eq!(last_in("-1e300 x: Stopping it"), Last::Unknown);
+        assert_eq!(parse_transition(started), Transition::Started);
+        assert_eq!(parse_transition("\n"), Transition::Nothing);
+        assert_eq!(
+            parse_transition("soon host systemd[1]: Stopping it"),
+            Transition::Unknown
+        );
+        assert_eq!(
+            parse_transition("-1e300 x: Stopping it"),
+            Transition::Unknown
+        );
     }
 
     #[test]
-    fn who_disables_a_unit_changes_a_directory() {
-        let home = tempfile::tempdir().unwrap();
-        std::fs::create_dir(home.path().join("multi-user.target.wants")).unwrap();
+    fn disabling_a_unit_shows_as_a_modified_directory() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::create_dir(root.path().join("multi-user.target.wants")).unwrap();
         let now = SystemTime::now();
-        assert!(was_enabled_changed_since(home.path(), now));
+        assert!(was_enabled_changed_since(root.path(), now));
         let later = now + Duration::from_secs(60);
-        assert!(!was_enabled_changed_since(home.path(), later));
+        assert!(!was_enabled_changed_since(root.path(), later));
         assert!(!was_enabled_changed_since(Path::new("/no/such"), now));
     }
 
     #[test]
-    fn only_conditions_about_files_and_the_host_keep_it_down() {
-        let of = |said: &'static str| unmet(said.lines());
+    fn only_file_and_host_conditions_keep_a_unit_stopped() {
+        let of = |output: &'static str| unmet_condition(output.lines());
         let file =
             "shop.service: ConditionPathExists=!/etc/shop/standby failed.\nConditions failed.\n";
-        let told = "its start condition is not met: ConditionPathExists=!/etc/shop/standby failed.";
-        assert_eq!(of(file).as_deref(), Some(told));
+        let expected =
+            "its start condition is not met: ConditionPathExists=!/etc/shop/standby failed.";
+        assert_eq!(of(file).as_deref(), Some(expected));
         assert_eq!(
             of("x: ConditionCapability=CAP_SYS_TIME failed.\nConditions failed.\n"),
             None

@@ -8,18 +8,18 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 /// A process that fails within this time has most likely hit an error that recurs on every start.
-const AT_START: Duration = Duration::from_secs(10);
+const STARTUP_PERIOD: Duration = Duration::from_secs(10);
 /// How many start and exit messages are read from the journal.
-const MOST_TOLD: usize = 200;
+const MAX_JOURNAL_LINES: usize = 200;
 /// How far back the journal is read.
-const REACH: Duration = Duration::from_hours(30 * 24);
+const MAX_JOURNAL_AGE: Duration = Duration::from_hours(30 * 24);
 /// The unit properties that this module reads.
 pub(crate) const PROPERTIES: &str = "ExecMainStartTimestampMonotonic,\
     ExecMainExitTimestampMonotonic,ExecMainCode,ExecMainStatus,ExecStart,FragmentPath,DropInPaths,\
     EnvironmentFiles,Type,Result,ActiveEnterTimestampMonotonic,InactiveExitTimestampMonotonic";
 /// Directories in which programs keep configuration under their own name.
-const HOMES: [&str; 4] = ["/etc", "/etc/default", "/opt", "/usr/local/etc"];
-const SETTINGS: [&str; 11] = [
+const CONFIG_DIRS: [&str; 4] = ["/etc", "/etc/default", "/opt", "/usr/local/etc"];
+const CONFIG_EXTENSIONS: [&str; 11] = [
     "conf",
     "cfg",
     "cnf",
@@ -33,9 +33,9 @@ const SETTINGS: [&str; 11] = [
     "xml",
 ];
 /// Names of directories that programs write to at run time.
-const WRITTEN: [&str; 6] = ["cache", "data", "log", "run", "state", "tmp"];
-const MOST_FILES: usize = 2000;
-const MOST_DEPTH: usize = 3;
+const RUNTIME_DIR_NAMES: [&str; 6] = ["cache", "data", "log", "run", "state", "tmp"];
+const MAX_FILES: usize = 2000;
+const MAX_DEPTH: usize = 3;
 
 /// Returns a configuration file that changed between the last good run and a crash on start.
 pub(crate) async fn changed_config_file(
@@ -43,27 +43,27 @@ pub(crate) async fn changed_config_file(
     shown: &Properties,
     stop: &Stop,
 ) -> Option<PathBuf> {
-    if !fell_at_start(shown) {
+    if !crashed_on_start(shown) {
         return None;
     }
-    let (good, fall) = last_runs(unit, shown.get("Type") == "oneshot", stop).await?;
-    let (unit, named) = (unit.to_owned(), named_in(shown));
+    let (good, crash) = last_runs(unit, shown.get("Type") == "oneshot", stop).await?;
+    let (unit, named) = (unit.to_owned(), referenced_files(shown));
     let scan = move || {
-        let changed = changed_between(good, fall, named);
-        changed.or_else(|| changed_between(good, fall, called_after(&unit)))
+        let changed = changed_between(good, crash, named);
+        changed.or_else(|| changed_between(good, crash, config_files_named_after(&unit)))
     };
     tokio::task::spawn_blocking(scan).await.ok().flatten()
 }
 
 /// Returns whether the unit's last start ended with an error before the unit was up.
-pub(crate) fn fell_at_start(shown: &Properties) -> bool {
+pub(crate) fn crashed_on_start(shown: &Properties) -> bool {
     let number = |name: &str| shown.number(name);
     let began = number("ExecMainStartTimestampMonotonic");
     let ended = number("ExecMainExitTimestampMonotonic");
     // 1 is CLD_EXITED. A process that was killed did not fail by itself.
     let ended_badly = number("ExecMainCode") == Some(1) && number("ExecMainStatus") != Some(0);
     let lived = began.zip(ended).and_then(|(b, e)| e.checked_sub(b));
-    if ended_badly && lived.is_some_and(|us| Duration::from_micros(us) < AT_START) {
+    if ended_badly && lived.is_some_and(|us| Duration::from_micros(us) < STARTUP_PERIOD) {
         return true;
     }
     // A unit that reports readiness may take longer to fail, and the process of a forking unit may
@@ -72,8 +72,8 @@ pub(crate) fn fell_at_start(shown: &Properties) -> bool {
     let was_started = number("InactiveExitTimestampMonotonic").filter(|at| *at > 0);
     // While it waits to restart a unit, systemd reports it as newly started.
     let waits = shown.get("SubState").starts_with("auto-restart");
-    let fell = matches!(shown.get("Result"), "exit-code" | "protocol");
-    fell && !waits && was_started > has_run
+    let has_failed = matches!(shown.get("Result"), "exit-code" | "protocol");
+    has_failed && !waits && was_started > has_run
 }
 
 /// Returns the start of the unit's last good run and the time of its last exit, from the journal.
@@ -82,21 +82,21 @@ async fn last_runs(
     is_job: bool,
     stop: &Stop,
 ) -> Option<(SystemTime, Option<SystemTime>)> {
-    let query = Query::latest(MOST_TOLD)
+    let query = Query::latest(MAX_JOURNAL_LINES)
         .unit(unit)
         .matching(&[UNIT_STARTED, UNIT_PROCESS_EXITED])
-        .newest_first_within(REACH);
-    let said = read_journal(&query, stop).await;
-    let said: Vec<&str> = said.trim_end().lines().rev().collect();
-    let end = said
+        .newest_first_within(MAX_JOURNAL_AGE);
+    let journal = read_journal(&query, stop).await;
+    let journal: Vec<&str> = journal.trim_end().lines().rev().collect();
+    let end = journal
         .iter()
         .rfind(|line| line.contains(": Main process exited"));
     let end = end.and_then(|line| line.split_once(' ')?.0.parse().ok());
     // systemd logs no start for a one-shot unit, so an exit without one implies no earlier good run.
-    if is_job && !said.iter().any(|line| line.contains(": Finished ")) {
+    if is_job && !journal.iter().any(|line| line.contains(": Finished ")) {
         return None;
     }
-    Some((good_start_in(&said.join("\n"))?, end.and_then(at_second)))
+    Some((good_start_in(&journal.join("\n"))?, end.and_then(at_second)))
 }
 
 /// Returns the matching journal lines that can be read, each with its timestamp.
@@ -110,8 +110,8 @@ pub(super) fn at_second(at: f64) -> Option<SystemTime> {
     SystemTime::UNIX_EPOCH.checked_add(Duration::try_from_secs_f64(at).ok()?)
 }
 
-fn good_start_in(said: &str) -> Option<SystemTime> {
-    let lines = said.lines().filter_map(|line| {
+fn good_start_in(journal: &str) -> Option<SystemTime> {
+    let lines = journal.lines().filter_map(|line| {
         let (at, rest) = line.split_once(' ')?;
         Some((at.parse::<f64>().ok()?, rest))
     });
@@ -120,14 +120,14 @@ fn good_start_in(said: &str) -> Option<SystemTime> {
     let done = lines.iter().rfind(|(_, rest)| rest.contains(": Finished "));
     let done = done.map(|(at, _)| *at);
     let is_start = |(at, rest): &(f64, &str)| (*at, rest.contains(": Started "));
-    let told: Vec<(f64, bool)> = lines.iter().map(is_start).collect();
+    let events: Vec<(f64, bool)> = lines.iter().map(is_start).collect();
     let is_good =
-        |pair: &[(f64, bool)]| pair[0].1 && pair[1].0 - pair[0].0 > AT_START.as_secs_f64();
+        |pair: &[(f64, bool)]| pair[0].1 && pair[1].0 - pair[0].0 > STARTUP_PERIOD.as_secs_f64();
     // A run that started before the queried period shows only its exit.
-    let long_ago = told.first().filter(|_| told.len() < MOST_TOLD);
+    let long_ago = events.first().filter(|_| events.len() < MAX_JOURNAL_LINES);
     let long_ago = long_ago.filter(|(_, is_start)| !is_start);
-    let long_ago = long_ago.map(|(ended, _)| ended - REACH.as_secs_f64());
-    let good = told.windows(2).rfind(|pair| is_good(pair));
+    let long_ago = long_ago.map(|(ended, _)| ended - MAX_JOURNAL_AGE.as_secs_f64());
+    let good = events.windows(2).rfind(|pair| is_good(pair));
     let good = good.map(|pair| pair[0].0);
     let at = good.into_iter().chain(done).reduce(f64::max).or(long_ago)?;
     at_second(at)
@@ -137,19 +137,19 @@ fn good_start_in(said: &str) -> Option<SystemTime> {
 /// not been tried yet and may be the fix.
 fn changed_between(
     good: SystemTime,
-    fall: Option<SystemTime>,
+    crash: Option<SystemTime>,
     files: Vec<PathBuf>,
 ) -> Option<PathBuf> {
     let is_newer = |path: &PathBuf| {
         let found = std::fs::metadata(path).ok().filter(|m| m.is_file());
         let changed = found.and_then(|m| m.modified().ok());
-        changed.is_some_and(|at| at > good && fall.is_none_or(|fall| at <= fall))
+        changed.is_some_and(|at| at > good && crash.is_none_or(|crash| at <= crash))
     };
     files.into_iter().find(is_newer)
 }
 
 /// Returns the unit files, the environment file and the paths on the command line of a unit.
-fn named_in(shown: &Properties) -> Vec<PathBuf> {
+fn referenced_files(shown: &Properties) -> Vec<PathBuf> {
     let files = ["FragmentPath", "DropInPaths", "EnvironmentFiles"];
     let files = files.into_iter().map(|name| shown.get(name));
     // `{ path=/usr/bin/python3 ; argv[]=/usr/bin/python3 /opt/shop.py --config=/etc/shop.ini ; …`
@@ -159,12 +159,12 @@ fn named_in(shown: &Properties) -> Vec<PathBuf> {
     let paths = words
         .filter(|word| word.starts_with('/'))
         .map(PathBuf::from);
-    paths.filter(|path| !is_written(path)).collect()
+    paths.filter(|path| !is_runtime_file(path)).collect()
 }
 
 /// Returns the configuration files named after a unit, such as `/etc/shop/*`, `/etc/default/shop`
 /// and `/opt/shop/shop.ini`.
-fn called_after(unit: &str) -> Vec<PathBuf> {
+fn config_files_named_after(unit: &str) -> Vec<PathBuf> {
     let stem = unit.trim_end_matches(".service");
     let stem = stem.split_once('@').map_or(stem, |(template, _)| template);
     // `rabbitmq-server` reads `/etc/rabbitmq`.
@@ -174,23 +174,23 @@ fn called_after(unit: &str) -> Vec<PathBuf> {
         name.is_some_and(|name| stems.iter().any(|stem| name == *stem))
     };
     let mut found = vec![];
-    let mut looked_at = 0;
-    for home in HOMES {
-        let mut due: Vec<(PathBuf, usize)> = entries(Path::new(home))
+    let mut visited = 0;
+    for root in CONFIG_DIRS {
+        let mut queue: Vec<(PathBuf, usize)> = entries(Path::new(root))
             .filter(|path| is_its(path))
             .map(|path| (path, 1))
             .collect();
-        while let Some((path, depth)) = due.pop() {
-            looked_at += 1;
-            if looked_at > MOST_FILES {
+        while let Some((path, depth)) = queue.pop() {
+            visited += 1;
+            if visited > MAX_FILES {
                 return found;
             }
-            if path.is_symlink() && path.is_dir() || is_written(&path) {
+            if path.is_symlink() && path.is_dir() || is_runtime_file(&path) {
                 continue;
             }
-            if path.is_dir() && depth <= MOST_DEPTH {
-                due.extend(entries(&path).map(|inner| (inner, depth + 1)));
-            } else if path.starts_with("/etc") || is_setting(&path) {
+            if path.is_dir() && depth <= MAX_DEPTH {
+                queue.extend(entries(&path).map(|inner| (inner, depth + 1)));
+            } else if path.starts_with("/etc") || has_config_extension(&path) {
                 found.push(path);
             }
         }
@@ -203,16 +203,18 @@ fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     all.flatten().map(|entry| entry.path())
 }
 
-fn is_setting(path: &Path) -> bool {
+fn has_config_extension(path: &Path) -> bool {
     let extension = path.extension().and_then(|e| e.to_str());
-    extension.is_some_and(|e| SETTINGS.iter().any(|s| e.eq_ignore_ascii_case(s)))
+    extension.is_some_and(|e| CONFIG_EXTENSIONS.iter().any(|s| e.eq_ignore_ascii_case(s)))
 }
 
 /// Returns whether a program may have written the file at run time.
-fn is_written(path: &Path) -> bool {
-    let at_work = ["/var", "/run", "/tmp", "/dev", "/proc", "/sys"];
-    at_work.iter().any(|root| path.starts_with(root))
-        || path.iter().any(|part| WRITTEN.iter().any(|w| part == *w))
+fn is_runtime_file(path: &Path) -> bool {
+    let runtime_roots = ["/var", "/run", "/tmp", "/dev", "/proc", "/sys"];
+    runtime_roots.iter().any(|root| path.starts_with(root))
+        || path
+            .iter()
+            .any(|part| RUNTIME_DIR_NAMES.iter().any(|w| part == *w))
         || path.ends_with("sentinel.conf")
 }
 
@@ -221,11 +223,11 @@ mod tests {
     use super::*;
 
     fn crashed(shown: &str) -> bool {
-        fell_at_start(&Properties::parse(shown))
+        crashed_on_start(&Properties::parse(shown))
     }
 
     #[test]
-    fn who_ends_with_an_error_right_after_his_start_fell() {
+    fn an_error_exit_right_after_the_start_is_a_crash_on_start() {
         let shown = |code: u8, status: u8, ended: u64| {
             format!(
                 "ExecMainStartTimestampMonotonic=5000000\nExecMainExitTimestampMonotonic={ended}\n\
@@ -254,12 +256,12 @@ mod tests {
 
     #[test]
     fn the_last_start_that_lasted_was_good() {
-        let said = "100.5 host systemd[1]: Started shop.service - The shop.\n\
+        let journal = "100.5 host systemd[1]: Started shop.service - The shop.\n\
             400.0 host systemd[1]: shop.service: Main process exited, code=exited, status=1/FAILURE\n\
             500.0 host systemd[1]: Started shop.service - The shop.\n\
             500.4 host systemd[1]: shop.service: Main process exited, code=exited, status=1/FAILURE\n";
         let at = |s: f64| SystemTime::UNIX_EPOCH + Duration::from_secs_f64(s);
-        assert_eq!(good_start_in(said), Some(at(100.5)));
+        assert_eq!(good_start_in(journal), Some(at(100.5)));
         assert_eq!(good_start_in("500.0 host systemd[1]: Started x.\n"), None);
         assert_eq!(good_start_in("x\n\n -5 y\n"), None);
         let job = "100.0 host systemd[1]: Finished backup.service - The backup.\n\
@@ -284,10 +286,13 @@ mod tests {
             "/srv/shop.ini",
         ];
         assert_eq!(
-            named_in(&Properties::parse(shown)),
+            referenced_files(&Properties::parse(shown)),
             named.map(PathBuf::from)
         );
-        assert_eq!(named_in(&Properties::default()), Vec::<PathBuf>::new());
+        assert_eq!(
+            referenced_files(&Properties::default()),
+            Vec::<PathBuf>::new()
+        );
     }
 
     #[test]
@@ -296,7 +301,7 @@ mod tests {
         let written = std::fs::metadata(file.path()).unwrap().modified().unwrap();
         let files = || vec!["/no/such/file".into(), file.path().to_owned()];
         let before = written - Duration::from_secs(1);
-        let changed = |good, fall| changed_between(good, fall, files());
+        let changed = |good, crash| changed_between(good, crash, files());
         assert_eq!(changed(before, None), Some(file.path().to_owned()));
         assert_eq!(changed(before, Some(written)), Some(file.path().to_owned()));
         assert_eq!(changed(written, None), None);

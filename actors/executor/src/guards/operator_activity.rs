@@ -14,21 +14,21 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
-use unit_paths::Belongings;
+use unit_paths::UnitPaths;
 
 /// A copy tool has no file open between two files, so the processes are scanned several times.
-const LOOKS: u32 = 5;
-const BETWEEN: Duration = Duration::from_millis(100);
+const MAX_SCANS: u32 = 5;
+const SCAN_INTERVAL: Duration = Duration::from_millis(100);
 /// A scan usually takes milliseconds, but seconds on a host that is busy copying.
-const PATIENCE: Duration = Duration::from_secs(10);
+const SCAN_TIMEOUT: Duration = Duration::from_secs(10);
 /// A younger process may finish soon, so a check that retries waits for it. An older one causes an
 /// escalation.
-const MAY_END_SOON: Duration = Duration::from_secs(10);
+const MIN_ESCALATION_AGE: Duration = Duration::from_secs(10);
 /// The longest command line in a message.
-const MAX_TOLD_CHARS: usize = 120;
+const MAX_COMMAND_CHARS: usize = 120;
 const PROPERTIES: &str = "User,WorkingDirectory,ActiveState,ActiveExitTimestampMonotonic";
 /// Unit types that hold no data and only support other units.
-const OF_OTHERS: [&str; 7] = [
+const AUXILIARY_TYPES: [&str; 7] = [
     "socket",
     "timer",
     "mount",
@@ -39,17 +39,17 @@ const OF_OTHERS: [&str; 7] = [
 ];
 
 /// The result of one scan of the host's processes.
-enum Look {
-    InHand(ActionResult),
-    Nobody,
+enum Scan {
+    Found(ActionResult),
+    Clear,
     /// A file tool is running, and may be between two of the unit's files.
-    Again,
+    Retry,
 }
 
 /// Returns a failed check if there is manual work on one of the run's [`units`].
-pub(crate) async fn who_has_it(env: &Env, stop: Stop) -> Option<ActionResult> {
+pub(crate) async fn on_run_units(env: &Env, stop: Stop) -> Option<ActionResult> {
     for unit in units(env) {
-        if let Some(found) = who_has(&unit, stop.clone()).await {
+        if let Some(found) = on_unit(&unit, stop.clone()).await {
             return Some(found);
         }
     }
@@ -57,59 +57,59 @@ pub(crate) async fn who_has_it(env: &Env, stop: Stop) -> Option<ActionResult> {
 }
 
 /// Returns a failed check if there is manual work on a unit that is not running.
-pub(crate) async fn who_has(unit: &str, stop: Stop) -> Option<ActionResult> {
-    if !systemd::is_booted() || !is_its_own(unit) || process::goes_on(unit) {
+pub(crate) async fn on_unit(unit: &str, stop: Stop) -> Option<ActionResult> {
+    if !systemd::is_booted() || !is_primary(unit) || process::has_active_process(unit) {
         return None;
     }
     let systemd = Systemd::new(command::runner(&stop));
     let shown = systemd.show_one(unit, PROPERTIES).await.unwrap_or_default();
-    for _ in 0..LOOKS {
+    for _ in 0..MAX_SCANS {
         let (unit, shown) = (unit.to_owned(), shown.clone());
         // An open file may be on a mount that hangs.
-        let look = tokio::task::spawn_blocking(move || look(&unit, &shown));
-        match tokio::time::timeout(PATIENCE, look).await {
-            Ok(Ok(Look::InHand(result))) => return Some(result),
-            Ok(Ok(Look::Again)) => tokio::time::sleep(BETWEEN).await,
+        let scan = tokio::task::spawn_blocking(move || scan(&unit, &shown));
+        match tokio::time::timeout(SCAN_TIMEOUT, scan).await {
+            Ok(Ok(Scan::Found(result))) => return Some(result),
+            Ok(Ok(Scan::Retry)) => tokio::time::sleep(SCAN_INTERVAL).await,
             _ => break,
         }
     }
     None
 }
 
-fn look(unit: &str, shown: &Properties) -> Look {
+fn scan(unit: &str, shown: &Properties) -> Scan {
     let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
-    let belongings = Belongings::of(unit, shown, &users);
-    if belongings.is_active && !process::pids().any(|pid| process::is_of(pid, unit)) {
+    let paths = UnitPaths::of(unit, shown, &users);
+    if paths.is_active && !process::pids().any(|pid| process::is_in_unit(pid, unit)) {
         // The unit has finished its work, such as starting containers, or it groups instances.
-        let instances = belongings.instances();
-        if instances.is_none_or(|instances| process::instance_goes_on(&instances)) {
-            return Look::Nobody;
+        let instances = paths.instances();
+        if instances.is_none_or(|instances| process::has_active_instance(&instances)) {
+            return Scan::Clear;
         }
     }
-    let others = process::awake().filter(|pid| is_other(*pid, unit));
+    let others = process::active().filter(|pid| is_unrelated(*pid, unit));
     let others: Vec<(i32, String)> = others.map(|pid| (pid, process::cmdline(pid))).collect();
     for (pid, line) in &others {
-        let does = scripts::does(*pid, &belongings);
-        if let Some(does) = does.or_else(|| open_files::does(*pid, line, &belongings)) {
-            return Look::InHand(told(unit, *pid, line, &does));
+        let activity = scripts::activity(*pid, &paths);
+        if let Some(activity) = activity.or_else(|| open_files::activity(*pid, line, &paths)) {
+            return Scan::Found(failed_check(unit, *pid, line, &activity));
         }
     }
     match others
         .iter()
-        .any(|(_, line)| open_files::works_on_files(line))
+        .any(|(_, line)| open_files::is_file_tool(line))
     {
-        true => Look::Again,
-        false => Look::Nobody,
+        true => Scan::Retry,
+        false => Scan::Clear,
     }
 }
 
-fn told(unit: &str, pid: i32, line: &str, does: &str) -> ActionResult {
-    let line: String = line.chars().take(MAX_TOLD_CHARS).collect();
+fn failed_check(unit: &str, pid: i32, line: &str, activity: &str) -> ActionResult {
+    let line: String = line.chars().take(MAX_COMMAND_CHARS).collect();
     let why = format!(
-        "{unit} is down for manual work: `{line}` {does}. Start the unit when that work is finished"
+        "{unit} is down for manual work: `{line}` {activity}. Start the unit when that work is finished"
     );
     ActionResult {
-        is_for_a_person: process::age(pid).is_none_or(|age| age >= MAY_END_SOON),
+        must_escalate: process::age(pid).is_none_or(|age| age >= MIN_ESCALATION_AGE),
         ..ActionResult::failed(json!({"in_hand": line, "pid": pid}), why)
     }
 }
@@ -118,27 +118,27 @@ fn told(unit: &str, pid: i32, line: &str, does: &str) -> ActionResult {
 pub(crate) fn units(env: &Env) -> BTreeSet<String> {
     let unit = |group: &str| env.get(group)?.get("unit")?.as_str().map(str::to_owned);
     let named = ["service", "params"].into_iter().filter_map(unit);
-    named.filter(|unit| is_its_own(unit)).collect()
+    named.filter(|unit| is_primary(unit)).collect()
 }
 
-fn is_its_own(unit: &str) -> bool {
+fn is_primary(unit: &str) -> bool {
     let ends = Path::new(unit).extension().and_then(|e| e.to_str());
-    !unit.is_empty() && !ends.is_some_and(|e| OF_OTHERS.contains(&e))
+    !unit.is_empty() && !ends.is_some_and(|e| AUXILIARY_TYPES.contains(&e))
 }
 
 /// Returns whether a process runs on the host itself and belongs neither to the unit, nor to another
 /// instance of its template, nor to this node.
-fn is_other(pid: i32, unit: &str) -> bool {
+fn is_unrelated(pid: i32, unit: &str) -> bool {
     let groups = process::groups(pid);
     let template = unit.split_once('@').map(|(name, _)| format!("{name}@"));
     let is_own = |group: &str| {
         let mut parts = group.split('/');
-        process::is_group_of(group, unit)
+        process::is_cgroup_of(group, unit)
             || template
                 .as_ref()
                 .is_some_and(|t| parts.any(|part| part.starts_with(t.as_str())))
     };
-    pid != std::process::id() as i32 && !groups.lines().any(is_own) && process::is_here(pid)
+    pid != std::process::id() as i32 && !groups.lines().any(is_own) && process::is_on_host(pid)
 }
 
 #[cfg(test)]
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_is_about_the_units_of_its_service_and_its_parameters() {
+    fn a_run_covers_the_units_of_its_service_and_parameters() {
         let env = |service: &str, params: &str| {
             let of = |unit| json!({ "unit": unit });
             Env::from([
@@ -161,15 +161,15 @@ mod tests {
     }
 
     #[test]
-    fn who_has_just_begun_is_waited_for() {
+    fn only_an_old_process_forces_an_escalation() {
         let me = std::process::id() as i32;
-        let result = told(
+        let result = failed_check(
             "db.service",
             me,
             "cp -a /var/lib/db /srv",
             "has /var/lib/db/1 open",
         );
-        assert!(!result.is_for_a_person && result.message.contains("`cp -a"));
-        assert!(told("db.service", 1, "vi", "").is_for_a_person);
+        assert!(!result.must_escalate && result.message.contains("`cp -a"));
+        assert!(failed_check("db.service", 1, "vi", "").must_escalate);
     }
 }

@@ -15,7 +15,7 @@ const DATABASES: &[&str] = &[
 ];
 /// An installation counts as running for this long after the database changed. This covers the
 /// startup of restarted services, and the gap between two `dpkg` runs of `apt`.
-const SETTLES: Duration = Duration::from_secs(10);
+const SETTLE_DELAY: Duration = Duration::from_secs(10);
 
 /// Describes an installation that is running or has just finished.
 pub(crate) fn being_installed() -> Option<String> {
@@ -29,7 +29,7 @@ pub(crate) fn being_installed() -> Option<String> {
 fn is_fresh(file: &Path, now: SystemTime) -> bool {
     let changed = fs::metadata(file).and_then(|m| m.modified());
     let age = changed.ok().and_then(|at| now.duration_since(at).ok());
-    age.is_some_and(|age| age < SETTLES)
+    age.is_some_and(|age| age < SETTLE_DELAY)
 }
 
 /// Returns the command line of a package manager that is running on the host itself.
@@ -37,7 +37,7 @@ pub(crate) fn installer() -> Option<String> {
     let command = |pid: i32| Some(process::cmdline(pid)).filter(|line| installs(line));
     process::pids()
         .filter_map(|pid| Some((pid, command(pid)?)))
-        .find_map(|(pid, line)| process::is_here(pid).then_some(line))
+        .find_map(|(pid, line)| process::is_on_host(pid).then_some(line))
 }
 
 /// Returns whether a command line installs, upgrades or removes packages.
@@ -52,9 +52,9 @@ fn installs(line: &str) -> bool {
         let script = words.find(|w| !w.starts_with('-'));
         program = script.map(base).unwrap_or_default();
     }
-    let mut said = |verbs: &[&str]| words.any(|w| verbs.contains(&w));
+    let mut has_verb = |verbs: &[&str]| words.any(|w| verbs.contains(&w));
     match program.as_str() {
-        "dpkg" => said(&[
+        "dpkg" => has_verb(&[
             "-i",
             "-r",
             "-P",
@@ -71,7 +71,7 @@ fn installs(line: &str) -> bool {
             let verbs = ["--upgrade", "--freshen", "--install", "--erase"];
             letters.iter().any(|l| w.starts_with(l)) || verbs.contains(&w)
         }),
-        "dnf" | "dnf5" | "microdnf" | "yum" | "tdnf" | "zypper" => said(&[
+        "dnf" | "dnf5" | "microdnf" | "yum" | "tdnf" | "zypper" => has_verb(&[
             "install",
             "in",
             "update",
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_just_installed_is_given_time_to_start() {
+    fn a_recent_installation_counts_as_running() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let changed = file.as_file().metadata().unwrap().modified().unwrap();
         let is_fresh_after = |after| is_fresh(file.path(), changed + after);
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn who_changes_packages_is_told_from_who_asks_for_them() {
+    fn installations_are_distinguished_from_queries() {
         for line in [
             "dpkg --install /tmp/a.deb",
             "/usr/bin/dpkg --status-fd 30 --no-triggers --unpack --auto-deconfigure /var/a.deb",

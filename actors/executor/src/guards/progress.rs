@@ -21,8 +21,8 @@ const MIN_IO: f64 = 64.0 * 1024.0;
 /// The growth of resident memory that counts as loading data.
 const MIN_GROWTH: u64 = 2 << 20;
 /// How recent a log line must be to describe the current state.
-const RECENT: Duration = Duration::from_secs(30);
-const LINES: usize = 20;
+const MAX_LINE_AGE: Duration = Duration::from_secs(30);
+const MAX_LINES: usize = 20;
 
 fn pattern(text: &str) -> Option<Regex> {
     Regex::new(text).ok()
@@ -64,7 +64,7 @@ pub(super) struct Observation {
     /// The bytes moved on each connection that it opened.
     moved: BTreeMap<String, u64>,
     /// Whether a server is working on one of its requests.
-    awaits_answer: bool,
+    awaits_response: bool,
 }
 
 impl Observation {
@@ -76,8 +76,12 @@ impl Observation {
     ) -> Self {
         let paths = host::Paths::of(subject, unit);
         let its = pids.iter().copied().collect();
-        let on_disk =
-            blocking(move || (Usage::of(&pids, &paths), paths.recent_lines(RECENT, LINES)));
+        let on_disk = blocking(move || {
+            (
+                Usage::of(&pids, &paths),
+                paths.recent_lines(MAX_LINE_AGE, MAX_LINES),
+            )
+        });
         let (on_disk, journal, body, requests) = tokio::join!(
             on_disk,
             journal_lines(guards, subject),
@@ -93,7 +97,7 @@ impl Observation {
             lines: lines.filter(|line| !is_match(&NO_PROGRESS, line)).collect(),
             reports: reports.map(|text| without_time(&text)).collect(),
             moved: requests.moved,
-            awaits_answer: requests.is_waiting,
+            awaits_response: requests.is_waiting,
         }
     }
 
@@ -111,10 +115,10 @@ async fn journal_lines(guards: &Guards<'_>, subject: &Subject) -> Vec<String> {
         return vec![];
     };
     let own = format!("_SYSTEMD_UNIT={unit}");
-    let query = Query::latest(LINES).this_boot().matching(&[&own]);
+    let query = Query::latest(MAX_LINES).this_boot().matching(&[&own]);
     let entries = units::journal(&query, &guards.stop).await;
     let line = |entry: &Entry| {
-        let at = entry.time().filter(|at| now().since(*at) < RECENT)?;
+        let at = entry.time().filter(|at| now().since(*at) < MAX_LINE_AGE)?;
         Some(format!(
             "{at} {}",
             entry.field("MESSAGE").filter(|m| !m.starts_with(' '))?
@@ -125,11 +129,17 @@ async fn journal_lines(guards: &Guards<'_>, subject: &Subject) -> Vec<String> {
 
 async fn health_body(guards: &Guards<'_>, subject: &Subject) -> Option<String> {
     let url = subject.fact("health_url")?;
-    let asked = guards
+    let response = guards
         .tools
         .http
         .run(url, "GET", &[], None, Duration::from_secs(1));
-    let body = asked.await.ok()?.result.get("body")?.as_str()?.to_owned();
+    let body = response
+        .await
+        .ok()?
+        .result
+        .get("body")?
+        .as_str()?
+        .to_owned();
     Some(crate::plan::cut(&body, 4096))
 }
 
@@ -195,7 +205,7 @@ impl Tracker {
             (starts, "it starts new commands"),
             (moved.sum::<f64>() >= MIN_IO, "it transfers data"),
             (
-                now.awaits_answer,
+                now.awaits_response,
                 "it waits for a server to finish a request",
             ),
         ];

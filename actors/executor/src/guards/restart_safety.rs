@@ -13,12 +13,12 @@ use std::fmt;
 use std::time::Duration;
 
 /// The interval between two samples. A condition that clears meanwhile was transient.
-const BETWEEN: Duration = Duration::from_millis(500);
-const SECOND: Duration = Duration::from_secs(1);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+const TRAFFIC_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The number of samples in which a condition must hold.
-const LOOKS: u32 = 3;
+const SAMPLES: u32 = 3;
 /// A process that started this shortly before the incident may have caused it by not listening yet.
-const SHORTLY_BEFORE: Duration = Duration::from_secs(60);
+const STARTUP_MARGIN: Duration = Duration::from_secs(60);
 /// Programs that copy the files of a service while it is suspended.
 const COPIERS: [&str; 14] = [
     "borg", "bsdtar", "cp", "cpio", "criu", "dd", "ddrescue", "lvcreate", "mv", "rclone", "restic",
@@ -27,7 +27,7 @@ const COPIERS: [&str; 14] = [
 
 /// Why a unit must not be restarted.
 #[derive(Debug, PartialEq)]
-enum Why {
+enum Objection {
     /// A debugger has stopped this process.
     Debugged(i32),
     /// The unit is suspended while this command copies files.
@@ -38,15 +38,15 @@ enum Why {
     Locked(String),
 }
 
-impl Why {
+impl Objection {
     /// Returns whether this is the same condition as in the previous sample. One copy may consist
     /// of several commands.
-    fn lasts(&self, before: &Self) -> bool {
+    fn continues(&self, before: &Self) -> bool {
         matches!((self, before), (Self::Copied(_), Self::Copied(_))) || self == before
     }
 }
 
-impl fmt::Display for Why {
+impl fmt::Display for Objection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Debugged(pid) => write!(
@@ -73,21 +73,21 @@ impl fmt::Display for Why {
 }
 
 /// Returns why a unit must not be restarted, if there is a reason.
-pub(crate) async fn why_not(unit: &str) -> Option<String> {
-    would_lose(pids_of(unit), true).await
+pub(crate) async fn objection(unit: &str) -> Option<String> {
+    termination_objection(pids_of(unit), true).await
 }
 
 /// Returns why these processes must not be terminated. Waiting for a lock rules out only a restart.
-pub(crate) async fn would_lose(pids: Vec<i32>, restarts: bool) -> Option<String> {
-    let mut before: Option<Why> = None;
-    for look in 0..LOOKS {
-        if look > 0 {
-            tokio::time::sleep(BETWEEN).await;
+pub(crate) async fn termination_objection(pids: Vec<i32>, restarts: bool) -> Option<String> {
+    let mut before: Option<Objection> = None;
+    for sample in 0..SAMPLES {
+        if sample > 0 {
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
         }
         let pids = pids.clone();
-        let now = blocking(move || why(&pids)).await;
-        let now = now.filter(|why| restarts || !matches!(why, Why::Locked(_)))?;
-        if before.is_some_and(|before| !now.lasts(&before)) {
+        let now = blocking(move || find_objection(&pids)).await;
+        let now = now.filter(|why| restarts || !matches!(why, Objection::Locked(_)))?;
+        if before.is_some_and(|before| !now.continues(&before)) {
             return None;
         }
         before = Some(now);
@@ -97,20 +97,20 @@ pub(crate) async fn would_lose(pids: Vec<i32>, restarts: bool) -> Option<String>
 
 /// Runs a scan off the async threads: a process may have a file open on a hung mount.
 async fn blocking<T: Send + 'static>(
-    look: impl FnOnce() -> Option<T> + Send + 'static,
+    sample: impl FnOnce() -> Option<T> + Send + 'static,
 ) -> Option<T> {
-    tokio::task::spawn_blocking(look).await.ok().flatten()
+    tokio::task::spawn_blocking(sample).await.ok().flatten()
 }
 
 /// Returns what a unit is blocked on: the addresses of servers that have not responded, or the
 /// holder of a PostgreSQL lock. Returns `None` if the connections cannot be listed.
-pub(crate) async fn waits_for(unit: &str, stop: Stop) -> Option<BTreeSet<String>> {
-    let its: BTreeSet<i32> = pids_of(unit).into_iter().collect();
-    if its.is_empty() {
+pub(crate) async fn blocked_on(unit: &str, stop: Stop) -> Option<BTreeSet<String>> {
+    let own_pids: BTreeSet<i32> = pids_of(unit).into_iter().collect();
+    if own_pids.is_empty() {
         return Some(BTreeSet::new());
     }
     let connections = sockets::all(stop.clone()).await?;
-    let mut found = requests::owed_to(&its, &connections);
+    let mut found = requests::unresponsive_peers(&own_pids, &connections);
     if found.is_empty()
         && let Some(user) = postgres_locks::locked_by(unit, stop).await
     {
@@ -120,53 +120,61 @@ pub(crate) async fn waits_for(unit: &str, stop: Stop) -> Option<BTreeSet<String>
 }
 
 /// Returns the state of the requests that these processes have sent to servers.
-pub(crate) async fn requests(its: &BTreeSet<i32>, stop: Stop) -> requests::Requests {
+pub(crate) async fn requests(own_pids: &BTreeSet<i32>, stop: Stop) -> requests::Requests {
     let connections = sockets::all(stop).await.unwrap_or_default();
-    requests::requests(its, &connections, process::cmdline)
+    requests::requests(own_pids, &connections, process::cmdline)
 }
 
 /// Returns the bytes per second that a unit exchanges with its clients; `None` if the connections
 /// cannot be listed.
-pub(crate) async fn serves(unit: &str, stop: Stop) -> Option<u64> {
-    let its: BTreeSet<i32> = pids_of(unit).into_iter().collect();
+pub(crate) async fn client_bytes_per_second(unit: &str, stop: Stop) -> Option<u64> {
+    let own_pids: BTreeSet<i32> = pids_of(unit).into_iter().collect();
     let before = sockets::all(stop.clone()).await?;
-    if requests::clients(&its, &before).next().is_none() {
+    if requests::clients(&own_pids, &before).next().is_none() {
         return Some(0);
     }
-    tokio::time::sleep(SECOND).await;
-    Some(requests::moved(&its, &before, &sockets::all(stop).await?))
+    tokio::time::sleep(TRAFFIC_SAMPLE_INTERVAL).await;
+    Some(requests::moved(
+        &own_pids,
+        &before,
+        &sockets::all(stop).await?,
+    ))
 }
 
 /// Returns a data file that the unit is rewriting, if the unit started after the incident opened or
 /// shortly before.
-pub(crate) async fn converts(unit: &str, trouble: Duration) -> Option<String> {
-    let its = pids_of(unit);
-    let is_new = |pid: &i32| process::age(*pid).is_none_or(|age| age <= trouble + SHORTLY_BEFORE);
-    let its = its.iter().all(is_new).then_some(its)?;
-    blocking(move || its.into_iter().find_map(data_files::changing)).await
+pub(crate) async fn migrating_file(unit: &str, incident_age: Duration) -> Option<String> {
+    let own_pids = pids_of(unit);
+    let is_new =
+        |pid: &i32| process::age(*pid).is_none_or(|age| age <= incident_age + STARTUP_MARGIN);
+    let own_pids = own_pids.iter().all(is_new).then_some(own_pids)?;
+    blocking(move || own_pids.into_iter().find_map(data_files::changing)).await
 }
 
 fn pids_of(unit: &str) -> Vec<i32> {
     process::pids()
-        .filter(|pid| process::is_of(*pid, unit))
+        .filter(|pid| process::is_in_unit(*pid, unit))
         .collect()
 }
 
-fn why(its: &[i32]) -> Option<Why> {
+fn find_objection(own_pids: &[i32]) -> Option<Objection> {
     let copied = || {
-        let mut its = its.iter();
-        its.find(|pid| process::is_held_still(**pid))?;
-        process::awake()
+        let mut own_pids = own_pids.iter();
+        own_pids.find(|pid| process::is_suspended(**pid))?;
+        process::active()
             .map(process::cmdline)
             .find(|line| copies(line))
     };
-    let unsaved = || its.iter().find_map(|pid| data_files::deleted(*pid));
-    let debugged = its.iter().copied().find(|pid| process::is_debugged(*pid));
+    let unsaved = || own_pids.iter().find_map(|pid| data_files::deleted(*pid));
+    let debugged = own_pids
+        .iter()
+        .copied()
+        .find(|pid| process::is_debugged(*pid));
     debugged
-        .map(Why::Debugged)
-        .or_else(|| copied().map(Why::Copied))
-        .or_else(|| unsaved().map(Why::Unsaved))
-        .or_else(|| file_locks::waited_for(its).map(Why::Locked))
+        .map(Objection::Debugged)
+        .or_else(|| copied().map(Objection::Copied))
+        .or_else(|| unsaved().map(Objection::Unsaved))
+        .or_else(|| file_locks::waited_for(own_pids).map(Objection::Locked))
 }
 
 /// Returns whether a command line copies files. A copy daemon only waits for clients.
@@ -181,10 +189,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_goes_on_with_another_command() {
-        let copied = |line: &str| Why::Copied(line.to_owned());
-        assert!(copied("cp a /mnt").lasts(&copied("cp b /mnt")));
-        assert!(!Why::Unsaved("/srv/a".into()).lasts(&Why::Unsaved("/srv/b".into())));
+    fn a_copy_continues_across_commands() {
+        let copied = |line: &str| Objection::Copied(line.to_owned());
+        assert!(copied("cp a /mnt").continues(&copied("cp b /mnt")));
+        assert!(
+            !Objection::Unsaved("/srv/a".into()).continues(&Objection::Unsaved("/srv/b".into()))
+        );
     }
 
     #[test]

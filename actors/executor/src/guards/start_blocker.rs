@@ -2,7 +2,7 @@
 //! file was missing during a deployment, and systemd used up its retries within seconds.
 
 use super::Stop;
-use super::last_run::{at_second, fell_at_start, read_journal};
+use super::last_run::{at_second, crashed_on_start, read_journal};
 use hale_host::Properties;
 use hale_host::journal::Query;
 use std::os::unix::fs::MetadataExt;
@@ -14,32 +14,32 @@ pub(crate) const PROPERTIES: &str = "WorkingDirectory";
 const MAX_JOURNAL_LINES: usize = 80;
 const MAX_JOURNAL_AGE: Duration = Duration::from_hours(24);
 /// Error messages for a missing or inaccessible path.
-const COMPLAINTS: [&str; 4] = [
+const PATH_ERRORS: [&str; 4] = [
     "no such file or directory",
     "enoent",
     "permission denied",
     "eacces",
 ];
 /// The directories in which systemd assembles a unit's mounts. They prefix the paths in its errors.
-const STAGES: [&str; 2] = ["/run/systemd/unit-root", "/run/systemd/mount-rootfs"];
+const MOUNT_STAGING_DIRS: [&str; 2] = ["/run/systemd/unit-root", "/run/systemd/mount-rootfs"];
 
 /// Returns the path in a failed unit's last error, if it has since been restored or its permissions
 /// have changed.
 pub(crate) async fn restored_path(unit: &str, shown: &Properties, stop: &Stop) -> Option<PathBuf> {
-    let could_not_start = fell_at_start(shown) || shown.get("Result") == "resources";
+    let could_not_start = crashed_on_start(shown) || shown.get("Result") == "resources";
     if !could_not_start || shown.get("ActiveState") != "failed" {
         return None;
     }
     let query = Query::latest(MAX_JOURNAL_LINES).unit(unit);
     let journal = read_journal(&query.newest_first_within(MAX_JOURNAL_AGE), stop).await;
-    let (at, paths) = last_complaint(&journal, shown)?;
-    let scan = tokio::task::spawn_blocking(move || mended_since(at, paths));
+    let (at, paths) = last_path_error(&journal, shown)?;
+    let scan = tokio::task::spawn_blocking(move || restored_since(at, paths));
     scan.await.ok().flatten()
 }
 
 /// Returns the time and the paths of the last path error in the last start attempt. `journal` has
 /// the newest line first.
-fn last_complaint(journal: &str, shown: &Properties) -> Option<(SystemTime, Vec<PathBuf>)> {
+fn last_path_error(journal: &str, shown: &Properties) -> Option<(SystemTime, Vec<PathBuf>)> {
     // Each attempt ends with its result. So does a rate-limited start, which is not an attempt.
     let mut attempts = journal.split(": Failed with result").skip(1);
     let attempt = attempts.find(|a| !a.contains("Start request repeated too quickly"))?;
@@ -47,16 +47,16 @@ fn last_complaint(journal: &str, shown: &Properties) -> Option<(SystemTime, Vec<
     let has_ended = |line: &str| line.contains(": Stopped ") || line.contains(": Deactivated ");
     let mut lines = attempt.lines().take_while(|line| !has_ended(line));
     lines.find_map(|line| {
-        let (at, said) = line.split_once(' ')?;
-        let lower = said.to_ascii_lowercase();
-        COMPLAINTS.iter().find(|words| lower.contains(*words))?;
+        let (at, message) = line.split_once(' ')?;
+        let lower = message.to_ascii_lowercase();
+        PATH_ERRORS.iter().find(|words| lower.contains(*words))?;
         // systemd logs a failed step twice, and only the earlier line identifies the cause.
-        if said.contains("Failed at step ") {
+        if message.contains("Failed at step ") {
             return None;
         }
-        let paths = if said.contains("working directory failed") {
+        let paths = if message.contains("working directory failed") {
             paths_in(shown.get("WorkingDirectory"))
-        } else if said.contains("Failed to load environment files") {
+        } else if message.contains("Failed to load environment files") {
             let is_required = |file: &&str| file.ends_with("=no)");
             shown
                 .all("EnvironmentFiles")
@@ -64,7 +64,7 @@ fn last_complaint(journal: &str, shown: &Properties) -> Option<(SystemTime, Vec<
                 .flat_map(paths_in)
                 .collect()
         } else {
-            paths_in(said)
+            paths_in(message)
         };
         let at = at_second(at.parse().ok()?)?;
         (!paths.is_empty()).then_some((at, paths))
@@ -76,25 +76,27 @@ fn paths_in(text: &str) -> Vec<PathBuf> {
     let paths = words.filter(|word| word.starts_with('/') && word.len() > 1);
     let unstaged = |path: &str| {
         let path = path.trim_end_matches('.');
-        let inside = STAGES.iter().find_map(|stage| path.strip_prefix(stage));
+        let inside = MOUNT_STAGING_DIRS
+            .iter()
+            .find_map(|stage| path.strip_prefix(stage));
         PathBuf::from(inside.unwrap_or(path))
     };
     paths.map(unstaged).collect()
 }
 
 /// Returns the first path that was restored after a time, provided that none is still missing.
-fn mended_since(then: SystemTime, paths: Vec<PathBuf>) -> Option<PathBuf> {
-    let is_mended = |path: &Path| path.ancestors().any(|part| is_another(part, then));
+fn restored_since(then: SystemTime, paths: Vec<PathBuf>) -> Option<PathBuf> {
+    let is_restored = |path: &Path| path.ancestors().any(|part| was_replaced(part, then));
     // A file that the unit creates itself needs only its directory.
-    let is_in_reach =
-        |path: &PathBuf| path.exists() || path.parent().is_some_and(|d| is_another(d, then));
-    let are_all_there = paths.iter().all(is_in_reach);
-    paths.into_iter().find(|p| are_all_there && is_mended(p))
+    let is_available =
+        |path: &PathBuf| path.exists() || path.parent().is_some_and(|d| was_replaced(d, then));
+    let are_all_there = paths.iter().all(is_available);
+    paths.into_iter().find(|p| are_all_there && is_restored(p))
 }
 
 /// Returns whether a path was created, moved here or given other permissions after a time. A write
 /// also updates the status change time (inode(7)), but does not count.
-fn is_another(path: &Path, then: SystemTime) -> bool {
+fn was_replaced(path: &Path, then: SystemTime) -> bool {
     let Ok(found) = path.symlink_metadata() else {
         return false;
     };
@@ -111,18 +113,18 @@ mod tests {
     use std::fs;
     use std::os::unix::fs::PermissionsExt;
 
-    const GIVEN_UP: &str = "9.0 h systemd[1]: Failed to start shop.service.\n\
+    const RATE_LIMITED: &str = "9.0 h systemd[1]: Failed to start shop.service.\n\
         9.0 h systemd[1]: shop.service: Failed with result 'exit-code'.\n\
         9.0 h systemd[1]: shop.service: Start request repeated too quickly.\n\
         8.0 h systemd[1]: shop.service: Failed with result 'exit-code'.\n";
     const BEFORE: &str = "6.0 h systemd[1]: shop.service: Failed with result 'exit-code'.\n\
         5.0 h shop[7]: open /etc/former.ini: no such file or directory\n";
 
-    fn complaint(said: &str) -> Option<Vec<PathBuf>> {
+    fn failed_paths(message: &str) -> Option<Vec<PathBuf>> {
         let shown = "WorkingDirectory=!/srv/shop\nEnvironmentFiles=/etc/may (ignore_errors=yes)\n\
             EnvironmentFiles=/etc/must (ignore_errors=no)\n";
-        let (at, paths) = last_complaint(
-            &format!("{GIVEN_UP}{said}\n{BEFORE}"),
+        let (at, paths) = last_path_error(
+            &format!("{RATE_LIMITED}{message}\n{BEFORE}"),
             &Properties::parse(shown),
         )?;
         assert_eq!(Some(at), at_second(7.0));
@@ -130,10 +132,10 @@ mod tests {
     }
 
     #[test]
-    fn the_last_attempt_names_what_it_missed() {
-        let names = |said: &str, paths: &[&str]| {
+    fn the_last_attempt_names_the_missing_paths() {
+        let names = |message: &str, paths: &[&str]| {
             let paths = paths.iter().map(PathBuf::from).collect();
-            assert_eq!(complaint(said), Some(paths), "{said}");
+            assert_eq!(failed_paths(message), Some(paths), "{message}");
         };
         names(
             "7.0 h python3[8]: /usr/bin/python3: can't open file '/opt/a.py': [Errno 2] No such file or directory",
@@ -152,15 +154,18 @@ mod tests {
             "7.0 h (shop)[8]: Failed to set up mount namespacing: /run/systemd/unit-root/srv/x: No such file or directory",
             &["/srv/x"],
         );
-        assert_eq!(complaint("7.0 h shop[8]: /etc/a.ini: syntax error"), None);
+        assert_eq!(
+            failed_paths("7.0 h shop[8]: /etc/a.ini: syntax error"),
+            None
+        );
         let earlier =
             "7.0 h systemd[1]: Stopped shop.service.\n6.5 h shop[7]: /srv/a: Permission denied";
-        assert_eq!(complaint(earlier), None);
-        assert_eq!(last_complaint("", &Properties::default()), None);
+        assert_eq!(failed_paths(earlier), None);
+        assert_eq!(last_path_error("", &Properties::default()), None);
     }
 
     /// Returns a time between the previous and the next change, even on the coarse file system clock.
-    async fn meanwhile() -> SystemTime {
+    async fn time_between_changes() -> SystemTime {
         tokio::time::sleep(Duration::from_millis(30)).await;
         let now = SystemTime::now();
         tokio::time::sleep(Duration::from_millis(30)).await;
@@ -168,27 +173,27 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_put_back_or_opened_is_mended_and_what_is_written_beside_it_is_not() {
+    async fn a_move_or_chmod_restores_a_path_and_a_write_does_not() {
         let home = tempfile::tempdir().unwrap();
         let [away, data] = ["away", "data"].map(|name| home.path().join(name));
-        let [file, unborn] = ["settings", "log"].map(|name| data.join(name));
-        let is_mended = |then, path: &PathBuf| mended_since(then, vec![path.clone()]).is_some();
+        let [file, not_created] = ["settings", "log"].map(|name| data.join(name));
+        let is_restored = |then, path: &PathBuf| restored_since(then, vec![path.clone()]).is_some();
         fs::create_dir(&away).unwrap();
         fs::write(away.join("settings"), "").unwrap();
 
-        let then = meanwhile().await;
-        assert!(!is_mended(then, &file));
+        let then = time_between_changes().await;
+        assert!(!is_restored(then, &file));
         fs::rename(&away, &data).unwrap();
-        assert!(is_mended(then, &file) && is_mended(then, &unborn));
-        assert_eq!(mended_since(then, vec![file.clone(), away]), None);
+        assert!(is_restored(then, &file) && is_restored(then, &not_created));
+        assert_eq!(restored_since(then, vec![file.clone(), away]), None);
 
-        let then = meanwhile().await;
+        let then = time_between_changes().await;
         fs::write(data.join("other"), "").unwrap();
         fs::write(&file, "more").unwrap();
-        assert!(!is_mended(then, &file) && !is_mended(then, &unborn));
+        assert!(!is_restored(then, &file) && !is_restored(then, &not_created));
 
-        let then = meanwhile().await;
+        let then = time_between_changes().await;
         fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
-        assert!(is_mended(then, &file));
+        assert!(is_restored(then, &file));
     }
 }

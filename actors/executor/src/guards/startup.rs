@@ -10,19 +10,19 @@ use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-const BETWEEN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A start has stalled after this long without progress.
-const STALL: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// An older process that shows no progress at all is observed for this long.
 const MIN_OBSERVATION: Duration = Duration::from_secs(12);
 /// After this long the run ends and an operator is notified.
 const MAX_WAIT: Duration = Duration::from_secs(120);
 /// An older process is not starting, unless it reports that it is.
-const MAX_START: Duration = Duration::from_secs(3600);
+const MAX_STARTUP_AGE: Duration = Duration::from_secs(3600);
 /// How long a stall that was observed remains valid.
-const STALL_IS_KNOWN: Duration = Duration::from_secs(60);
+const STALL_TTL: Duration = Duration::from_secs(60);
 /// Without health checks, a process that began this long before the incident may still be starting.
-const BEFORE_THE_INCIDENT: Duration = Duration::from_secs(5);
+const STARTUP_MARGIN: Duration = Duration::from_secs(5);
 
 /// A process that is identified for the whole boot: its start time and its ID.
 type Leader = (Duration, i32);
@@ -34,16 +34,16 @@ pub(crate) struct Stalled(Mutex<BTreeMap<Leader, Instant>>);
 impl Stalled {
     fn contains(&self, leader: Leader) -> bool {
         let mut known = lock(&self.0);
-        known.retain(|_, at| at.elapsed() < STALL_IS_KNOWN);
+        known.retain(|_, at| at.elapsed() < STALL_TTL);
         known.contains_key(&leader)
     }
 }
 
 /// Returns the oldest of the processes.
 fn leader_of(pids: &[i32]) -> Option<Leader> {
-    let living = pids.iter().filter(|pid| process::is_living(**pid));
+    let living = pids.iter().filter(|pid| process::is_running(**pid));
     living
-        .filter_map(|pid| Some((process::began(*pid)?, *pid)))
+        .filter_map(|pid| Some((process::start_time(*pid)?, *pid)))
         .min()
 }
 
@@ -53,7 +53,7 @@ impl Guards<'_> {
         let pids = self.pids(subject).await;
         let is_paused = pids
             .iter()
-            .any(|pid| process::is_held_still(*pid) || process::is_frozen(*pid));
+            .any(|pid| process::is_suspended(*pid) || process::is_frozen(*pid));
         let Some(mut leader) = leader_of(&pids).filter(|_| !is_paused) else {
             return Ok(());
         };
@@ -63,8 +63,8 @@ impl Guards<'_> {
         let is_in_transition =
             unit.is_in_transition() && !(unit.is_job() && subject.chosen.is_some());
         let is_failing = checks.is_some_and(|c| c.failing_at.is_some());
-        let age = process::age(leader.1).unwrap_or(MAX_START);
-        let is_new = age < MAX_START && self.is_new(subject, checks, age);
+        let age = process::age(leader.1).unwrap_or(MAX_STARTUP_AGE);
+        let is_new = age < MAX_STARTUP_AGE && self.is_new(subject, checks, age);
         if !(is_in_transition || is_new || is_failing) || self.tools.stalled.contains(leader) {
             return Ok(());
         }
@@ -73,11 +73,11 @@ impl Guards<'_> {
             return Ok(());
         }
         let began = Instant::now();
-        let mut stalls_at = began + STALL.saturating_sub(age).max(MIN_OBSERVATION);
+        let mut stalls_at = began + STALL_TIMEOUT.saturating_sub(age).max(MIN_OBSERVATION);
         let (mut tracker, mut sign, mut has_restarted) = (Tracker::new(first), None, false);
         tracing::info!(subject = %subject.name, "waiting for a start or recovery that is in progress");
         while began.elapsed() < MAX_WAIT {
-            sleep(BETWEEN).await;
+            sleep(POLL_INTERVAL).await;
             let (pids, unit) = (self.pids(subject).await, self.unit(subject).await);
             let checks = self.checks(subject).await;
             let is_ready = checks.map_or(is_in_transition, |c| c.failing_at.is_none());
@@ -95,7 +95,7 @@ impl Guards<'_> {
             }
             if let Some(seen) = tracker.progress(Observation::of(self, subject, &unit, pids).await)
             {
-                (sign, stalls_at) = (Some(seen), Instant::now() + STALL);
+                (sign, stalls_at) = (Some(seen), Instant::now() + STALL_TIMEOUT);
             }
             if Instant::now() >= stalls_at {
                 lock(&self.tools.stalled.0).insert(leader, Instant::now());
@@ -118,13 +118,11 @@ impl Guards<'_> {
             // A collection cycle is stamped when it starts, so its checks may have reached a
             // slightly newer process.
             Some(Checks { passed_at, .. }) => {
-                passed_at.is_none_or(|at| age < now().since(at) + BETWEEN)
+                passed_at.is_none_or(|at| age < now().since(at) + POLL_INTERVAL)
             }
             None => {
                 let open_for = now().since(self.intent.incident.opened_at);
-                self.is_unattended()
-                    && subject.chosen.is_none()
-                    && age < open_for + BEFORE_THE_INCIDENT
+                self.is_unattended() && subject.chosen.is_none() && age < open_for + STARTUP_MARGIN
             }
         }
     }

@@ -127,7 +127,7 @@ impl Guards<'_> {
         if let Some(unit) = subject.unit.clone() {
             let of_unit = move || {
                 process::pids()
-                    .filter(|p| process::is_of(*p, &unit))
+                    .filter(|p| process::is_in_unit(*p, &unit))
                     .collect()
             };
             return blocking(of_unit).await.unwrap_or_default();

@@ -170,7 +170,7 @@ impl Guards<'_> {
             None => self.pids(subject).await,
         };
         let name = &subject.name;
-        if let Some(pid) = pids.iter().find(|pid| process::is_held_still(**pid)) {
+        if let Some(pid) = pids.iter().find(|pid| process::is_suspended(**pid)) {
             let verbs = [
                 "-STOP",
                 "-SIGSTOP",

@@ -10,30 +10,30 @@ use hale_playbooks::language::{Action, Step};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// A verification whose attempts take long is given up after so many times what its pauses may last together,
-/// and not before so many retries.
-const MUTE_PATIENCE: u32 = 3;
-const MUTE_ATTEMPTS: u32 = 3;
+/// A verification with slow attempts is abandoned after this multiple of its total retry delay, but
+/// not before the minimum number of retries.
+const SLOW_VERIFICATION_FACTOR: u32 = 3;
+const MIN_SLOW_VERIFICATION_RETRIES: u32 = 3;
 /// The shortest time between two attempts.
-const MIN_PAUSE: Duration = Duration::from_millis(100);
-/// How long a stopped action has to end before its children are killed.
-const GRACE: Duration = Duration::from_secs(3);
-/// How long a killed one is waited for: beyond that it is in the kernel's hands.
-const LAST_GRACE: Duration = Duration::from_secs(10);
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// How long a stopped action has to finish before its processes are killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a killed action is awaited. After that it is assumed to be blocked in the kernel.
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// When a running action next needs attention.
 pub(super) fn wake(until: Duration, stopping: Option<Stopping>) -> Duration {
     match stopping {
         None => until,
-        Some(s) if s.killed => s.since + LAST_GRACE,
-        Some(s) => s.since + GRACE,
+        Some(s) if s.killed => s.since + KILL_TIMEOUT,
+        Some(s) => s.since + STOP_TIMEOUT,
     }
 }
 
 /// What is waited for has often come about in a moment: a verification is looked at again soon at first,
 /// and then ever later, up to its delay. All pauses together are as long as if each took the delay.
 fn soon(failures: u32) -> Duration {
-    MIN_PAUSE * 2_u32.saturating_pow(failures.saturating_sub(1).min(16))
+    MIN_RETRY_DELAY * 2_u32.saturating_pow(failures.saturating_sub(1).min(16))
 }
 
 impl Run {
@@ -246,7 +246,7 @@ impl Run {
                     self.regain(cursor, true);
                 }
             }
-            _ if result.is_for_a_person => {
+            _ if result.must_escalate => {
                 let why = format!("`{}`: {}", line.step, line.message);
                 self.log(cursor, line);
                 self.conclude(OutcomeStatus::Escalated, why);
@@ -315,7 +315,7 @@ impl Run {
         }
         let since = *cursor.holding.get_or_insert(self.now);
         let left = (since + step.hold).saturating_sub(self.now);
-        (!left.is_zero()).then(|| self.now + left.min(step.retry_delay.max(MIN_PAUSE)))
+        (!left.is_zero()).then(|| self.now + left.min(step.retry_delay.max(MIN_RETRY_DELAY)))
     }
 
     fn failed(&mut self, mut cursor: Cursor, step: &Step, line: LogLine) {
@@ -325,7 +325,7 @@ impl Run {
         }
         // The others are not looked at while this one is tried again.
         self.holding.interrupted();
-        let delay = step.retry_delay.max(MIN_PAUSE);
+        let delay = step.retry_delay.max(MIN_RETRY_DELAY);
         let is_check = cursor.phase == Phase::Verification;
         // What takes long to find out is not asked more often than it says.
         let is_quick = self.now.saturating_sub(cursor.begun) < delay;
@@ -337,8 +337,8 @@ impl Run {
         };
         let allowed = delay * step.retries;
         // Who lets each question run out of time would be asked for many times as long as one who refuses.
-        let is_mute = cursor.failures > step.retries.min(MUTE_ATTEMPTS)
-            && self.now >= cursor.waited + allowed * MUTE_PATIENCE;
+        let is_mute = cursor.failures > step.retries.min(MIN_SLOW_VERIFICATION_RETRIES)
+            && self.now >= cursor.waited + allowed * SLOW_VERIFICATION_FACTOR;
         let patience = if is_mute {
             Duration::ZERO
         } else {

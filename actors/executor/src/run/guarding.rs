@@ -7,7 +7,7 @@ use hale_model::{OutcomeStatus, Route};
 use std::time::Duration;
 
 /// How long the guards may take. Their own limits are shorter.
-pub(super) const PATIENCE: Duration = Duration::from_secs(600);
+pub(super) const GUARD_TIMEOUT: Duration = Duration::from_secs(600);
 
 impl Run {
     /// Returns the point at which the guards must be asked before this step, if any. A rollback is

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 /// Questions that may be given up on before no more are asked.
 const MAX_GIVEN_UP: usize = 8;
-/// An answer that takes longer counts as none.
-const PATIENCE: Duration = Duration::from_secs(15);
-/// The pause before the ledger is asked again after it gave no answer.
-const PAUSE: Duration = Duration::from_secs(1);
+/// A later response counts as no response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Delay before a request is repeated after the ledger did not respond.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// What the holder wants to be sent to the ledger.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -141,7 +141,7 @@ impl LeaseHolder {
             State::Idle | State::Lost => None,
             State::Asking { .. } if is_patient => None,
             State::Asking { next } | State::Confirming { next } => {
-                Some(asked.map_or(next, |at| at + PATIENCE))
+                Some(asked.map_or(next, |at| at + RESPONSE_TIMEOUT))
             }
             State::Held { until, next } => {
                 Some(until.min(asked.map_or(next, |at| at + self.ttl / 3)))
@@ -160,7 +160,7 @@ impl LeaseHolder {
         }
         let patience = match self.state {
             State::Held { .. } => self.ttl / 3,
-            _ => PATIENCE,
+            _ => RESPONSE_TIMEOUT,
         };
         if self.outstanding.is_some_and(|(_, at)| now >= at + patience) {
             self.unanswered();
@@ -241,13 +241,17 @@ impl LeaseHolder {
             }
             Ok(Answer::Refused(refusal)) => {
                 self.in_doubt = false;
-                self.state = State::Asking { next: now + PAUSE };
+                self.state = State::Asking {
+                    next: now + RETRY_DELAY,
+                };
                 Some(News::Refused(refusal))
             }
             Ok(_) | Err(_) => {
                 self.was_unanswered = true;
                 self.in_doubt = true;
-                self.state = State::Asking { next: now + PAUSE };
+                self.state = State::Asking {
+                    next: now + RETRY_DELAY,
+                };
                 None
             }
         }
@@ -292,7 +296,9 @@ impl LeaseHolder {
                 None
             }
             (_, State::Confirming { .. }) => {
-                self.state = State::Confirming { next: now + PAUSE };
+                self.state = State::Confirming {
+                    next: now + RETRY_DELAY,
+                };
                 None
             }
             _ => None,

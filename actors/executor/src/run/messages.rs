@@ -195,7 +195,7 @@ pub struct ActionResult {
     /// A summary, or the cause of the failure and what to do about it.
     pub message: String,
     /// Whether to escalate immediately, whatever the step's `fail_action` is.
-    pub is_for_a_person: bool,
+    pub must_escalate: bool,
 }
 
 /// A progress event.

@@ -17,7 +17,7 @@ pub(in crate::actions) mod helper;
 mod unit;
 
 use crate::actions::Stop;
-use crate::actions::command::{self, Wanted};
+use crate::actions::command::{self, Invocation};
 use crate::journal::Phase;
 use crate::run::{ActionResult, Perform};
 use channel::{Channel, Listener, Request, Response, StopRequest};
@@ -46,7 +46,7 @@ impl Runner {
     /// Runs the command exactly once and returns the same result as [`command::run`].
     pub(in crate::actions) async fn run(
         &self,
-        wanted: Wanted,
+        wanted: Invocation,
         expect_exit: &[i32],
         execution: &ExecutionId,
         perform: &Perform,

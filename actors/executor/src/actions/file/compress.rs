@@ -15,11 +15,11 @@ use std::time::Duration;
 const GZIP: [&str; 4] = ["gzip", "-n", "-c", "-1"];
 /// What begins like this was compressed (RFC 1952 section 2.3.1).
 const MAGIC: [u8; 2] = [0x1f, 0x8b];
-/// How much is compressed at a time where there is no room.
-const PIECE: usize = 8 << 20;
-/// Others may take the room that a piece has left: so often, and so far apart, it is tried to write then.
-const TRIES: u32 = 50;
-const APART: Duration = Duration::from_millis(100);
+/// How much is compressed at a time on a full disk.
+const PIECE_BYTES: usize = 8 << 20;
+/// A write is retried because other processes may take the space that a piece has freed.
+const MAX_WRITE_ATTEMPTS: u32 = 50;
+const WRITE_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Compresses to a new name beside the file, then deletes the file; a half-made one is removed.
 pub(super) async fn gzip(file: &Found, stop: Stop) -> io::Result<u64> {
@@ -77,7 +77,7 @@ async fn pipe_through_gzip(source: File, target: File, stop: Stop) -> io::Result
 /// Whether the file system has no room for a piece.
 fn is_full(file: &File) -> bool {
     let free = fstatvfs(file).map(|s| s.f_bfree.saturating_mul(s.f_frsize));
-    free.is_ok_and(|free| free < PIECE as u64)
+    free.is_ok_and(|free| free < PIECE_BYTES as u64)
 }
 
 /// Why not all was compressed.
@@ -117,7 +117,7 @@ impl Pieces {
             let why = "the disk is full and another process has the file open";
             return Err(Broken::Untouched(io::Error::other(why)));
         }
-        let mut piece = vec![0; PIECE];
+        let mut piece = vec![0; PIECE_BYTES];
         loop {
             match self.next(&mut piece, stop) {
                 Ok(true) => {}
@@ -173,10 +173,10 @@ impl Pieces {
             return Err(why);
         }
         let mut why = io::Error::other("other processes immediately use the freed space");
-        for _ in 0..TRIES {
+        for _ in 0..MAX_WRITE_ATTEMPTS {
             match self.write(packed) {
                 Ok(true) => return Ok(()),
-                Ok(false) => std::thread::sleep(APART),
+                Ok(false) => std::thread::sleep(WRITE_RETRY_DELAY),
                 Err(other) => {
                     why = other;
                     break;

@@ -1,5 +1,5 @@
-//! Finding files by a path or glob, without ever following a symbolic link: each file is held by
-//! its directory's handle and its name, so that what is found is what is touched.
+//! Finds files by path or glob without following symbolic links. Each file is identified by its
+//! directory's descriptor and its name, so the file that was found is the one that is changed.
 
 use crate::actions::Stop;
 use rustix::fs::{
@@ -10,15 +10,15 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-/// The most directory entries one walk looks at.
+/// The maximum number of directory entries that one walk reads.
 const MAX_ENTRIES: usize = 200_000;
-/// How deep it goes.
+/// The maximum directory depth.
 const MAX_DEPTH: usize = 24;
-/// The most files it keeps; the limit of a step is far below.
+/// The maximum number of matches. A step's `limit` is far lower.
 const MAX_FOUND: usize = 20_000;
 
-/// Directories whose files belong to the system. Nothing in them is changed.
-const SYSTEM: [&str; 14] = [
+/// System directories. Nothing in them is changed.
+const SYSTEM_DIRS: [&str; 14] = [
     "/bin",
     "/boot",
     "/dev",
@@ -43,20 +43,20 @@ pub(super) struct Found {
     pub(super) stat: Stat,
 }
 
-/// What a walk found.
+/// The result of a walk.
 pub(super) struct Walked {
-    /// Where it began: a directory without links in its path.
+    /// The start directory, with symbolic links resolved.
     pub(super) base: PathBuf,
     pub(super) base_fd: Option<Arc<OwnedFd>>,
     pub(super) files: Vec<Found>,
-    /// Links and other things that matched and are left alone.
-    pub(super) left_alone: usize,
+    /// The number of matches that were skipped because they are not regular files.
+    pub(super) skipped: usize,
 }
 
 /// Splits an absolute path or glob into the directory before its first wildcard and the rest.
 ///
 /// # Errors
-/// If it is relative, has `..` in it, or no name at its end.
+/// If the path is relative, contains `..` or has no file name.
 pub(super) fn split(path: &str) -> Result<(PathBuf, String), String> {
     let parsed = Path::new(path);
     if !parsed.is_absolute() {
@@ -87,7 +87,7 @@ pub(super) fn split(path: &str) -> Result<(PathBuf, String), String> {
     Ok((base, parts[wild..].join("/")))
 }
 
-/// Refuses what belongs to the system or to the node itself.
+/// Rejects directories that belong to the system or to the node.
 ///
 /// # Errors
 /// If nothing under `base` may be changed.
@@ -96,7 +96,7 @@ pub(super) fn check(base: &Path, protected: &[PathBuf]) -> Result<(), String> {
         return Err("files directly under / are protected; specify a subdirectory".into());
     }
     let is_under = |top: &Path| base.starts_with(top);
-    if SYSTEM.iter().any(|s| is_under(Path::new(s))) || protected.iter().any(|p| is_under(p)) {
+    if SYSTEM_DIRS.iter().any(|s| is_under(Path::new(s))) || protected.iter().any(|p| is_under(p)) {
         return Err(format!(
             "{} is protected: it belongs to the system or to Hale",
             base.display()
@@ -105,10 +105,10 @@ pub(super) fn check(base: &Path, protected: &[PathBuf]) -> Result<(), String> {
     Ok(())
 }
 
-/// Finds the regular files that match. Blocks: for a thread of its own.
+/// Finds the regular files that match. This blocks, so it needs its own thread.
 ///
 /// # Errors
-/// If the directory can't be opened, or there is more in it than is looked at.
+/// If a directory cannot be read, or a limit is exceeded.
 pub(super) fn walk(
     base: &Path,
     pattern: &str,
@@ -119,10 +119,10 @@ pub(super) fn walk(
         base: base.to_owned(),
         base_fd: None,
         files: vec![],
-        left_alone: 0,
+        skipped: 0,
     };
-    // Links that the host's operators put into the path are fine; what is opened is what they
-    // lead to, and has none.
+    // Symbolic links in the base path are the operator's choice. They are resolved first, and the
+    // resolved path is opened without following any.
     let Ok(real) = std::fs::canonicalize(base) else {
         return Ok(walked);
     };
@@ -137,14 +137,14 @@ pub(super) fn walk(
     };
     let top = Arc::new(top.map_err(|e| format!("failed to open {}: {e}", real.display()))?);
     walked.base_fd = Some(Arc::clone(&top));
-    let mut looked_at = 0;
+    let mut visited = 0;
     let mut waiting = vec![(top, real.clone(), String::new(), 0usize)];
     while let Some((directory, path, relative, depth)) = waiting.pop() {
         let entries = Dir::read_from(&*directory)
             .map_err(|e| format!("failed to read {}: {e}", path.display()))?;
         for entry in entries {
-            looked_at += 1;
-            let too_many = match (looked_at > MAX_ENTRIES, walked.files.len() > MAX_FOUND) {
+            visited += 1;
+            let too_many = match (visited > MAX_ENTRIES, walked.files.len() > MAX_FOUND) {
                 (true, _) => Some(format!("{MAX_ENTRIES} entries")),
                 (_, true) => Some(format!("{MAX_FOUND} matching files")),
                 _ => None,
@@ -176,7 +176,7 @@ pub(super) fn walk(
             let full = path.join(text);
             if kind == FileType::Directory {
                 let is_open =
-                    depth < MAX_DEPTH && may_hold(pattern, &here) && !protected.contains(&full);
+                    depth < MAX_DEPTH && may_contain(pattern, &here) && !protected.contains(&full);
                 if is_open
                     && let Ok(fd) = openat(
                         directory.as_fd(),
@@ -187,9 +187,9 @@ pub(super) fn walk(
                 {
                     waiting.push((Arc::new(fd), full, here, depth + 1));
                 }
-            } else if fits(pattern, &here) {
+            } else if is_match(pattern, &here) {
                 if kind != FileType::RegularFile {
-                    walked.left_alone += 1;
+                    walked.skipped += 1;
                     continue;
                 }
                 let directory = Arc::clone(&directory);
@@ -206,17 +206,18 @@ pub(super) fn walk(
     Ok(walked)
 }
 
-fn fits(pattern: &str, relative: &str) -> bool {
+fn is_match(pattern: &str, relative: &str) -> bool {
     pattern == relative || glob_match::glob_match(pattern, relative)
 }
 
-/// Whether files under a directory could match: as many of the pattern's parts as it has must fit.
-fn may_hold(pattern: &str, directory: &str) -> bool {
+/// Returns whether a directory can contain matches: each of its components must match the
+/// pattern's.
+fn may_contain(pattern: &str, directory: &str) -> bool {
     let mut parts = pattern.split('/');
     for name in directory.split('/') {
         match parts.next() {
             None => return false,
-            // Braces may hold slashes, `**` any number of directories.
+            // Braces may contain slashes, and `**` matches any number of directories.
             Some(part) if part.contains("**") || pattern.contains('{') => return true,
             Some(part) if part == name || glob_match::glob_match(part, name) => {}
             Some(_) => return false,
@@ -249,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn what_belongs_to_the_system_or_to_the_node_is_refused() {
+    fn system_and_node_directories_are_rejected() {
         let own = [PathBuf::from("/var/lib/hale")];
         for bad in [
             "/",
@@ -267,9 +268,9 @@ mod tests {
 
     #[test]
     fn only_directories_that_can_hold_a_match_are_entered() {
-        assert!(may_hold("*/current/*.log", "app"));
-        assert!(!may_hold("*/current/*.log", "app/old"));
-        assert!(!may_hold("*.log", "app"));
-        assert!(may_hold("**/*.log", "a/b/c"));
+        assert!(may_contain("*/current/*.log", "app"));
+        assert!(!may_contain("*/current/*.log", "app/old"));
+        assert!(!may_contain("*.log", "app"));
+        assert!(may_contain("**/*.log", "a/b/c"));
     }
 }

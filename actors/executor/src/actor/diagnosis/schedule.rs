@@ -4,35 +4,35 @@ use std::collections::{BTreeSet, VecDeque};
 
 /// Identifies a probe: the rank of its playbook among the candidates, and its index in that
 /// playbook.
-pub(super) type Place = (usize, usize);
+pub(super) type ProbeId = (usize, usize);
 
 /// The effect of a probe's result on the schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Answer {
+pub(super) enum ProbeResult {
     /// The result is final and does not affect other probes.
-    Told,
+    Final,
     /// The result all but rules out the probe's playbook.
     Refutes,
     /// The probe was inconclusive; a retry may succeed.
-    Unsure,
+    Inconclusive,
 }
 
 /// The probes that have no final result.
 #[derive(Debug, Default)]
-pub(super) struct Turns {
-    waiting: VecDeque<Place>,
-    running: BTreeSet<Place>,
-    unsure: BTreeSet<Place>,
+pub(super) struct Schedule {
+    waiting: VecDeque<ProbeId>,
+    running: BTreeSet<ProbeId>,
+    inconclusive: BTreeSet<ProbeId>,
     refuted: BTreeSet<usize>,
 }
 
-impl Turns {
+impl Schedule {
     /// Schedules all probes of the top-ranked playbook, then the first probe of each other
     /// playbook, which usually rules it out, then the second of each, and so on. `probes` gives the
     /// number of probes per playbook.
     pub(super) fn new(probes: impl IntoIterator<Item = usize>) -> Self {
         let of_each = probes.into_iter().enumerate();
-        let mut places: Vec<Place> = of_each
+        let mut places: Vec<ProbeId> = of_each
             .flat_map(|(p, count)| (0..count).map(move |n| (p, n)))
             .collect();
         places.sort_by_key(|(p, n)| (*p > 0, *n, *p));
@@ -43,7 +43,7 @@ impl Turns {
     }
 
     /// Returns the next probe to start, if any.
-    pub(super) fn next(&mut self) -> Option<Place> {
+    pub(super) fn next(&mut self) -> Option<ProbeId> {
         let next = self.waiting.pop_front()?;
         self.running.insert(next);
         Some(next)
@@ -51,16 +51,16 @@ impl Turns {
 
     /// Records a result. The remaining probes of a refuted playbook are dropped, except for the
     /// top-ranked one: how strongly it is refuted determines the final ranking.
-    pub(super) fn answered(&mut self, place: Place, answer: Answer) {
+    pub(super) fn record(&mut self, place: ProbeId, result: ProbeResult) {
         self.running.remove(&place);
-        match answer {
-            Answer::Told => {}
-            Answer::Unsure => drop(self.unsure.insert(place)),
-            Answer::Refutes if place.0 > 0 => {
+        match result {
+            ProbeResult::Final => {}
+            ProbeResult::Inconclusive => drop(self.inconclusive.insert(place)),
+            ProbeResult::Refutes if place.0 > 0 => {
                 self.refuted.insert(place.0);
                 self.waiting.retain(|(p, _)| *p != place.0);
             }
-            Answer::Refutes => {}
+            ProbeResult::Refutes => {}
         }
     }
 
@@ -70,26 +70,30 @@ impl Turns {
     }
 
     /// Returns whether a probe is running or its task panicked.
-    pub(super) fn is_running(&self, place: &Place) -> bool {
+    pub(super) fn is_running(&self, place: &ProbeId) -> bool {
         self.running.contains(place)
     }
 
     /// Returns whether any probe is waiting, running or inconclusive.
-    pub(super) fn is_left(&self) -> bool {
-        !(self.waiting.is_empty() && self.running.is_empty() && self.unsure.is_empty())
+    pub(super) fn has_pending(&self) -> bool {
+        !(self.waiting.is_empty() && self.running.is_empty() && self.inconclusive.is_empty())
     }
 
     /// Returns the playbooks that may still get a finding.
     pub(super) fn open(&self) -> BTreeSet<usize> {
-        let all = self.waiting.iter().chain(&self.running).chain(&self.unsure);
+        let all = self
+            .waiting
+            .iter()
+            .chain(&self.running)
+            .chain(&self.inconclusive);
         let playbooks = all.map(|(p, _)| *p);
         playbooks.filter(|p| !self.is_refuted(*p)).collect()
     }
 
     /// Returns the probes that are worth a retry.
-    pub(super) fn unsure(&self) -> impl Iterator<Item = Place> {
-        let is_open = |place: &&Place| !self.is_refuted(place.0);
-        self.unsure.iter().filter(is_open).copied()
+    pub(super) fn inconclusive(&self) -> impl Iterator<Item = ProbeId> {
+        let is_open = |place: &&ProbeId| !self.is_refuted(place.0);
+        self.inconclusive.iter().filter(is_open).copied()
     }
 }
 
@@ -98,20 +102,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_likeliest_comes_first_and_who_is_refuted_is_left_out() {
-        let mut turns = Turns::new([2, 2, 0, 3]);
-        let first: Vec<Place> = (0..4).filter_map(|_| turns.next()).collect();
+    fn the_top_candidate_comes_first_and_refuted_ones_are_dropped() {
+        let mut schedule = Schedule::new([2, 2, 0, 3]);
+        let first: Vec<ProbeId> = (0..4).filter_map(|_| schedule.next()).collect();
         assert_eq!(first, [(0, 0), (0, 1), (1, 0), (3, 0)]);
-        turns.answered((0, 0), Answer::Refutes);
-        turns.answered((0, 1), Answer::Unsure);
-        turns.answered((3, 0), Answer::Refutes);
-        assert_eq!(turns.open(), [0, 1].into());
-        assert_eq!((turns.next(), turns.next()), (Some((1, 1)), None));
-        assert!(turns.is_running(&(1, 0)));
-        turns.answered((1, 0), Answer::Told);
-        assert!(!turns.is_running(&(1, 0)));
-        turns.answered((1, 1), Answer::Unsure);
-        assert_eq!(turns.unsure().collect::<Vec<_>>(), [(0, 1), (1, 1)]);
-        assert!(turns.is_left() && turns.is_refuted(3) && !turns.is_refuted(0));
+        schedule.record((0, 0), ProbeResult::Refutes);
+        schedule.record((0, 1), ProbeResult::Inconclusive);
+        schedule.record((3, 0), ProbeResult::Refutes);
+        assert_eq!(schedule.open(), [0, 1].into());
+        assert_eq!((schedule.next(), schedule.next()), (Some((1, 1)), None));
+        assert!(schedule.is_running(&(1, 0)));
+        schedule.record((1, 0), ProbeResult::Final);
+        assert!(!schedule.is_running(&(1, 0)));
+        schedule.record((1, 1), ProbeResult::Inconclusive);
+        assert_eq!(
+            schedule.inconclusive().collect::<Vec<_>>(),
+            [(0, 1), (1, 1)]
+        );
+        assert!(schedule.has_pending() && schedule.is_refuted(3) && !schedule.is_refuted(0));
     }
 }

@@ -12,22 +12,26 @@ use std::time::{Duration, Instant};
 const TTL: Duration = Duration::from_secs(15);
 /// Bounds the wait for the lease when the ledger does not respond or a run holds the scope. Probe
 /// results obtained during another run are unreliable.
-const WITHIN: Duration = Duration::from_secs(2);
+const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay between two requests. Each request is a Raft log entry.
-const AGAIN: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Bounds the wait for the release, which lets the following run acquire its lease immediately.
-const GIVEN_BACK_WITHIN: Duration = Duration::from_millis(500);
+const RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The outcome of a request for the shared lease.
-pub(super) struct Looking {
+pub(super) struct SharedLease {
     share: Share,
     id: ExecutionId,
     /// When the last request was sent. The leader starts the TTL later than this.
-    asked: Instant,
+    requested_at: Instant,
 }
 
 /// Requests the shared lease.
-pub(super) async fn begin(shared: &Arc<Shared>, incident: &Incident, id: &ExecutionId) -> Looking {
+pub(super) async fn acquire(
+    shared: &Arc<Shared>,
+    incident: &Incident,
+    id: &ExecutionId,
+) -> SharedLease {
     let host = incident.host.clone();
     let look = Look {
         scope: match &incident.service {
@@ -38,19 +42,19 @@ pub(super) async fn begin(shared: &Arc<Shared>, incident: &Incident, id: &Execut
         ttl_ms: TTL.as_millis() as u64,
         id: id.clone(),
     };
-    let until = Instant::now() + WITHIN;
+    let until = Instant::now() + ACQUIRE_TIMEOUT;
     loop {
-        let asked = Instant::now();
-        let left = until.saturating_duration_since(asked);
-        let answer = shared
+        let requested_at = Instant::now();
+        let left = until.saturating_duration_since(requested_at);
+        let response = shared
             .ledger_within(left, Command::Look(look.clone()))
             .await;
-        let share = match answer {
+        let share = match response {
             Ok(Answer::Granted { fence, .. }) => Share::Held(fence),
             Ok(Answer::Refused(why @ (Refusal::Held { .. } | Refusal::Queued { .. }))) => {
-                if until.saturating_duration_since(Instant::now()) > AGAIN {
+                if until.saturating_duration_since(Instant::now()) > RETRY_DELAY {
                     tracing::debug!(incident = %incident.id, "waiting for a shared lease: {why}");
-                    tokio::time::sleep(AGAIN).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
                 Share::Without(why.to_string())
@@ -59,38 +63,38 @@ pub(super) async fn begin(shared: &Arc<Shared>, incident: &Incident, id: &Execut
             Ok(other) => Share::Without(format!("unexpected response from the ledger: {other:?}")),
             Err(why) => {
                 // The lease may still be granted, and would then be left without an owner.
-                give_back(shared, id);
+                spawn_release(shared, id);
                 Share::Without(why.to_string())
             }
         };
         if let Share::Without(why) = &share {
             tracing::debug!(incident = %incident.id, "probing without a shared lease: {why}");
         }
-        return Looking {
+        return SharedLease {
             share,
             id: id.clone(),
-            asked,
+            requested_at,
         };
     }
 }
 
 /// Releases the lease, and returns whether it was held for the whole diagnosis.
-pub(super) async fn end(shared: &Arc<Shared>, looking: Looking) -> Share {
-    if let Share::Without(_) = looking.share {
-        return looking.share;
+pub(super) async fn release(shared: &Arc<Shared>, lease: SharedLease) -> Share {
+    if let Share::Without(_) = lease.share {
+        return lease.share;
     }
-    let lasted = looking.asked.elapsed() < TTL;
-    let given_back = give_back(shared, &looking.id);
-    let _ = tokio::time::timeout(GIVEN_BACK_WITHIN, given_back).await;
+    let lasted = lease.requested_at.elapsed() < TTL;
+    let released = spawn_release(shared, &lease.id);
+    let _ = tokio::time::timeout(RELEASE_TIMEOUT, released).await;
     match lasted {
-        true => looking.share,
+        true => lease.share,
         false => Share::Without("the shared lease expired during the probes".into()),
     }
 }
 
 /// Releases the lease in the background, ordered after the request for it. Retries until the ledger
 /// responds or the lease has expired.
-fn give_back(shared: &Arc<Shared>, id: &ExecutionId) -> tokio::task::JoinHandle<()> {
+fn spawn_release(shared: &Arc<Shared>, id: &ExecutionId) -> tokio::task::JoinHandle<()> {
     let (shared, id) = (Arc::clone(shared), id.clone());
     tokio::spawn(async move {
         let (node, begun) = (shared.node(), Instant::now());
@@ -98,14 +102,14 @@ fn give_back(shared: &Arc<Shared>, id: &ExecutionId) -> tokio::task::JoinHandle<
             let id = id.clone();
             match shared.ledger(Command::EndLook { node, id }).await {
                 Ok(Answer::Done { .. }) => return,
-                Ok(answer) => {
+                Ok(response) => {
                     return tracing::debug!(
-                        "shared lease not released; it will expire: {answer:?}"
+                        "shared lease not released; it will expire: {response:?}"
                     );
                 }
                 Err(e) => tracing::debug!("failed to release the shared lease; retrying: {e}"),
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     })
 }

@@ -6,7 +6,7 @@
 //! a unit, which could be an unrelated server, and sees only its children.
 
 use super::scripts;
-use super::unit_paths::Belongings;
+use super::unit_paths::UnitPaths;
 use crate::actions::process;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -14,7 +14,7 @@ use std::path::Path;
 
 /// Programs that read or rewrite whole directories. They count even if a timer or service started
 /// them.
-const AT_WORK: &str = " 7z aria2c aws bar borg bsdtar bzip2 cat cp cpio criu curl dd ddrescue dump duplicity \
+const FILE_TOOLS: &str = " 7z aria2c aws bar borg bsdtar bzip2 cat cp cpio criu curl dd ddrescue dump duplicity \
     gsutil gzip lftp lz4 mbuffer mv nc ncat pax pigz pv rclone rdiff-backup restic rsync s3cmd scp sftp-server \
     sha256sum socat ssh tar tee unzip wget xfsdump xz zip zstd \
     aria_chk innochecksum mariabackup mariadb-backup myisamchk xtrabackup \
@@ -23,21 +23,21 @@ const AT_WORK: &str = " 7z aria2c aws bar borg bsdtar bzip2 cat cp cpio criu cur
 
 /// Describes what a process does with a unit's files. For a unit that is active without a process,
 /// only known file tools count, because its servers may have been started manually.
-pub(super) fn does(pid: i32, line: &str, belongings: &Belongings) -> Option<String> {
-    if line.is_empty() || belongings.were_used_before(process::began(pid)) {
+pub(super) fn activity(pid: i32, line: &str, paths: &UnitPaths) -> Option<String> {
+    if line.is_empty() || paths.predates_outage(process::start_time(pid)) {
         return None;
     }
-    let is_of_a_service =
-        || process::groups(pid).lines().any(is_of_a_service) || process::is_of_cron(pid);
+    let is_in_service =
+        || process::groups(pid).lines().any(is_in_service) || process::is_started_by_cron(pid);
     let owner = |fd: &Path| fs::metadata(fd).ok().map(|m| m.uid());
-    let counts: &dyn Fn(&Path, &Path) -> bool = if works_on_files(line) {
-        &|file, fd| belongings.hold(file, owner(fd))
-    } else if belongings.is_active {
+    let counts: &dyn Fn(&Path, &Path) -> bool = if is_file_tool(line) {
+        &|file, fd| paths.is_data_file(file, owner(fd))
+    } else if paths.is_active {
         return None;
-    } else if !is_of_a_service() {
-        &|file, fd| belongings.hold(file, owner(fd))
-    } else if began_since(pid, belongings) {
-        &|file, fd| belongings.are_written_to(file) && process::is_written(fd)
+    } else if !is_in_service() {
+        &|file, fd| paths.is_data_file(file, owner(fd))
+    } else if started_after_outage(pid, paths) {
+        &|file, fd| paths.is_primary_data(file) && process::is_open_for_writing(fd)
     } else {
         return None;
     };
@@ -49,25 +49,26 @@ pub(super) fn does(pid: i32, line: &str, belongings: &Belongings) -> Option<Stri
 
 /// Returns whether a process and its parent started after the unit went down. An unrelated server,
 /// or the parent of its worker, is older.
-fn began_since(pid: i32, belongings: &Belongings) -> bool {
+fn started_after_outage(pid: i32, paths: &UnitPaths) -> bool {
     process::parent(pid).is_some_and(|parent| {
         parent > 2
-            && belongings.went_down_before(process::began(pid))
-            && !belongings.were_used_before(process::began(parent))
+            && paths.follows_outage(process::start_time(pid))
+            && !paths.predates_outage(process::start_time(parent))
     })
 }
 
 /// Returns whether a command line runs a known file tool, directly or through an interpreter.
-pub(super) fn works_on_files(line: &str) -> bool {
+pub(super) fn is_file_tool(line: &str) -> bool {
     let words = line.split(' ').filter(|word| !word.starts_with('-'));
     let mut programs = words.map(|word| word.rsplit('/').next().unwrap_or_default());
-    let is_known = |program: &str| !program.is_empty() && AT_WORK.contains(&format!(" {program} "));
+    let is_known =
+        |program: &str| !program.is_empty() && FILE_TOOLS.contains(&format!(" {program} "));
     let first = programs.next().unwrap_or_default();
     is_known(first) || scripts::language(first).is_some() && programs.next().is_some_and(is_known)
 }
 
 /// User sessions are services too, but their processes were started manually.
-fn is_of_a_service(group: &str) -> bool {
+fn is_in_service(group: &str) -> bool {
     let mut parts = group.split('/').skip(1);
     parts.any(|part| part.ends_with(".service") && !part.starts_with("user@"))
 }
@@ -78,14 +79,14 @@ mod tests {
     use std::process::Command;
 
     #[test]
-    fn who_works_on_files_is_told_from_who_serves_them() {
+    fn file_tools_are_distinguished_from_servers() {
         for line in [
             "tar --create --file=- /var/lib/redis",
             "/usr/bin/rsync -a /var/lib/mysql/ backup:/mysql",
             "/usr/bin/python3 -u /usr/bin/borg create ::now /srv",
             "/usr/lib/postgresql/15/bin/pg_checksums --enable",
         ] {
-            assert!(works_on_files(line), "{line}");
+            assert!(is_file_tool(line), "{line}");
         }
         for line in [
             "",
@@ -95,15 +96,15 @@ mod tests {
             "tar-server",
             "a tar",
         ] {
-            assert!(!works_on_files(line), "{line}");
+            assert!(!is_file_tool(line), "{line}");
         }
-        assert!(is_of_a_service("0::/system.slice/cron.service"));
+        assert!(is_in_service("0::/system.slice/cron.service"));
         for group in [
             "0::/",
             "0::/user.slice/user-1000.slice/session-3.scope",
             "0::/user.slice/user-1000.slice/user@1000.service/app.slice/term.scope",
         ] {
-            assert!(!is_of_a_service(group), "{group}");
+            assert!(!is_in_service(group), "{group}");
         }
     }
 
@@ -120,18 +121,18 @@ mod tests {
             .stdin(orders)
             .spawn()
             .unwrap();
-        let does = |line, unit, shown| {
-            let belongings = Belongings::parse(unit, shown, "");
-            does(copier.id() as i32, line, &belongings)
+        let activity = |line, unit, shown| {
+            let paths = UnitPaths::parse(unit, shown, "");
+            activity(copier.id() as i32, line, &paths)
         };
-        let copied = does("cp -a shop /srv", "shop.service", "");
+        let copied = activity("cp -a shop /srv", "shop.service", "");
         let others = [
-            does("cp -a shop /srv", "stock.service", ""),
-            does("shopd", "shop.service", "ActiveState=active\n"),
+            activity("cp -a shop /srv", "stock.service", ""),
+            activity("shopd", "shop.service", "ActiveState=active\n"),
         ];
         copier.kill().unwrap();
         copier.wait().unwrap();
-        assert!(copied.is_some_and(|does| does.ends_with("shop/orders open")));
+        assert!(copied.is_some_and(|activity| activity.ends_with("shop/orders open")));
         assert_eq!(others, [None, None]);
     }
 }

@@ -1,7 +1,7 @@
 //! Finds scripts that have stopped a unit and will start it again, and editors that have its
 //! configuration open.
 
-use super::unit_paths::Belongings;
+use super::unit_paths::UnitPaths;
 use crate::actions::process;
 use std::fs::{self, File};
 use std::io::Read;
@@ -26,20 +26,19 @@ const INTERPRETERS: [&str; 9] = [
 const MAX_SCRIPT_BYTES: u64 = 64 << 10;
 
 /// Describes what a script or editor does with a unit.
-pub(super) fn does(pid: i32, belongings: &Belongings) -> Option<String> {
+pub(super) fn activity(pid: i32, paths: &UnitPaths) -> Option<String> {
     let words = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
     let words = String::from_utf8_lossy(&words);
     let words: Vec<&str> = words.trim_end_matches('\0').split('\0').collect();
     let (program, arguments) = words.split_first()?;
     let program = program.trim_start_matches('-').rsplit('/').next()?;
-    if EDITORS.contains(&program) && !belongings.were_used_before(process::began(pid)) {
-        let file = arguments.iter().find(|a| belongings.are_named_in(a))?;
+    if EDITORS.contains(&program) && !paths.predates_outage(process::start_time(pid)) {
+        let file = arguments.iter().find(|a| paths.is_named_in(a))?;
         return Some(format!("has {file} open in an editor"));
     }
     let language = language(program)?;
-    let text = text_of(pid, language, arguments)?;
-    stops_and_starts(&text, belongings)
-        .then(|| "stops the unit and starts it again later".to_owned())
+    let text = script_text(pid, language, arguments)?;
+    stops_and_starts(&text, paths).then(|| "stops the unit and starts it again later".to_owned())
 }
 
 /// Returns the language of an interpreter: `python` for `python3.11`.
@@ -50,7 +49,7 @@ pub(super) fn language(program: &str) -> Option<&str> {
 
 /// Returns the script that an interpreter runs: an inline text, or the start of a file, which may
 /// be its standard input.
-fn text_of(pid: i32, language: &str, arguments: &[&str]) -> Option<String> {
+fn script_text(pid: i32, language: &str, arguments: &[&str]) -> Option<String> {
     let text_follows = if matches!(language, "perl" | "ruby") {
         'e'
     } else {
@@ -89,25 +88,25 @@ fn text_of(pid: i32, language: &str, arguments: &[&str]) -> Option<String> {
 }
 
 /// Returns whether a script first stops a unit and later starts it.
-fn stops_and_starts(text: &str, belongings: &Belongings) -> bool {
-    let is_told = |line: &&str| !line.trim_start().starts_with('#');
-    let lines: Vec<&str> = text.lines().filter(is_told).collect();
-    let tells = |line: &str, verbs: &[&str]| {
+fn stops_and_starts(text: &str, paths: &UnitPaths) -> bool {
+    let is_code = |line: &&str| !line.trim_start().starts_with('#');
+    let lines: Vec<&str> = text.lines().filter(is_code).collect();
+    let has_verb = |line: &str, verbs: &[&str]| {
         let mut words = line.split(|c: char| !c.is_ascii_alphanumeric());
         (line.contains("systemctl") || line.contains("service"))
             && words.any(|w| verbs.contains(&w))
     };
     // The unit's name may be in a variable.
-    let is_its = |line: &str| line.contains('$') || belongings.are_named_in(line);
+    let is_its = |line: &str| line.contains('$') || paths.is_named_in(line);
     let mut all = lines.iter();
-    let stops = all.position(|line| tells(line, &["stop"]) && is_its(line));
+    let stops = all.position(|line| has_verb(line, &["stop"]) && is_its(line));
     let starts = lines
         .iter()
-        .rposition(|line| tells(line, &["start", "restart"]));
+        .rposition(|line| has_verb(line, &["start", "restart"]));
     stops
         .zip(starts)
         .is_some_and(|(stops, starts)| stops <= starts)
-        && lines.iter().any(|line| belongings.are_named_in(line))
+        && lines.iter().any(|line| paths.is_named_in(line))
 }
 
 #[cfg(test)]
@@ -117,16 +116,16 @@ mod tests {
     use std::process::Command;
 
     #[test]
-    fn a_script_that_starts_again_what_it_stops_has_it_in_hand() {
-        let nats = Belongings::parse("nats-server.service", "", "");
-        let says = |text: &str| stops_and_starts(text, &nats);
-        assert!(says(
+    fn a_script_that_stops_and_then_starts_the_unit_is_detected() {
+        let nats = UnitPaths::parse("nats-server.service", "", "");
+        let matches_script = |text: &str| stops_and_starts(text, &nats);
+        assert!(matches_script(
             "set -e\nsystemctl stop nats\n./migrate\nsystemctl start nats\n"
         ));
-        assert!(says(
+        assert!(matches_script(
             "service nats-server stop; cp -a /a /b; service nats-server start"
         ));
-        assert!(says(
+        assert!(matches_script(
             "systemctl stop nats\nhale status\nsystemctl start nats\n"
         ));
         for other in [
@@ -137,7 +136,7 @@ mod tests {
             "systemctl stop shop\nnats request backup\nsystemctl start shop\n",
             "",
         ] {
-            assert!(!says(other), "{other}");
+            assert!(!matches_script(other), "{other}");
         }
     }
 
@@ -154,13 +153,13 @@ mod tests {
             .spawn()
             .unwrap();
         let pid = deploy.id() as i32;
-        let does = |unit| does(pid, &Belongings::parse(unit, "", ""));
+        let activity = |unit| activity(pid, &UnitPaths::parse(unit, "", ""));
         // The child has this test's command line until it executes the shell.
         while fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.starts_with(b"sh\0"))
         {
             std::thread::yield_now();
         }
-        let found = (does("shop.service"), does("stock.service"));
+        let found = (activity("shop.service"), activity("stock.service"));
         let group = rustix::process::Pid::from_raw(pid).unwrap();
         rustix::process::kill_process_group(group, rustix::process::Signal::KILL).unwrap();
         deploy.wait().unwrap();

@@ -8,18 +8,18 @@ use std::time::Duration;
 /// (login.defs(5)).
 const SERVICE_USERS: std::ops::Range<u32> = 1..1000;
 /// A process that started this long before a unit went down is unrelated to the outage.
-const LONG_BEFORE: Duration = Duration::from_secs(60);
+const MIN_UNRELATED_LEAD: Duration = Duration::from_secs(60);
 /// An operator may start to work on a unit's files this long before stopping it.
-const BEFORE_A_STOP: Duration = Duration::from_secs(60);
+const STOP_MARGIN: Duration = Duration::from_secs(60);
 /// systemd records a crash up to this long after it happened.
-const BEFORE_A_FALL: Duration = Duration::from_secs(2);
+const CRASH_MARGIN: Duration = Duration::from_secs(2);
 /// Directories whose files can safely be read while a service is down.
-const HARMLESS: [&str; 6] = ["/var/log", "/dev", "/proc", "/run", "/sys", "/usr"];
-const LOGS: [&str; 4] = ["log", "err", "out", "pid"];
+const NON_DATA_DIRS: [&str; 6] = ["/var/log", "/dev", "/proc", "/run", "/sys", "/usr"];
+const NON_DATA_EXTENSIONS: [&str; 4] = ["log", "err", "out", "pid"];
 
 /// The attributes by which a unit's files are recognized.
 #[derive(Debug, PartialEq)]
-pub(super) struct Belongings {
+pub(super) struct UnitPaths {
     /// The names that its directories and files usually have, such as `redis-server` and `redis`.
     names: Vec<String>,
     /// Its working directory.
@@ -29,12 +29,12 @@ pub(super) struct Belongings {
     /// Whether systemd reports the unit as active.
     pub(super) is_active: bool,
     /// Whether it failed, as opposed to being stopped.
-    has_fallen: bool,
+    has_failed: bool,
     /// When it last left the active state, measured from boot.
-    ended: Option<Duration>,
+    down_since: Option<Duration>,
 }
 
-impl Belongings {
+impl UnitPaths {
     /// Derives the attributes from a unit's properties. `users` is the content of passwd(5).
     pub(super) fn of(unit: &str, shown: &Properties, users: &str) -> Self {
         let stem = unit.trim_end_matches(".service");
@@ -48,8 +48,8 @@ impl Belongings {
             directory: Some(directory).filter(|d| d.is_absolute() && d.components().count() > 2),
             user: user.filter(|user| SERVICE_USERS.contains(user)),
             is_active: shown.get("ActiveState") == "active",
-            has_fallen: shown.get("ActiveState") == "failed",
-            ended: shown
+            has_failed: shown.get("ActiveState") == "failed",
+            down_since: shown
                 .number("ActiveExitTimestampMonotonic")
                 .filter(|at| *at > 0)
                 .map(Duration::from_micros),
@@ -58,76 +58,76 @@ impl Belongings {
 
     /// Returns whether a process with this start time was running long before the unit went down.
     /// Such a process, for example an online backup, is unrelated to the outage.
-    pub(super) fn were_used_before(&self, began: Option<Duration>) -> bool {
+    pub(super) fn predates_outage(&self, started: Option<Duration>) -> bool {
         let before = self
-            .ended
-            .zip(began)
-            .map(|(ended, began)| ended.saturating_sub(began));
-        before.is_some_and(|before| before >= LONG_BEFORE)
+            .down_since
+            .zip(started)
+            .map(|(down_since, started)| down_since.saturating_sub(started));
+        before.is_some_and(|before| before >= MIN_UNRELATED_LEAD)
     }
 
     /// Returns whether a process with this start time may have been started because the unit is
     /// down.
-    pub(super) fn went_down_before(&self, began: Option<Duration>) -> bool {
-        let margin = match self.has_fallen {
-            true => BEFORE_A_FALL,
-            false => BEFORE_A_STOP,
+    pub(super) fn follows_outage(&self, started: Option<Duration>) -> bool {
+        let margin = match self.has_failed {
+            true => CRASH_MARGIN,
+            false => STOP_MARGIN,
         };
-        let times = self.ended.zip(began);
-        times.is_some_and(|(ended, began)| began + margin >= ended)
+        let times = self.down_since.zip(started);
+        times.is_some_and(|(down_since, started)| started + margin >= down_since)
     }
 
     /// Returns the name prefix of the instances that the unit groups, as `postgresql.service` does.
     pub(super) fn instances(&self) -> Option<String> {
         let template = format!("{}@", self.names.first()?);
-        let homes = [
+        let unit_dirs = [
             "/etc/systemd/system",
             "/usr/lib/systemd/system",
             "/lib/systemd/system",
         ];
         let file = |home: &&str| Path::new(home).join(format!("{template}.service"));
-        let is_there = homes.iter().any(|home| file(home).exists());
+        let is_there = unit_dirs.iter().any(|home| file(home).exists());
         is_there.then_some(template)
     }
 
     /// Returns whether an open file holds the unit's data. Sockets and pipes have no path.
-    pub(super) fn hold(&self, file: &Path, owner: Option<u32>) -> bool {
+    pub(super) fn is_data_file(&self, file: &Path, owner: Option<u32>) -> bool {
         may_be_data(file)
-            && (self.are_below_their_name(file)
+            && (self.is_in_named_dir(file)
                 || self.directory.as_ref().is_some_and(|d| file.starts_with(d))
                 || self.user.is_some() && owner == self.user)
     }
 
     /// Returns whether writing to a file changes the unit's data: the file is in a directory named
     /// after the unit and is not a backup.
-    pub(super) fn are_written_to(&self, file: &Path) -> bool {
+    pub(super) fn is_primary_data(&self, file: &Path) -> bool {
         let is_copy = file.to_string_lossy().to_lowercase().contains("backup");
-        may_be_data(file) && self.are_below_their_name(file) && !is_copy
+        may_be_data(file) && self.is_in_named_dir(file) && !is_copy
     }
 
-    fn are_below_their_name(&self, file: &Path) -> bool {
+    fn is_in_named_dir(&self, file: &Path) -> bool {
         let mut directories = file.ancestors().skip(1).filter_map(Path::file_name);
         directories.any(|part| self.names.iter().any(|name| part == name.as_str()))
     }
 
     /// Returns whether a text contains the unit's name as a word.
-    pub(super) fn are_named_in(&self, text: &str) -> bool {
+    pub(super) fn is_named_in(&self, text: &str) -> bool {
         let is_part = |c: Option<char>| c.is_some_and(char::is_alphanumeric);
-        let speaks_of = |name: &String| {
+        let mentions = |name: &String| {
             text.match_indices(name.as_str()).any(|(at, _)| {
                 let after = text[at + name.len()..].chars().next();
                 !is_part(text[..at].chars().next_back()) && !is_part(after)
             })
         };
-        self.names.iter().any(speaks_of)
+        self.names.iter().any(mentions)
     }
 }
 
 fn may_be_data(file: &Path) -> bool {
     let ends = file.extension().and_then(|e| e.to_str());
     file.is_absolute()
-        && !HARMLESS.iter().any(|root| file.starts_with(root))
-        && !ends.is_some_and(|e| LOGS.contains(&e))
+        && !NON_DATA_DIRS.iter().any(|root| file.starts_with(root))
+        && !ends.is_some_and(|e| NON_DATA_EXTENSIONS.contains(&e))
 }
 
 /// Resolves a user name or number to a UID.
@@ -141,7 +141,7 @@ fn uid(user: &str, users: &str) -> Option<u32> {
 }
 
 #[cfg(test)]
-impl Belongings {
+impl UnitPaths {
     pub(super) fn parse(unit: &str, shown: &str, users: &str) -> Self {
         Self::of(unit, &Properties::parse(shown), users)
     }
@@ -155,9 +155,9 @@ mod tests {
                          ann:x:1000:1000::/:/bin/sh\n";
 
     #[test]
-    fn the_files_of_a_unit_are_known_by_name_place_and_owner() {
-        let of = |unit, shown| Belongings::parse(unit, shown, USERS);
-        let holds = |b: &Belongings, file: &str, owner| b.hold(Path::new(file), Some(owner));
+    fn data_files_are_recognized_by_name_directory_and_owner() {
+        let of = |unit, shown| UnitPaths::parse(unit, shown, USERS);
+        let holds = |b: &UnitPaths, file: &str, owner| b.is_data_file(Path::new(file), Some(owner));
         let pg = of(
             "postgresql@15-main.service",
             "User=postgres\nWorkingDirectory=\n",
@@ -188,51 +188,49 @@ mod tests {
     }
 
     #[test]
-    fn who_was_at_it_long_before_the_end_has_nothing_to_do_with_it() {
-        let ended = Belongings::parse(
+    fn a_process_that_long_predates_the_outage_is_unrelated() {
+        let down_since = UnitPaths::parse(
             "shop.service",
             "ActiveExitTimestampMonotonic=100000000\n",
             "",
         );
-        let began = |seconds| ended.were_used_before(Some(Duration::from_secs(seconds)));
-        assert!(began(0) && began(40));
-        assert!(!began(41) && !began(200));
-        assert!(!ended.were_used_before(None));
-        let never = Belongings::parse("shop.service", "ActiveExitTimestampMonotonic=0\n", "");
-        assert!(!never.were_used_before(Some(Duration::ZERO)));
-        assert!(!never.went_down_before(Some(Duration::ZERO)));
+        let started = |seconds| down_since.predates_outage(Some(Duration::from_secs(seconds)));
+        assert!(started(0) && started(40));
+        assert!(!started(41) && !started(200));
+        assert!(!down_since.predates_outage(None));
+        let never = UnitPaths::parse("shop.service", "ActiveExitTimestampMonotonic=0\n", "");
+        assert!(!never.predates_outage(Some(Duration::ZERO)));
+        assert!(!never.follows_outage(Some(Duration::ZERO)));
     }
 
     #[test]
-    fn who_began_since_the_end_may_be_at_work_because_of_it() {
+    fn a_process_that_follows_the_outage_may_be_related() {
         let of = |state: &str| {
             let shown = format!("ActiveState={state}\nActiveExitTimestampMonotonic=100000000\n");
-            Belongings::parse("shop.service", &shown, "")
+            UnitPaths::parse("shop.service", &shown, "")
         };
-        let began = |state, seconds| of(state).went_down_before(Some(Duration::from_secs(seconds)));
-        assert!(began("inactive", 41) && !began("inactive", 39));
+        let started = |state, seconds| of(state).follows_outage(Some(Duration::from_secs(seconds)));
+        assert!(started("inactive", 41) && !started("inactive", 39));
         assert!(
-            began("failed", 99) && !began("failed", 97),
+            started("failed", 99) && !started("failed", 97),
             "a crash is not planned"
         );
-        assert!(of("failed").are_written_to(Path::new("/srv/shop/orders.db")));
+        assert!(of("failed").is_primary_data(Path::new("/srv/shop/orders.db")));
         for file in [
             "/srv/backup/shop/orders.db",
             "/srv/stock/orders.db",
             "/srv/shop/a.log",
         ] {
-            assert!(!of("failed").are_written_to(Path::new(file)), "{file}");
+            assert!(!of("failed").is_primary_data(Path::new(file)), "{file}");
         }
     }
 
     #[test]
     fn a_text_names_a_unit_as_a_word() {
-        let redis = Belongings::parse("redis-server.service", "", "");
-        assert!(
-            redis.are_named_in("vi /etc/redis/redis.conf") && redis.are_named_in("redis-server")
-        );
+        let redis = UnitPaths::parse("redis-server.service", "", "");
+        assert!(redis.is_named_in("vi /etc/redis/redis.conf") && redis.is_named_in("redis-server"));
         for other in ["", "credis", "redis2", "preredis-server5"] {
-            assert!(!redis.are_named_in(other), "{other}");
+            assert!(!redis.is_named_in(other), "{other}");
         }
     }
 }

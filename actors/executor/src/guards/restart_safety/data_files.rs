@@ -6,9 +6,9 @@ use std::time::Duration;
 
 /// The suffix that the kernel appends to the name of a deleted file (proc_pid_fd(5)).
 const DELETED: &str = " (deleted)";
-const JUST_NOW: Duration = Duration::from_secs(2);
+const MAX_MODIFICATION_AGE: Duration = Duration::from_secs(2);
 /// Directories that hold no persistent data.
-const HARMLESS: [&str; 4] = ["/dev/", "/run/", "/proc/", "/var/log/"];
+const NON_DATA_DIRS: [&str; 4] = ["/dev/", "/run/", "/proc/", "/var/log/"];
 /// Name fragments of disposable files: named and anonymous temporary files, logs, locks, and WAL
 /// segments that PostgreSQL has removed itself.
 const SCRATCH: [&str; 9] = [
@@ -32,7 +32,7 @@ pub(super) fn changing(pid: i32) -> Option<String> {
     };
     let is_changing = |found: &Metadata| {
         let changed = found.modified().ok().and_then(|at| at.elapsed().ok());
-        found.len() > 0 && changed.is_some_and(|since| since <= JUST_NOW)
+        found.len() > 0 && changed.is_some_and(|since| since <= MAX_MODIFICATION_AGE)
     };
     let kept = written(pid).filter(|(file, _)| keeps_data(file) && !file.ends_with(DELETED));
     let mut changing = kept.filter(|(file, found)| !is_log(file) && is_changing(found));
@@ -46,7 +46,7 @@ fn written(pid: i32) -> impl Iterator<Item = (String, Metadata)> {
     open.filter_map(|fd| {
         let file = fs::read_link(&fd).ok()?.to_str()?.to_owned();
         let found = fs::metadata(&fd).ok().filter(Metadata::is_file)?;
-        process::is_written(&fd).then_some((file, found))
+        process::is_open_for_writing(&fd).then_some((file, found))
     })
 }
 
@@ -54,7 +54,7 @@ fn keeps_data(file: &str) -> bool {
     let name = file.to_ascii_lowercase();
     file.starts_with('/')
         && file.matches('/').count() > 1
-        && !HARMLESS.iter().any(|root| file.starts_with(root))
+        && !NON_DATA_DIRS.iter().any(|root| file.starts_with(root))
         && !SCRATCH.iter().any(|part| name.contains(part))
 }
 
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_kept_is_missed() {
+    fn only_persistent_files_count_as_data() {
         assert!(keeps_data("/srv/shop/orders.db"));
         for file in [
             "/srv/shop/orders.log.1",

@@ -8,16 +8,16 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 
 /// The wait channels of a thread that is blocked on a file lock.
-const SLEEPS: [&str; 3] = ["flock", "fcntl_setlk", "locks_lock"];
+const LOCK_WAIT_CHANNELS: [&str; 3] = ["flock", "fcntl_setlk", "locks_lock"];
 
 /// Returns a file whose lock one of these processes waits for and another process holds.
-pub(super) fn waited_for(its: &[i32]) -> Option<String> {
-    let waiting = its.iter().copied().filter(|pid| waits(*pid));
+pub(super) fn waited_for(own_pids: &[i32]) -> Option<String> {
+    let waiting = own_pids.iter().copied().filter(|pid| waits(*pid));
     let wanted: BTreeMap<u64, String> = waiting.flat_map(open_files).collect();
     if wanted.is_empty() {
         return None;
     }
-    let others = process::pids().filter(|pid| !its.contains(pid));
+    let others = process::pids().filter(|pid| !own_pids.contains(pid));
     let mut locked = others.flat_map(locked_by);
     locked.find_map(|inode| wanted.get(&inode)).cloned()
 }
@@ -29,7 +29,7 @@ fn waits(pid: i32) -> bool {
         .flatten();
     let mut sleeps =
         threads.filter_map(|thread| fs::read_to_string(thread.path().join("wchan")).ok());
-    sleeps.any(|place| SLEEPS.iter().any(|known| place.contains(known)))
+    sleeps.any(|place| LOCK_WAIT_CHANNELS.iter().any(|known| place.contains(known)))
 }
 
 /// Returns the regular files that a process has open, by inode.
@@ -55,8 +55,9 @@ fn locked_by(pid: i32) -> Vec<u64> {
         .into_iter()
         .flatten()
         .flatten();
-    let told = open.filter_map(|fd| fs::read_to_string(fd.path()).ok());
-    told.flat_map(|text| text.lines().filter_map(locked).collect::<Vec<_>>())
+    let infos = open.filter_map(|fd| fs::read_to_string(fd.path()).ok());
+    infos
+        .flat_map(|text| text.lines().filter_map(locked).collect::<Vec<_>>())
         .collect()
 }
 
@@ -74,7 +75,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_lock_is_told_with_the_open_file() {
+    fn a_held_lock_is_parsed_from_fdinfo() {
         let line = "lock:\t1: POSIX  ADVISORY  WRITE 1234 08:01:5678 0 EOF";
         assert_eq!(locked(line), Some(5678));
         assert_eq!(
@@ -84,7 +85,7 @@ mod tests {
         assert_eq!(locked("flags:\t02"), None);
     }
 
-    async fn comes_true(holds: impl Fn() -> bool) -> bool {
+    async fn eventually(holds: impl Fn() -> bool) -> bool {
         for _ in 0..500 {
             if holds() {
                 return true;
@@ -105,9 +106,9 @@ mod tests {
         };
         let id = |child: &Child| child.id() as i32;
         let mut holder = flock();
-        let holds = comes_true(|| !locked_by(id(&holder)).is_empty()).await;
+        let holds = eventually(|| !locked_by(id(&holder)).is_empty()).await;
         let mut other = flock();
-        let waits = comes_true(|| waited_for(&[id(&other)]).is_some()).await;
+        let waits = eventually(|| waited_for(&[id(&other)]).is_some()).await;
         let found = waited_for(&[id(&other)]);
         let by_itself = waited_for(&[id(&other), id(&holder)]);
         let of_holder = waited_for(&[id(&holder)]);

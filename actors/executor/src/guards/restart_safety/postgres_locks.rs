@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A client that keeps retrying is blocked only part of the time, so several samples are taken.
-const LOOKS: u32 = 3;
-const BETWEEN: Duration = Duration::from_millis(700);
+const SAMPLES: u32 = 3;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(700);
 /// Returns a row for each blocked session and each of its blockers (`pg_blocking_pids()`): the PID
 /// and client port of both, and the blocker's user. A prepared transaction has PID 0.
 const BLOCKED: &str = "SELECT w.pid, coalesce(w.client_port, -1), p.pid, coalesce(b.client_port, -1), \
@@ -36,29 +36,29 @@ struct Blocked {
 
 /// Returns the database user whose lock blocks a unit.
 pub(super) async fn locked_by(unit: &str, stop: Stop) -> Option<String> {
-    if !process::awake().any(|pid| process::cmdline(pid).contains("postgres")) {
+    if !process::active().any(|pid| process::cmdline(pid).contains("postgres")) {
         return None;
     }
     let mut waited = false;
-    for look in 0..LOOKS {
-        if look > 0 {
-            tokio::time::sleep(BETWEEN).await;
+    for sample in 0..SAMPLES {
+        if sample > 0 {
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
         }
         // A client that connects or forks for each query may appear during the sample or be gone
         // after it.
-        let (mut its, mut all) = (super::pids_of(unit), sockets::all(stop.clone()).await?);
+        let (mut own_pids, mut all) = (super::pids_of(unit), sockets::all(stop.clone()).await?);
         let blocked = blocked(stop.clone()).await;
         if blocked.is_empty() {
             // No session was blocked in 2 consecutive samples.
-            if look > 0 && !waited {
+            if sample > 0 && !waited {
                 break;
             }
             continue;
         }
         waited = true;
         all.extend(sockets::all(stop.clone()).await?);
-        its.extend(super::pids_of(unit));
-        if let Some(user) = holder(&blocked, &its.into_iter().collect(), &all) {
+        own_pids.extend(super::pids_of(unit));
+        if let Some(user) = holder(&blocked, &own_pids.into_iter().collect(), &all) {
             return Some(user);
         }
     }
@@ -110,8 +110,8 @@ fn parse(line: &str) -> Option<Blocked> {
 
 /// Returns the user at the head of the lock queue that blocks these processes, unless that session
 /// is their own.
-fn holder(blocked: &[Blocked], its: &BTreeSet<i32>, all: &[Connection]) -> Option<String> {
-    let is_its = |session: Session| client_of(session, all).is_some_and(|c| c.is_of(its));
+fn holder(blocked: &[Blocked], own_pids: &BTreeSet<i32>, all: &[Connection]) -> Option<String> {
+    let is_its = |session: Session| client_of(session, all).is_some_and(|c| c.is_of(own_pids));
     let mut blockers: BTreeMap<i32, Vec<&Blocked>> = BTreeMap::new();
     for pair in blocked {
         blockers.entry(pair.waits.pid).or_default().push(pair);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_for_another_is_told_from_who_waits_for_himself() {
+    fn another_clients_lock_is_distinguished_from_the_units_own() {
         let of = |user: &str| Some(user.to_owned());
         assert_eq!(held("100|40000|102|40001|reports"), of("reports"));
         assert_eq!(

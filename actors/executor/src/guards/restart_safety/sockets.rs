@@ -6,7 +6,7 @@ use hale_model::products::PROXY_PROGRAMS;
 use std::collections::BTreeSet;
 
 /// The limit for the output of `ss`: about 20,000 connections.
-const MAX_BYTES: usize = 8 << 20;
+const MAX_OUTPUT_BYTES: usize = 8 << 20;
 
 /// One end of a connection.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -31,7 +31,7 @@ pub(super) struct Connection {
     bytes_acked: u64,
     /// The sizes of the receive queue and the send queue.
     unread: u64,
-    untaken: u64,
+    unacked: u64,
 }
 
 /// Returns all TCP and UNIX connections; `None` if the list is unavailable or incomplete.
@@ -52,7 +52,7 @@ pub(super) async fn all(stop: Stop) -> Option<Vec<Connection>> {
         "state",
         "listening",
     ];
-    let runner = command::runner(&stop).max_output_bytes(MAX_BYTES);
+    let runner = command::runner(&stop).max_output_bytes(MAX_OUTPUT_BYTES);
     let output = runner.run(&argv).await.and_then(Output::checked).ok()?;
     (output.dropped_bytes == 0).then(|| output.stdout.lines().filter_map(parse).collect())
 }
@@ -80,14 +80,14 @@ impl Connection {
     /// Returns the bytes that the program has read and written. The queues are accounted for,
     /// because the kernel keeps transferring data for a hung program.
     pub(super) fn moved(&self) -> u64 {
-        let written = self.bytes_acked + self.untaken;
+        let written = self.bytes_acked + self.unacked;
         written + self.bytes_received.saturating_sub(self.unread)
     }
 
     /// Returns the owners of this connection that are tunnels, pools or proxies.
-    pub(super) fn passed_on_by(&self) -> impl Iterator<Item = i32> {
-        let passes_on = |(name, _): &&(String, i32)| PROXY_PROGRAMS.contains(&name.as_str());
-        self.processes.iter().filter(passes_on).map(|(_, pid)| *pid)
+    pub(super) fn proxy_pids(&self) -> impl Iterator<Item = i32> {
+        let is_proxy = |(name, _): &&(String, i32)| PROXY_PROGRAMS.contains(&name.as_str());
+        self.processes.iter().filter(is_proxy).map(|(_, pid)| *pid)
     }
 }
 
@@ -98,7 +98,7 @@ pub(super) fn parse(line: &str) -> Option<Connection> {
     let kind = fields.next()?;
     let state = fields.next()?;
     let mut waiting = || fields.next()?.parse().ok();
-    let (unread, untaken) = (waiting()?, waiting()?);
+    let (unread, unacked) = (waiting()?, waiting()?);
     let (local, peer) = match kind {
         "tcp" => (address(fields.next()?), address(fields.next()?)),
         "u_str" => (fields.nth(1)?.to_owned(), fields.nth(1)?.to_owned()),
@@ -110,7 +110,7 @@ pub(super) fn parse(line: &str) -> Option<Connection> {
         local,
         peer,
         unread,
-        untaken,
+        unacked,
         ..Connection::default()
     };
     if let Some((_, users)) = line.split_once("users:(") {
@@ -174,13 +174,13 @@ mod tests {
         let client = parse(r#"u_str ESTAB 0 0 * 42 * 41 users:(("ssh",pid=9,fd=3))"#);
         let (server, client) = (server.unwrap(), client.unwrap());
         assert!(server.is_other_end_of(&client) && client.is_local());
-        assert_eq!(client.passed_on_by().collect::<Vec<_>>(), [9]);
-        assert_eq!(server.passed_on_by().count(), 0);
+        assert_eq!(client.proxy_pids().collect::<Vec<_>>(), [9]);
+        assert_eq!(server.proxy_pids().count(), 0);
 
         let own = parse("tcp ESTAB 0 0 10.0.0.1:40000 10.0.0.1:5432");
         assert!(own.unwrap().is_local(), "by the host's own address");
-        let door = parse("tcp LISTEN 0 128 0.0.0.0:50051 0.0.0.0:*").unwrap();
-        assert!(door.is_listening && door.port() == Some(50051));
+        let listener = parse("tcp LISTEN 0 128 0.0.0.0:50051 0.0.0.0:*").unwrap();
+        assert!(listener.is_listening && listener.port() == Some(50051));
 
         for other in ["", "tcp", "u_seq ESTAB 0 0 * 1 * 0", "u_str ESTAB 0 0 a"] {
             assert_eq!(parse(other), None, "{other}");

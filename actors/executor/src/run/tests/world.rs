@@ -419,7 +419,7 @@ impl World {
             _ => (StepStatus::Success, ""),
         };
         ActionResult {
-            is_for_a_person: is_bad && self.for_a_person.as_deref() == Some(name),
+            must_escalate: is_bad && self.for_a_person.as_deref() == Some(name),
             ..ActionResult::new(status, json!({"n": 7}), message)
         }
     }

@@ -3,7 +3,7 @@
 //! The socket is in the abstract namespace, so it works when `/run` is full. Any user can connect to
 //! such a socket or bind its name, so each side requires that its peer is root.
 
-use crate::actions::command::Wanted;
+use crate::actions::command::Invocation;
 use hale_model::StepStatus;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ const PROTOCOL_VERSION: u32 = 1;
 /// The node's first message.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Request {
-    pub(super) wanted: Wanted,
+    pub(super) wanted: Invocation,
     pub(super) expect_exit: Vec<i32>,
 }
 
