@@ -1,10 +1,10 @@
 //! The executor actor: takes decisions, asks humans, and drives runs beside its mailbox, one at a
 //! time on a scope. What a run does next is decided by [`crate::Run`] alone.
 
+mod approvals;
 mod diagnosis;
 mod driver;
 mod manual;
-mod questions;
 mod recovery;
 mod routing;
 mod shared;
@@ -114,7 +114,7 @@ pub enum Message {
     /// itself. It carries the run's intent if a guard requires approval for it.
     Ended(ExecutionId, bool, Option<Box<Intent>>),
     /// The ledger took a question, or did not: from the actor to itself.
-    QuestionPut(ApprovalId, Result<(), Refusal>),
+    ApprovalSubmitted(ApprovalId, Result<(), Refusal>),
     /// An approved plan can be begun, or not any more: from the actor to itself.
     Approved(Box<Asked>, Result<Box<Setup>, String>),
     /// A run by hand is planned, or can't be: from the actor to itself.
@@ -138,7 +138,7 @@ pub struct State {
     grants: Grants,
     /// Runs that wait for their scope or for room.
     waiting: VecDeque<Setup>,
-    questions: BTreeMap<ApprovalId, Asked>,
+    pending_approvals: BTreeMap<ApprovalId, Asked>,
     /// Incidents that were handed to a human: told once.
     escalated: VecDeque<IncidentId>,
     /// What came before the journal was read, in order.
@@ -183,7 +183,7 @@ impl Actor for Executor {
             running: BTreeMap::new(),
             grants: Grants::default(),
             waiting: VecDeque::new(),
-            questions: BTreeMap::new(),
+            pending_approvals: BTreeMap::new(),
             escalated: VecDeque::new(),
             early: Some(vec![]),
             is_frozen: None,
@@ -207,7 +207,7 @@ impl Actor for Executor {
             Message::ApprovalChanged(approval) => {
                 state.take(&myself, Early::Answered(approval)).await;
             }
-            Message::QuestionPut(id, put) => state.question_put(&id, put),
+            Message::ApprovalSubmitted(id, put) => state.approval_submitted(&id, put),
             Message::Approved(asked, setup) => state.approved(&myself, *asked, setup),
             Message::IncidentResolved(id) => state.take(&myself, Early::Resolved(id)).await,
             Message::Frozen(frozen) => {
@@ -257,7 +257,9 @@ impl State {
     async fn take(&mut self, myself: &ActorRef<Message>, said: Early) {
         match (&mut self.early, said) {
             (Some(early), said) if early.len() < MAX_EARLY => early.push(said),
-            (Some(_), _) => tracing::warn!("the journal is still being read and enough waits"),
+            (Some(_), _) => tracing::warn!(
+                "dropping a message: the queue is full while the journal is being recovered"
+            ),
             (None, Early::Decided(incident, decision)) => {
                 self.decided(myself, incident, decision);
             }
@@ -314,11 +316,11 @@ impl State {
 
     /// Remembers that a human was told; false if one was before.
     fn is_first_escalation(&mut self, incident: &IncidentId) -> bool {
-        const REMEMBERED: usize = 1024;
+        const MAX_REMEMBERED: usize = 1024;
         if self.escalated.contains(incident) {
             return false;
         }
-        if self.escalated.len() >= REMEMBERED {
+        if self.escalated.len() >= MAX_REMEMBERED {
             self.escalated.pop_front();
         }
         self.escalated.push_back(incident.clone());

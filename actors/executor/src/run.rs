@@ -11,10 +11,10 @@ mod guarding;
 mod holding;
 mod lease_holder;
 mod leasing;
+mod messages;
 pub(crate) mod rollback;
 #[cfg(test)]
 mod tests;
-mod words;
 
 use crate::env;
 use crate::journal::{Close, Ended, Finished, Intent, JournalRecord, Phase, Progressed};
@@ -24,11 +24,11 @@ use hale_playbooks::Env;
 use hale_playbooks::language::{Playbook, Step};
 use holding::Holding;
 use lease_holder::{LeaseHolder, News};
-use serde_json::Value;
-use std::time::Duration;
-pub use words::{
+pub use messages::{
     ActionResult, Effect, Event, Guard, Limits, Perform, Point, Progress, Running, Setup, Verdict,
 };
+use serde_json::Value;
+use std::time::Duration;
 
 /// Where a run stands in its playbook.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -250,7 +250,7 @@ impl Run {
             State::Acting {
                 until, stopping, ..
             } => Some(acting::wake(*until, *stopping)),
-            State::Guarding { since, .. } => Some(*since + guarding::PATIENCE),
+            State::Guarding { since, .. } => Some(*since + guarding::GUARD_TIMEOUT),
             State::Pausing { until, .. } => Some(*until),
             State::Regaining { since, .. } => Some(*since + self.setup.limits.regain_wait),
         };
@@ -309,7 +309,7 @@ impl Run {
             State::Acting { cursor, .. } => ("is being stopped", Some(cursor)),
             State::Guarding { cursor, .. } => ("waits for the guards", Some(cursor)),
             State::Pausing { cursor, .. } => ("waits for the next attempt", Some(cursor)),
-            State::Regaining { cursor, .. } => ("has lost its lease and asks again", Some(cursor)),
+            State::Regaining { cursor, .. } => ("is reacquiring its lease", Some(cursor)),
         };
         let plan = &self.setup.intent.plan;
         Running {
@@ -376,7 +376,7 @@ impl Run {
             (Then::Perform(cursor), Ok(())) => self.perform(cursor),
             (Then::Lease | Then::Perform(_), Err(why)) => {
                 let why = format!(
-                    "the journal can't be written, so nothing more was started: {why}; check the \
+                    "failed to write the journal, so no further step was started: {why}; check the \
                      disk that holds the node's data directory"
                 );
                 self.conclude(OutcomeStatus::Escalated, why);
@@ -418,8 +418,13 @@ impl Run {
                 self.mind_the_action(ticket, cursor, until, stopping);
             }
             State::Pausing { cursor, until } if self.now >= until => self.go(cursor),
-            State::Guarding { ticket, since, .. } if self.now >= since + guarding::PATIENCE => {
-                self.guarded(ticket, Verdict::Refused("the guards did not answer".into()));
+            State::Guarding { ticket, since, .. }
+                if self.now >= since + guarding::GUARD_TIMEOUT =>
+            {
+                self.guarded(
+                    ticket,
+                    Verdict::Refused("the safety checks timed out".into()),
+                );
             }
             State::Leasing { since } => self.mind_the_queue(since),
             State::Regaining { since, .. } => self.mind_the_regaining(since),

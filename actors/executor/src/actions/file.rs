@@ -2,8 +2,8 @@
 //! the system or to the node is refused; too many matches are an error before any is touched.
 
 mod compress;
+mod walk;
 
-use super::walk::{self, Found, Walked};
 use super::{Stop, Tried, process};
 use crate::run::ActionResult;
 use hale_model::StepStatus;
@@ -18,13 +18,14 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use walk::{Found, Walked};
 
-/// How long the files that are open may be looked at.
-const LOOK_WITHIN: Duration = Duration::from_secs(10);
+/// The timeout for listing open files.
+const OPEN_FILES_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many bytes are moved at a time when a file is cut.
 const CHUNK_BYTES: usize = 1 << 20;
-/// The most paths that are told.
-const MAX_TOLD: usize = 50;
+/// The maximum number of paths in a result.
+const MAX_REPORTED_PATHS: usize = 50;
 
 /// What to do, with its texts rendered.
 pub(super) struct Wanted {
@@ -54,7 +55,7 @@ pub(super) async fn run(wanted: Wanted, protected: &[PathBuf], stop: Stop) -> Tr
     let walked = tokio::task::spawn_blocking(move || walk::walk(&real, &pattern, &own, &asked));
     let mut walked = walked
         .await
-        .map_err(|e| format!("the walk broke off: {e}"))??;
+        .map_err(|e| format!("the directory scan failed: {e}"))??;
     let now = super::now().as_millis() / 1000;
     walked.files.retain(|f| {
         let age = now.saturating_sub(f.stat.st_mtime).max(0) as u64;
@@ -68,22 +69,24 @@ pub(super) async fn run(wanted: Wanted, protected: &[PathBuf], stop: Stop) -> Tr
         return Ok(ActionResult::failed(
             json!({"count": walked.files.len()}),
             format!(
-                "{} files match, {} may be touched: nothing was done; narrow the path or raise its `limit`",
+                "{} files match, but the limit is {}; nothing was changed. Narrow the path or \
+                 raise `limit`",
                 walked.files.len(),
                 wanted.limit
             ),
         ));
     }
-    let left_alone = walked.left_alone;
+    let skipped = walked.skipped;
     let done = match wanted.operation {
         FileOperation::Compress => compress_all(walked.files, &stop).await,
         operation => {
             let asked = stop.clone();
             let work = tokio::task::spawn_blocking(move || each(walked.files, &operation, &asked));
-            work.await.map_err(|e| format!("it broke off: {e}"))?
+            work.await
+                .map_err(|e| format!("the file operation failed: {e}"))?
         }
     };
-    Ok(tell(done, left_alone, stop.is_asked()))
+    Ok(tell(done, skipped, stop.is_requested()))
 }
 
 fn size(f: &Found) -> u64 {
@@ -120,14 +123,14 @@ fn stat(walked: &Walked, now: i64) -> ActionResult {
     ActionResult::success(result, message)
 }
 
-fn tell(done: Done, left_alone: usize, was_stopped: bool) -> ActionResult {
-    let told: Vec<&PathBuf> = done.touched.iter().take(MAX_TOLD).collect();
+fn tell(done: Done, skipped: usize, was_stopped: bool) -> ActionResult {
+    let told: Vec<&PathBuf> = done.touched.iter().take(MAX_REPORTED_PATHS).collect();
     let result = json!({
         "count": done.touched.len(),
         "paths": told,
         "freed_bytes": done.freed_bytes,
-        "failed": done.failed.iter().take(MAX_TOLD).collect::<Vec<_>>(),
-        "left_alone": left_alone,
+        "failed": done.failed.iter().take(MAX_REPORTED_PATHS).collect::<Vec<_>>(),
+        "left_alone": skipped,
     });
     let message = format!(
         "{} files, {} bytes freed",
@@ -147,7 +150,7 @@ fn tell(done: Done, left_alone: usize, was_stopped: bool) -> ActionResult {
 fn each(files: Vec<Found>, operation: &FileOperation, stop: &Stop) -> Done {
     let mut done = Done::default();
     for file in files {
-        if stop.is_asked() {
+        if stop.is_requested() {
             break;
         }
         let freed = match operation {
@@ -179,7 +182,9 @@ fn delete(file: &Found) -> io::Result<u64> {
         AtFlags::SYMLINK_NOFOLLOW,
     )?;
     if (now.st_dev, now.st_ino) != (file.stat.st_dev, file.stat.st_ino) {
-        return Err(io::Error::other("it was replaced meanwhile and left alone"));
+        return Err(io::Error::other(
+            "skipped: the file was replaced after the scan",
+        ));
     }
     unlinkat(file.directory.as_fd(), &file.name, AtFlags::empty())?;
     // The room of a file with other names, or held open by a process, is not free yet.
@@ -192,12 +197,12 @@ fn open(file: &Found, flags: OFlags) -> io::Result<File> {
     let fd = openat(file.directory.as_fd(), &file.name, flags, Mode::empty())?;
     let now = fstat(&fd)?;
     if (now.st_dev, now.st_ino) != (file.stat.st_dev, file.stat.st_ino) {
-        return Err(io::Error::other("it was replaced meanwhile and left alone"));
+        return Err(io::Error::other(
+            "skipped: the file was replaced after the scan",
+        ));
     }
     if now.st_nlink != 1 {
-        return Err(io::Error::other(
-            "it has further names (hard links) and was left alone",
-        ));
+        return Err(io::Error::other("skipped: the file has other hard links"));
     }
     Ok(File::from(fd))
 }
@@ -236,13 +241,13 @@ async fn compress_all(files: Vec<Found>, stop: &Stop) -> Done {
     let mut done = Done::default();
     // What is written after it was compressed would be lost.
     let written = tokio::task::spawn_blocking(process::written_files);
-    let Ok(Ok(written)) = tokio::time::timeout(LOOK_WITHIN, written).await else {
-        let why = "who writes to the files can't be found out in time: a file system may hang";
+    let Ok(Ok(written)) = tokio::time::timeout(OPEN_FILES_TIMEOUT, written).await else {
+        let why = "timed out listing the open files; a file system may be hung";
         done.failed.push(why.to_owned());
         return done;
     };
     for file in files {
-        if stop.is_asked() {
+        if stop.is_requested() {
             break;
         }
         let is_compressed = Path::new(&file.path).extension().is_some_and(|e| e == "gz");

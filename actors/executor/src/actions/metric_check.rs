@@ -6,8 +6,8 @@ use hale_playbooks::{Env, Expr};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The most series that one check tells of.
-const MAX_TOLD: usize = 20;
+/// The maximum number of series in a result.
+const MAX_REPORTED_SERIES: usize = 20;
 
 /// Whether a series is meant by a pattern: a metric's path, or a glob over it, with those labels
 /// that must match (their values may be globs too): `system.disk_*{mount="/var"}`.
@@ -46,10 +46,14 @@ pub(super) fn run(
         .collect();
     if found.is_empty() {
         let message =
-            format!("no series is called `{pattern}`; `hale metrics` lists those that are watched");
+            format!("no series matches `{pattern}`; `hale metrics` lists the collected series");
         return ActionResult::failed(json!({"series": []}), message);
     }
-    let told: Vec<Value> = found.iter().take(MAX_TOLD).map(|r| tell(r)).collect();
+    let told: Vec<Value> = found
+        .iter()
+        .take(MAX_REPORTED_SERIES)
+        .map(|r| tell(r))
+        .collect();
     let result = json!({"series": told, "count": found.len(), "value": found[0].value});
     let wrong = found
         .iter()
@@ -58,7 +62,10 @@ pub(super) fn run(
         Some(why) => ActionResult::failed(result, why),
         None => {
             let text = condition.as_str();
-            ActionResult::success(result, format!("`{text}` holds for {} series", found.len()))
+            ActionResult::success(
+                result,
+                format!("`{text}` is true for {} series", found.len()),
+            )
         }
     }
 }
@@ -78,7 +85,7 @@ fn judge(
     let age = now.since(reading.at);
     if age > max_age {
         return Err(format!(
-            "{series} is {} s old, {} s are allowed",
+            "the latest sample of {series} is {} s old, but the limit is {} s",
             age.as_secs(),
             max_age.as_secs()
         ));
@@ -90,7 +97,7 @@ fn judge(
     match condition.holds(&env) {
         Ok(true) => Ok(()),
         Ok(false) => Err(format!(
-            "`{}` does not hold: {series} is {}",
+            "`{}` is false: {series} is {}",
             condition.as_str(),
             reading.value
         )),

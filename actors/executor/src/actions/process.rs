@@ -1,5 +1,5 @@
-//! `process`: counts, signals or renices processes. A process is held by its pidfd while it is
-//! decided on, so that a pid used anew is never hit.
+//! `process`: counts, signals or renices processes, and reads `/proc` for the guards. A process is
+//! pinned by its pidfd before it is signalled, so that a reused PID is never hit.
 
 use super::{Tried, text};
 use crate::run::ActionResult;
@@ -21,33 +21,33 @@ use tokio::time::{Instant, sleep};
 /// The kernel's clock for processes: USER_HZ is 100 on every architecture Linux runs on.
 const TICKS_PER_SECOND: f64 = 100.0;
 /// How long CPU use is measured.
-const MEASURE: Duration = Duration::from_secs(1);
-/// How long a killed process has to be gone.
-const AFTER_KILL: Duration = Duration::from_secs(2);
-/// The most of a command line that is matched, in bytes.
+const CPU_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a process has to exit after SIGKILL.
+const KILL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The longest prefix of a command line that is matched, in bytes.
 const MAX_CMDLINE_BYTES: usize = 16 << 10;
-/// The most pids that are told.
-const MAX_TOLD: usize = 100;
+/// The maximum number of PIDs in a result.
+const MAX_REPORTED_PIDS: usize = 100;
 const MAX_REGEX_BYTES: usize = 1 << 20;
 /// The flag of a kernel thread in /proc/PID/stat (PF_KTHREAD).
 const KERNEL_THREAD: u64 = 0x0020_0000;
 
 /// One process, as /proc shows it (proc(5)).
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Process {
+pub(crate) struct Process {
     pid: i32,
     parent: i32,
     name: String,
     state: char,
     flags: u64,
     cpu_ticks: u64,
-    /// Since boot; with the pid it names one process for as long as the host is up.
+    /// The start time since boot. With the PID, it identifies a process until the next boot.
     started_ticks: u64,
 }
 
-/// What to look for, with its texts rendered.
+/// The match criteria, with their templates rendered.
 #[derive(Default)]
-struct Wanted {
+struct Criteria {
     name: Option<String>,
     pids: Vec<i32>,
     is_by_pid: bool,
@@ -57,27 +57,35 @@ struct Wanted {
     min_age: Option<Duration>,
 }
 
-pub(super) async fn run(matching: &ProcessMatch, operation: &ProcessOperation, env: &Env) -> Tried {
-    let wanted = Wanted::render(matching, env)?;
-    let mut found = find(&wanted).await;
+pub(crate) async fn run(matching: &ProcessMatch, operation: &ProcessOperation, env: &Env) -> Tried {
+    let criteria = Criteria::render(matching, env)?;
+    let mut found = find(&criteria).await;
     if matching.parent {
         found = parents(&found);
     }
-    let told: Vec<Value> = found.iter().take(MAX_TOLD).map(|p| json!(p.pid)).collect();
-    let result = json!({"count": found.len(), "pids": told});
+    let reported: Vec<Value> = found
+        .iter()
+        .take(MAX_REPORTED_PIDS)
+        .map(|p| json!(p.pid))
+        .collect();
+    let result = json!({"count": found.len(), "pids": reported});
     if *operation == ProcessOperation::Count {
         return Ok(ActionResult::success(
             result,
             format!("{} processes match", found.len()),
         ));
     }
-    if let Some(p) = found.iter().find(|p| p.is_untouchable()) {
-        let message = format!("{} ({}) is never touched: be more specific", p.name, p.pid);
+    if let Some(p) = found.iter().find(|p| p.is_protected()) {
+        let message = format!(
+            "{} ({}) is a protected process; narrow the match",
+            p.name, p.pid
+        );
         return Ok(ActionResult::failed(result, message));
     }
     if found.len() > matching.limit as usize {
         let message = format!(
-            "{} processes match, {} may be touched: nothing was done; narrow the match or raise its `limit`",
+            "{} processes match, but the limit is {}; nothing was changed. Narrow the match or \
+             raise `limit`",
             found.len(),
             matching.limit
         );
@@ -95,11 +103,11 @@ pub(super) async fn run(matching: &ProcessMatch, operation: &ProcessOperation, e
 }
 
 /// Returns the processes that a step would act on now.
-pub(super) async fn matching(matching: &ProcessMatch, env: &Env) -> Vec<i32> {
-    let Ok(wanted) = Wanted::render(matching, env) else {
+pub(crate) async fn matching(matching: &ProcessMatch, env: &Env) -> Vec<i32> {
+    let Ok(criteria) = Criteria::render(matching, env) else {
         return vec![];
     };
-    let found = find(&wanted).await;
+    let found = find(&criteria).await;
     let found = if matching.parent {
         parents(&found)
     } else {
@@ -109,7 +117,7 @@ pub(super) async fn matching(matching: &ProcessMatch, env: &Env) -> Vec<i32> {
 }
 
 /// Returns the processes with this name.
-pub(super) fn named(name: &str) -> Vec<i32> {
+pub(crate) fn named(name: &str) -> Vec<i32> {
     let name: String = name.chars().take(15).collect();
     all()
         .iter()
@@ -119,7 +127,7 @@ pub(super) fn named(name: &str) -> Vec<i32> {
 }
 
 /// Returns those of the processes that exist, and all their descendants.
-pub(super) fn with_descendants(roots: &[i32]) -> Vec<i32> {
+pub(crate) fn with_descendants(roots: &[i32]) -> Vec<i32> {
     let parents: BTreeMap<i32, i32> = all().iter().map(|p| (p.pid, p.parent)).collect();
     let descends = |pid: &i32| {
         let line = std::iter::successors(Some(*pid), |pid| parents.get(pid).copied());
@@ -128,41 +136,41 @@ pub(super) fn with_descendants(roots: &[i32]) -> Vec<i32> {
     parents.keys().copied().filter(descends).collect()
 }
 
-impl Wanted {
+impl Criteria {
     fn render(matching: &ProcessMatch, env: &Env) -> Result<Self, String> {
-        let mut wanted = Self {
+        let mut criteria = Self {
             state: matching.state.as_ref().and_then(|s| s.chars().next()),
             min_cpu_percent: matching.min_cpu_percent,
             min_age: matching.min_age,
             ..Self::default()
         };
         if let Some(name) = &matching.name {
-            // The kernel keeps 15 bytes of a name.
-            wanted.name = Some(text(name, env)?.chars().take(15).collect());
+            // The kernel keeps 15 bytes of a process name.
+            criteria.name = Some(text(name, env)?.chars().take(15).collect());
         }
         if let Some(pid) = &matching.pid {
             let pid = text(pid, env)?;
-            wanted.pids.push(
+            criteria.pids.push(
                 pid.trim()
                     .parse()
-                    .map_err(|_| format!("`{pid}` is not a pid"))?,
+                    .map_err(|_| format!("`{pid}` is not a PID"))?,
             );
-            wanted.is_by_pid = true;
+            criteria.is_by_pid = true;
         }
         if let Some(file) = &matching.pid_file {
             let file = text(file, env)?;
-            wanted.is_by_pid = true;
+            criteria.is_by_pid = true;
             match fs::read_to_string(&file) {
                 Ok(content) => {
                     let first = content.lines().next().unwrap_or_default().trim();
                     let pid = first
                         .parse()
-                        .map_err(|_| format!("{file} does not hold a pid"))?;
-                    wanted.pids.push(pid);
+                        .map_err(|_| format!("{file} does not contain a PID"))?;
+                    criteria.pids.push(pid);
                 }
-                // A service that does not run has no pid file: nothing matches.
+                // A stopped service has no PID file, so nothing matches.
                 Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
-                Err(e) => return Err(format!("{file} can't be read: {e}")),
+                Err(e) => return Err(format!("failed to read {file}: {e}")),
             }
         }
         if let Some(pattern) = &matching.cmdline {
@@ -170,17 +178,17 @@ impl Wanted {
             let regex = RegexBuilder::new(&pattern)
                 .size_limit(MAX_REGEX_BYTES)
                 .build();
-            wanted.cmdline =
-                Some(regex.map_err(|e| format!("`{pattern}` is no regular expression: {e}"))?);
+            criteria.cmdline =
+                Some(regex.map_err(|e| format!("invalid regular expression `{pattern}`: {e}"))?);
         }
-        if wanted.name.is_none()
-            && !wanted.is_by_pid
-            && wanted.cmdline.is_none()
-            && wanted.state.is_none()
+        if criteria.name.is_none()
+            && !criteria.is_by_pid
+            && criteria.cmdline.is_none()
+            && criteria.state.is_none()
         {
-            return Err("the match names no process: give name, pid_file, pid or cmdline".into());
+            return Err("the match is empty; set `name`, `pid_file`, `pid` or `cmdline`".into());
         }
-        Ok(wanted)
+        Ok(criteria)
     }
 
     fn fits(&self, p: &Process, uptime: f64) -> bool {
@@ -198,17 +206,17 @@ impl Wanted {
     }
 }
 
-async fn find(wanted: &Wanted) -> Vec<Process> {
+async fn find(criteria: &Criteria) -> Vec<Process> {
     let uptime = uptime();
     let found: Vec<Process> = all()
         .into_iter()
-        .filter(|p| wanted.fits(p, uptime))
+        .filter(|p| criteria.fits(p, uptime))
         .collect();
-    let Some(min) = wanted.min_cpu_percent else {
+    let Some(min) = criteria.min_cpu_percent else {
         return found;
     };
     let begun = Instant::now();
-    sleep(MEASURE).await;
+    sleep(CPU_SAMPLE_INTERVAL).await;
     let seconds = begun.elapsed().as_secs_f64();
     let is_busy = |p: &Process| {
         let Some(later) = read(p.pid).filter(|l| l.started_ticks == p.started_ticks) else {
@@ -237,20 +245,25 @@ async fn send(
     kill_after: bool,
 ) -> Tried {
     let number = by_name(signal)
-        .ok_or_else(|| format!("`{signal}` is not a signal; write it like TERM or HUP"))?;
+        .ok_or_else(|| format!("unknown signal `{signal}`; use a name such as TERM or HUP"))?;
     let mut held: Vec<(Process, OwnedFd)> = vec![];
     for p in found {
         match hold(&p) {
             Ok(Some(fd)) => held.push((p, fd)),
             Ok(None) => {}
-            Err(e) => return Err(format!("{} ({}) can't be held: {e}", p.name, p.pid)),
+            Err(e) => {
+                return Err(format!(
+                    "failed to open a pidfd for {} ({}): {e}",
+                    p.name, p.pid
+                ));
+            }
         }
     }
     for (p, fd) in &held {
         match pidfd_send_signal(fd, number) {
             Ok(()) | Err(rustix::io::Errno::SRCH) => {}
             Err(e) => {
-                let message = format!("{} ({}) can't be sent {signal}: {e}", p.name, p.pid);
+                let message = format!("failed to send {signal} to {} ({}): {e}", p.name, p.pid);
                 return Ok(ActionResult::failed(result, message));
             }
         }
@@ -266,7 +279,7 @@ async fn send(
             killed += usize::from(pidfd_send_signal(fd, Signal::KILL).is_ok());
         }
         if killed > 0 {
-            wait_for(&held, AFTER_KILL).await;
+            wait_for(&held, KILL_TIMEOUT).await;
         }
     }
     let left = held.iter().filter(|(p, _)| is_alive(p)).count();
@@ -278,27 +291,27 @@ async fn send(
     if held.is_empty() {
         return Ok(ActionResult::success(
             result,
-            "no process matches: there was nothing to do",
+            "no process matches; nothing to do",
         ));
     }
     if is_deadly && left > 0 {
-        let message = format!("{left} of {} processes did not end in time", held.len());
+        let message = format!("{left} of {} processes did not exit in time", held.len());
         return Ok(ActionResult::failed(result, message));
     }
     let message = format!(
-        "{signal} was sent to {} processes, {killed} were killed",
+        "sent {signal} to {} processes; {killed} needed SIGKILL",
         held.len()
     );
     Ok(ActionResult::success(result, message))
 }
 
-/// A handle on exactly this process; none if it is gone, or its pid is another's by now.
+/// Returns a pidfd for exactly this process; `None` if it has exited or its PID was reused.
 fn hold(p: &Process) -> rustix::io::Result<Option<OwnedFd>> {
     let Some(pid) = Pid::from_raw(p.pid) else {
         return Ok(None);
     };
     match pidfd_open(pid, PidfdFlags::empty()) {
-        // The handle can't come to mean another: what is read now is what is held.
+        // A pidfd never refers to another process, so this check applies to the pinned one.
         Ok(fd) => Ok(read(p.pid)
             .is_some_and(|n| n.started_ticks == p.started_ticks)
             .then_some(fd)),
@@ -314,7 +327,7 @@ async fn wait_for(held: &[(Process, OwnedFd)], time: Duration) {
     }
 }
 
-/// A zombie has ended, whether its parent cares or not.
+/// A zombie counts as exited, even if its parent has not reaped it.
 fn is_alive(p: &Process) -> bool {
     read(p.pid).is_some_and(|n| n.started_ticks == p.started_ticks && !matches!(n.state, 'Z' | 'X'))
 }
@@ -324,10 +337,11 @@ fn renice(found: &[Process], result: Value, nice: i32) -> ActionResult {
     for p in found {
         let Ok(Some(_held)) = hold(p) else { continue };
         if let Err(e) = setpriority_process(Pid::from_raw(p.pid), nice) {
-            let message = format!("{} ({}) can't be set to nice {nice}: {e}", p.name, p.pid);
+            let message = format!("failed to renice {} ({}) to {nice}: {e}", p.name, p.pid);
             return ActionResult::failed(result, message);
         }
-        // On Linux each thread has its own (setpriority(2), BUGS); one may end meanwhile.
+        // On Linux the nice value is per thread (setpriority(2), BUGS). A thread may exit
+        // meanwhile.
         let threads = fs::read_dir(format!("/proc/{}/task", p.pid));
         let id = |thread: fs::DirEntry| Pid::from_raw(thread.file_name().to_str()?.parse().ok()?);
         for thread in threads.into_iter().flatten().flatten().filter_map(id) {
@@ -336,13 +350,13 @@ fn renice(found: &[Process], result: Value, nice: i32) -> ActionResult {
     }
     ActionResult::success(
         result,
-        format!("{} processes have nice {nice} now", found.len()),
+        format!("reniced {} processes to {nice}", found.len()),
     )
 }
 
 impl Process {
-    /// The first process, the kernel's own, and this node.
-    fn is_untouchable(&self) -> bool {
+    /// Returns whether this is init, a kernel thread or the node itself.
+    fn is_protected(&self) -> bool {
         self.pid <= 2 || self.flags & KERNEL_THREAD != 0 || self.pid == std::process::id() as i32
     }
 
@@ -355,33 +369,33 @@ fn all() -> Vec<Process> {
     pids().filter_map(read).collect()
 }
 
-/// Of every process there is.
-pub(super) fn pids() -> impl Iterator<Item = i32> {
+/// Returns the PIDs of all processes.
+pub(crate) fn pids() -> impl Iterator<Item = i32> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     entries.filter_map(|e| e.file_name().to_str()?.parse().ok())
 }
 
-/// The process of a unit that a debugger has stopped, if there is one.
-pub(super) fn debugged(unit: &str) -> Option<i32> {
+/// Returns a process of the unit that a debugger has stopped, if any.
+pub(crate) fn debugged(unit: &str) -> Option<i32> {
     let mut stopped = pids().filter_map(read).filter(|p| p.state == 't');
-    stopped.find(|p| is_of(p.pid, unit)).map(|p| p.pid)
+    stopped.find(|p| is_in_unit(p.pid, unit)).map(|p| p.pid)
 }
 
-/// Whether a signal has stopped a process, until another lets it go on.
-pub(super) fn is_held_still(pid: i32) -> bool {
+/// Returns whether a signal has stopped a process.
+pub(crate) fn is_suspended(pid: i32) -> bool {
     read(pid).is_some_and(|p| p.state == 'T')
 }
 
-pub(super) fn is_debugged(pid: i32) -> bool {
+pub(crate) fn is_debugged(pid: i32) -> bool {
     read(pid).is_some_and(|p| p.state == 't')
 }
 
-pub(super) fn is_living(pid: i32) -> bool {
+pub(crate) fn is_running(pid: i32) -> bool {
     read(pid).is_some_and(|p| !"ZX".contains(p.state))
 }
 
 /// Returns whether a process is in a frozen control group (cgroup v2).
-pub(super) fn is_frozen(pid: i32) -> bool {
+pub(crate) fn is_frozen(pid: i32) -> bool {
     let groups = groups(pid);
     let group = groups.lines().find_map(|line| line.strip_prefix("0::"));
     let events =
@@ -390,41 +404,41 @@ pub(super) fn is_frozen(pid: i32) -> bool {
 }
 
 /// Returns the CPU time that a process has used, in milliseconds.
-pub(super) fn cpu_ms(pid: i32) -> u64 {
+pub(crate) fn cpu_ms(pid: i32) -> u64 {
     read(pid).map_or(0, |p| {
         (p.cpu_ticks as f64 * 1000.0 / TICKS_PER_SECOND) as u64
     })
 }
 
-/// For how long a process has run.
-pub(super) fn age(pid: i32) -> Option<Duration> {
+/// Returns how long a process has been running.
+pub(crate) fn age(pid: i32) -> Option<Duration> {
     Duration::try_from_secs_f64(read(pid)?.age(uptime())).ok()
 }
 
-/// The processes that run, and are not held still by a signal.
-pub(super) fn awake() -> impl Iterator<Item = i32> {
-    let awake = |p: &Process| !"TtZX".contains(p.state);
-    pids().filter_map(read).filter(awake).map(|p| p.pid)
+/// Returns the processes that have neither exited nor been stopped by a signal or debugger.
+pub(crate) fn active() -> impl Iterator<Item = i32> {
+    let active = |p: &Process| !"TtZX".contains(p.state);
+    pids().filter_map(read).filter(active).map(|p| p.pid)
 }
 
-/// Whether a unit has a process that is awake.
-pub(super) fn goes_on(unit: &str) -> bool {
-    awake().any(|pid| is_of(pid, unit))
+/// Returns whether a unit has an [`active`] process.
+pub(crate) fn has_active_process(unit: &str) -> bool {
+    active().any(|pid| is_in_unit(pid, unit))
 }
 
-/// The files, by device and inode, that any process has open to write.
-pub(super) fn written_files() -> BTreeSet<(u64, u64)> {
-    open_files(pids(), |fd| is_written(fd))
+/// Returns the files, by device and inode, that any process has open for writing.
+pub(crate) fn written_files() -> BTreeSet<(u64, u64)> {
+    open_files(pids(), |fd| is_open_for_writing(fd))
 }
 
-/// Whether a process has a file open to write; the link below /proc has the rights of the handle
-/// (proc_pid_fd(5)).
-pub(super) fn is_written(fd: &Path) -> bool {
+/// Returns whether a descriptor is open for writing. Its link in `/proc` has the descriptor's
+/// access mode (proc_pid_fd(5)).
+pub(crate) fn is_open_for_writing(fd: &Path) -> bool {
     fs::symlink_metadata(fd).is_ok_and(|m| m.mode() & 0o200 != 0)
 }
 
-/// Whether another process than this one has a file open, be it only to read.
-pub(super) fn is_open_elsewhere(file: (u64, u64)) -> bool {
+/// Returns whether another process has a file open, even for reading.
+pub(crate) fn is_open_elsewhere(file: (u64, u64)) -> bool {
     let own = i32::try_from(std::process::id()).unwrap_or_default();
     open_files(pids().filter(|pid| *pid != own), |_| true).contains(&file)
 }
@@ -442,55 +456,56 @@ fn open_files(
         .collect()
 }
 
-/// The control groups of a process, a line each (cgroups(7)).
-pub(super) fn groups(pid: i32) -> String {
+/// Returns the control groups of a process, one per line (cgroups(7)).
+pub(crate) fn groups(pid: i32) -> String {
     fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default()
 }
 
-/// Whether an instance of a template has a process that is awake; `template` ends with its `@`.
-pub(super) fn instance_goes_on(template: &str) -> bool {
+/// Returns whether an instance of a template unit has an [`active`] process. `template` ends with
+/// `@`.
+pub(crate) fn has_active_instance(template: &str) -> bool {
     let is_instance = |pid| {
         groups(pid)
             .split(['/', '\n'])
             .any(|part| part.starts_with(template))
     };
-    awake().any(is_instance)
+    active().any(is_instance)
 }
 
-/// How long after the host's boot a process began.
-pub(super) fn began(pid: i32) -> Option<Duration> {
+/// Returns the start time of a process, measured from boot.
+pub(crate) fn start_time(pid: i32) -> Option<Duration> {
     let ticks = read(pid)?.started_ticks as f64;
     Duration::try_from_secs_f64(ticks / TICKS_PER_SECOND).ok()
 }
 
-pub(super) fn parent(pid: i32) -> Option<i32> {
+pub(crate) fn parent(pid: i32) -> Option<i32> {
     Some(read(pid)?.parent)
 }
 
-/// Whether a timetable has started it, directly or not.
-pub(super) fn is_of_cron(pid: i32) -> bool {
+/// Returns whether cron or at started the process, directly or indirectly.
+pub(crate) fn is_started_by_cron(pid: i32) -> bool {
     let mut ancestors = std::iter::successors(read(pid), |p| read(p.parent));
     ancestors.any(|p| matches!(p.name.as_str(), "cron" | "crond" | "atd"))
 }
 
-pub(super) fn is_of(pid: i32, unit: &str) -> bool {
-    groups(pid).lines().any(|line| is_group_of(line, unit))
+pub(crate) fn is_in_unit(pid: i32, unit: &str) -> bool {
+    groups(pid).lines().any(|line| is_cgroup_of(line, unit))
 }
 
-/// Whether a process is this host's own: those in containers, and in the root directories of images that
-/// are being built, are not.
-pub(super) fn is_here(pid: i32) -> bool {
+/// Returns whether a process belongs to the host itself, and not to a container or to the chroot of
+/// an image build.
+pub(crate) fn is_on_host(pid: i32) -> bool {
     ["ns/pid", "root"].iter().all(|what| {
         let own = fs::read_link(format!("/proc/self/{what}")).ok();
         let other = fs::read_link(format!("/proc/{pid}/{what}")).ok();
-        // What can't be read is taken for ours.
+        // A process that cannot be inspected counts as the host's.
         other.is_none() || own.is_none() || other == own
     })
 }
 
-/// Whether a line of /proc/PID/cgroup is that of a unit, which systemd takes for a service where its name
-/// does not say what it is.
-pub(super) fn is_group_of(line: &str, unit: &str) -> bool {
+/// Returns whether a line of `/proc/PID/cgroup` names a unit. As in systemd, a name without a type
+/// is a service.
+pub(crate) fn is_cgroup_of(line: &str, unit: &str) -> bool {
     let mut parts = line.split('/').skip(1);
     parts.any(|part| part == unit || part.strip_suffix(".service") == Some(unit))
 }
@@ -502,8 +517,8 @@ fn read(pid: i32) -> Option<Process> {
     )
 }
 
-/// /proc/PID/stat: the name stands in parentheses and may hold any of them itself.
-pub(super) fn parse(pid: i32, stat: &str) -> Option<Process> {
+/// Parses `/proc/PID/stat`. The name is in parentheses and may itself contain parentheses.
+pub(crate) fn parse(pid: i32, stat: &str) -> Option<Process> {
     let (head, rest) = stat.rsplit_once(')')?;
     let name = head.split_once('(')?.1.to_owned();
     let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
@@ -520,7 +535,7 @@ pub(super) fn parse(pid: i32, stat: &str) -> Option<Process> {
     })
 }
 
-pub(super) fn cmdline(pid: i32) -> String {
+pub(crate) fn cmdline(pid: i32) -> String {
     let mut bytes = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     bytes.truncate(MAX_CMDLINE_BYTES);
     let text = String::from_utf8_lossy(&bytes).replace('\0', " ");
@@ -574,16 +589,16 @@ mod tests {
     #[test]
     fn a_process_is_of_the_unit_in_whose_group_it_is() {
         let line = "0::/system.slice/system-mariadb.slice/mariadb@shop.service/worker";
-        assert!(is_group_of(line, "mariadb@shop.service") && is_group_of(line, "mariadb@shop"));
+        assert!(is_cgroup_of(line, "mariadb@shop.service") && is_cgroup_of(line, "mariadb@shop"));
         for other in ["mariadb", "shop.service", "mariadb@shop.servic", ""] {
-            assert!(!is_group_of(line, other), "{other}");
+            assert!(!is_cgroup_of(line, other), "{other}");
         }
         assert_eq!(debugged("no-such.service"), None);
     }
 
     #[test]
     fn the_first_process_the_kernel_and_this_node_are_never_touched() {
-        assert!(read(1).is_some_and(|p| p.is_untouchable()));
-        assert!(read(std::process::id() as i32).is_some_and(|p| p.is_untouchable()));
+        assert!(read(1).is_some_and(|p| p.is_protected()));
+        assert!(read(std::process::id() as i32).is_some_and(|p| p.is_protected()));
     }
 }

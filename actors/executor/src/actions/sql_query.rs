@@ -19,17 +19,17 @@ use tokio_postgres::{Client, Config, NoTls, Row};
 pub(super) use values::read as read_value;
 use values::{Bound, MAX_RESULT_BYTES, MAX_ROWS};
 
-/// How long a connection may take to be made.
-const CONNECT: Duration = Duration::from_secs(5);
-/// What the server gets less than the step has, so that its own answer comes first.
-const HEAD_START: Duration = Duration::from_millis(200);
+/// The timeout for establishing a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The server's timeout is this much shorter than the step's, so that its error arrives first.
+const SERVER_TIMEOUT_MARGIN: Duration = Duration::from_millis(200);
 /// How long a cancelled query may take to end.
-const CANCEL: Duration = Duration::from_secs(2);
-/// How long a query that only reads may still take once it is not wanted any more. Most are done by then, and each
-/// one that is cancelled is an error in the server's log.
-const ALMOST_DONE: Duration = Duration::from_millis(400);
-/// What can't run within a transaction, by how it begins.
-const ALONE: [&str; 5] = [
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a read-only query may continue after a stop request. Most finish in this time, and each
+/// cancellation is an error in the server's log.
+const CANCEL_DELAY: Duration = Duration::from_millis(400);
+/// Prefixes of the statements that cannot run in a transaction.
+const NON_TRANSACTIONAL: [&str; 5] = [
     "VACUUM",
     "ALTER SYSTEM",
     "CREATE INDEX CONCURRENTLY",
@@ -148,26 +148,26 @@ impl Databases {
         };
         found.map(|(name, config)| (name.as_str(), config)).ok_or_else(|| match name {
             Some(name) => format!(
-                "no database `{name}` is configured; add `[executor.databases.{name}]` (there are: {})", all()
+                "database `{name}` is not configured; add `[executor.databases.{name}]` (configured: {})", all()
             ),
             None => format!(
-                "no database belongs to the incident's service; name one in the step (there are: {})", all()
+                "the incident's service has no database; set `database` in the step (configured: {})", all()
             ),
         })
     }
 
     async fn connect(&self, config: &DatabaseConfig) -> Result<Client, String> {
         let mut to: Config = config.url.parse().map_err(|_| {
-            "its `url` is not a PostgreSQL address; write it like postgres://hale@127.0.0.1:5432/postgres"
+            "invalid `url`; use a PostgreSQL URL such as postgres://hale@127.0.0.1:5432/postgres"
         })?;
         if let Some(secret) = &config.password_secret {
             to.password((self.secrets)(secret.clone()).await?);
         }
         to.application_name("hale-executor")
-            .connect_timeout(CONNECT);
-        let connected = timeout(CONNECT, to.connect(NoTls)).await;
+            .connect_timeout(CONNECT_TIMEOUT);
+        let connected = timeout(CONNECT_TIMEOUT, to.connect(NoTls)).await;
         let (client, connection) = connected
-            .map_err(|_| format!("no answer within {} s", CONNECT.as_secs()))?
+            .map_err(|_| format!("timed out after {} s", CONNECT_TIMEOUT.as_secs()))?
             .map_err(|e| values::in_words(&e))?;
         // It ends when the client is dropped.
         tokio::spawn(connection);
@@ -184,7 +184,8 @@ impl Databases {
         let (name, config) = self.choose(name, service)?;
         let unreachable = |why: String| {
             let message = format!(
-                "database `{name}` can't be reached: {why}; is it up, and may Hale connect?"
+                "failed to connect to database `{name}`: {why}; check that it is running and \
+                 that Hale has access"
             );
             Ok(ActionResult::failed(Value::Null, message))
         };
@@ -198,7 +199,7 @@ impl Databases {
         let mut held = match timeout(query.timeout, held.lock()).await {
             Ok(held) => held,
             Err(_) => {
-                return unreachable("its connection was busy for all of the step's time".into());
+                return unreachable("the connection was busy until the step timed out".into());
             }
         };
         // A connection that broke meanwhile is made anew, once.
@@ -228,7 +229,7 @@ impl Databases {
             }
             *held = None;
         }
-        unreachable("its connection broke".into())
+        unreachable("the connection was lost".into())
     }
 }
 
@@ -238,19 +239,19 @@ async fn ask(client: &Client, query: &Query<'_>, mut stop: Stop) -> ActionResult
     let mut work = Box::pin(within_a_transaction(client, query));
     let answered = tokio::select! {
         answered = &mut work => Some(answered),
-        () = stop.asked() => None,
+        () = stop.requested() => None,
     };
-    if answered.is_none() && !query.writes && timeout(ALMOST_DONE, &mut work).await.is_ok() {
+    if answered.is_none() && !query.writes && timeout(CANCEL_DELAY, &mut work).await.is_ok() {
         return ActionResult::interrupted();
     }
     let answered = match answered {
         Some(answered) => answered,
         None => {
-            let _ = timeout(CANCEL, cancel.cancel_query(NoTls)).await;
-            let has_ended = timeout(CANCEL, &mut work).await.is_ok();
+            let _ = timeout(CANCEL_TIMEOUT, cancel.cancel_query(NoTls)).await;
+            let has_ended = timeout(CANCEL_TIMEOUT, &mut work).await.is_ok();
             drop(work);
             if !has_ended {
-                let _ = timeout(CANCEL, client.batch_execute("ROLLBACK")).await;
+                let _ = timeout(CANCEL_TIMEOUT, client.batch_execute("ROLLBACK")).await;
             }
             return ActionResult::interrupted();
         }
@@ -269,11 +270,11 @@ async fn within_a_transaction(
     let words = |e: tokio_postgres::Error| values::in_words(&e);
     let time = query
         .timeout
-        .saturating_sub(HEAD_START)
-        .max(HEAD_START)
+        .saturating_sub(SERVER_TIMEOUT_MARGIN)
+        .max(SERVER_TIMEOUT_MARGIN)
         .as_millis();
     let start = query.text.trim_start().to_ascii_uppercase();
-    let is_alone = query.writes && ALONE.iter().any(|word| start.starts_with(word));
+    let is_alone = query.writes && NON_TRANSACTIONAL.iter().any(|word| start.starts_with(word));
     let begin = match (is_alone, query.writes) {
         (true, _) => format!("SET statement_timeout = {time}"),
         (_, true) => format!("BEGIN READ WRITE; SET LOCAL statement_timeout = {time}"),
@@ -296,7 +297,7 @@ async fn answer(client: &Client, query: &Query<'_>) -> Result<(Vec<Row>, u64), S
     let statement = client.prepare(query.text).await.map_err(words)?;
     if statement.params().len() != query.bind.len() {
         return Err(format!(
-            "the query has {} parameters, {} values are bound",
+            "the query has {} parameters, but {} values are bound",
             statement.params().len(),
             query.bind.len()
         ));
@@ -322,13 +323,13 @@ fn judge(rows: Vec<Row>, affected: u64, query: &Query<'_>) -> ActionResult {
         "rows": rows, "row_count": count, "affected": affected, "cut": is_cut,
     });
     let note = if is_cut {
-        format!(" (cut to {MAX_ROWS} rows, {MAX_RESULT_BYTES} bytes)")
+        format!(" (truncated to {MAX_ROWS} rows, {MAX_RESULT_BYTES} bytes)")
     } else {
         String::new()
     };
     match query.expect_rows {
         Some(wanted) if wanted != count as u64 => {
-            let message = format!("{count} rows came back, {wanted} are expected");
+            let message = format!("the query returned {count} rows, expected {wanted}");
             ActionResult::failed(result, message)
         }
         _ => ActionResult::success(result, format!("{affected} rows{note}")),

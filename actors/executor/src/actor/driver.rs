@@ -25,7 +25,7 @@ const MAX_EVENTS: usize = 64;
 const MAX_SLEEP: Duration = Duration::from_secs(1);
 /// How often a journal write is tried: where the disk is full, room that was kept back is freed meanwhile, and
 /// the store is opened again.
-const JOURNAL_TRIES: u32 = 40;
+const MAX_JOURNAL_ATTEMPTS: u32 = 40;
 
 /// A run that begins, or one that a dead node left.
 pub(super) enum Start {
@@ -329,7 +329,7 @@ impl Driver {
                 tokio::spawn(async move { shared.tools.perform(&context, perform, stop).await });
             let mut work = Owned(work);
             let result = (&mut work.0).await.unwrap_or_else(|e| {
-                ActionResult::failed(Value::Null, format!("it broke off: {e}"))
+                ActionResult::failed(Value::Null, format!("the step's task failed: {e}"))
             });
             Event::Performed { ticket, result }
         });
@@ -350,7 +350,7 @@ impl Driver {
         let (execution, phase) = (self.context.execution.clone(), f.phase);
         let work = move || end_leftovers(&execution, phase, &name);
         for left in tokio::task::spawn_blocking(work).await.unwrap_or_default() {
-            tracing::warn!(pid = left.pid, step = %left.step, "ended what a dead run had left running");
+            tracing::warn!(pid = left.pid, step = %left.step, "killed a process left behind by an interrupted run");
         }
     }
 
@@ -395,7 +395,7 @@ async fn write(
         };
         tries += 1;
         match (shared.ports.journal)(write).await {
-            Err(_) if tries < JOURNAL_TRIES => sleep(Duration::from_millis(200)).await,
+            Err(_) if tries < MAX_JOURNAL_ATTEMPTS => sleep(Duration::from_millis(200)).await,
             result => return result,
         }
     }

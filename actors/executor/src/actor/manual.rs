@@ -22,8 +22,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
-/// A longer `wait` among the checks is shown and not sat out: somebody waits for the answer.
-const LONGEST_WAIT: Duration = Duration::from_secs(5);
+/// A dry run reports a longer `wait` check without waiting, because the caller is blocked.
+const MAX_DRY_RUN_WAIT: Duration = Duration::from_secs(5);
 
 /// A playbook that a human starts.
 #[derive(Debug, Clone, PartialEq)]
@@ -125,7 +125,7 @@ impl State {
         let answer = planned.and_then(|setup| {
             let plan = setup.intent.plan.clone();
             if self.early.is_some() {
-                return Err("the node is still finding out what it left behind; try again".into());
+                return Err("the node is still recovering its interrupted runs; try again".into());
             }
             if self.is_underway(&plan.incident) {
                 return Err(Error::Underway(plan.incident.to_string()).to_string());
@@ -178,7 +178,7 @@ async fn by_hand(shared: &Shared, manual: &Manual, playbook: &Playbook) -> Incid
         resolved_at: None,
         state: IncidentState::Open,
         severity: Severity::Warning,
-        title: format!("{} started {} by hand", manual.by, playbook.name),
+        title: format!("{} started {} manually", manual.by, playbook.name),
         anomalies: vec![],
         events: vec![],
         top_consumers: vec![],
@@ -212,7 +212,8 @@ async fn tell(shared: &Shared, setup: Setup) -> Result<DryRun, Error> {
             env: env.clone(),
             timeout: step.timeout,
         };
-        let is_long = matches!(step.action, Action::Wait { duration } if duration > LONGEST_WAIT);
+        let is_long =
+            matches!(step.action, Action::Wait { duration } if duration > MAX_DRY_RUN_WAIT);
         if is_long || !only_looks(&perform) {
             told.steps.push(would(Phase::PreChecks, step, &env));
             continue;
@@ -230,7 +231,7 @@ async fn tell(shared: &Shared, setup: Setup) -> Result<DryRun, Error> {
                 duration_ms: 0,
                 status: StepStatus::Skipped,
                 result: Value::Null,
-                message: "it did not apply".into(),
+                message: "its `when` condition is false".into(),
                 attempts: 0,
             });
             continue;
@@ -268,14 +269,14 @@ pub(super) async fn look(
     let limit = perform.timeout;
     let done = timeout(limit, shared.tools.perform(context, perform, stop)).await;
     let mut done = done.unwrap_or_else(|_| {
-        let message = format!("it took longer than {} s", limit.as_secs_f64());
+        let message = format!("timed out after {} s", limit.as_secs_f64());
         ActionResult::new(StepStatus::TimedOut, Value::Null, message)
     });
     if let (Some(expect), StepStatus::Success) = (&step.expect, done.status) {
         let held = expect.holds(&env::with_result(&env, &done.result));
         if held != Ok(true) {
             done.status = StepStatus::Failed;
-            done.message = format!("`{}` does not hold of its result", expect.as_str());
+            done.message = format!("expectation not met: `{}`", expect.as_str());
         }
     }
     LogLine {

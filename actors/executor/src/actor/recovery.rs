@@ -2,7 +2,7 @@
 
 use super::driver::{Start, look_up};
 use super::shared::{Shared, persist, wall};
-use super::{Message, State, questions};
+use super::{Message, State, approvals};
 use crate::journal::{self, Asked, Finished, Intent, Progressed, Recovery};
 use crate::run::Setup;
 use hale_model::execution::Mode;
@@ -16,9 +16,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How often, and after which pause, an incident is asked for that nobody seems to know.
-const INCIDENT_TRIES: u32 = 12;
-const INCIDENT_PAUSE: Duration = Duration::from_millis(250);
+/// How often an incident that is not known yet is looked up.
+const MAX_INCIDENT_LOOKUPS: u32 = 12;
+const INCIDENT_LOOKUP_DELAY: Duration = Duration::from_millis(250);
 
 /// What a dead node left.
 pub struct Recovered {
@@ -51,13 +51,13 @@ pub(super) fn look(shared: Arc<Shared>, myself: ActorRef<Message>) {
 
 async fn find(shared: &Shared) -> Recovered {
     let ports = &shared.ports;
-    let rows = persist("the journal can't be read", || (ports.load_journal)(())).await;
+    let rows = persist("failed to read the journal", || (ports.load_journal)(())).await;
     let found = journal::read(&rows);
     for (key, why) in &found.unreadable {
-        tracing::error!(%key, "a record of the journal can't be read and is left where it is: {why}");
+        tracing::error!(%key, "skipping an unreadable journal record: {why}");
     }
     // A read through the leader: what it answers is what holds, not what this node remembers.
-    let leases = look_up("the leases can't be read", &ports.leases).await;
+    let leases = look_up("failed to read the leases", &ports.leases).await;
     let own: Vec<Lease> = leases
         .into_iter()
         .filter(|l| l.holder == shared.node())
@@ -72,7 +72,7 @@ async fn find(shared: &Shared) -> Recovered {
             .cloned()
             .collect(),
         open: BTreeSet::new(),
-        is_frozen: look_up("whether the cluster is frozen is not known", &ports.frozen).await,
+        is_frozen: look_up("failed to read the cluster's freeze state", &ports.frozen).await,
     };
     let key_of = |id: &str| {
         let prefix = format!("{id}/");
@@ -97,13 +97,13 @@ async fn find(shared: &Shared) -> Recovered {
                 });
             }
             Recovery::Lost => {
-                tracing::error!(run = %id, "its journal has lost its beginning");
+                tracing::error!(run = %id, "cannot recover the run: its first journal record is missing");
                 out.orphans.extend(lease);
             }
         }
     }
     if !found.questions.is_empty() {
-        let known = look_up("the approvals can't be read", &ports.approvals).await;
+        let known = look_up("failed to read the approvals", &ports.approvals).await;
         let by_id: BTreeMap<_, _> = known.into_iter().map(|a| (a.id.clone(), a)).collect();
         let with = |q: Asked| {
             let known = by_id.get(&q.approval.id).cloned();
@@ -128,12 +128,12 @@ async fn find(shared: &Shared) -> Recovered {
 /// An incident as it is now. Whoever knows may be starting too, so that no answer is not at once
 /// taken for an incident that is over.
 async fn known_incident(shared: &Shared, id: &IncidentId) -> Option<Incident> {
-    for _ in 0..INCIDENT_TRIES {
+    for _ in 0..MAX_INCIDENT_LOOKUPS {
         let found = (shared.ports.incident)(id.clone()).await;
         if found.is_some() {
             return found;
         }
-        sleep(INCIDENT_PAUSE).await;
+        sleep(INCIDENT_LOOKUP_DELAY).await;
     }
     None
 }
@@ -174,7 +174,7 @@ impl State {
         for (asked, known) in questions {
             if !resumed.contains(&asked.approval.id) {
                 let is_open = open.contains(&asked.plan.incident);
-                self.question_found(myself, asked, known, is_open);
+                self.approval_recovered(myself, asked, known, is_open);
             }
         }
         let early = self.early.take().unwrap_or_default();
@@ -197,10 +197,10 @@ impl State {
     pub(super) fn close_orphan(&self, lease: Lease) {
         let shared = Arc::clone(&self.shared);
         tokio::spawn(async move {
-            let open = look_up("the leases can't be read", &shared.ports.leases).await;
+            let open = look_up("failed to read the leases", &shared.ports.leases).await;
             if open.iter().any(|l| l.fence == lease.fence) {
                 let (execution, fence) = (&lease.execution, lease.fence);
-                tracing::error!(%execution, %fence, "a grant that no run knows of is closed as abandoned");
+                tracing::error!(%execution, %fence, "closing a lease that belongs to no known run as abandoned");
                 let finished = journal::orphan(&lease, &shared.environment, &shared.host, wall());
                 shared.report(finished, vec![]);
             }
@@ -223,18 +223,18 @@ impl State {
             .map(|p| p.as_ref().clone())
         else {
             let cause = match is_same {
-                true => "its parameters hold a secret, which was not stored".to_owned(),
+                true => "its parameters contain a secret, which was not stored".to_owned(),
                 false => format!(
-                    "`{}` {} is not the playbook it was",
+                    "playbook `{}` {} was changed or removed",
                     plan.playbook, plan.version
                 ),
             };
-            let why = format!("the node stopped in the middle of the run, and {cause}");
+            let why = format!("the node stopped during the run, and {cause}");
             self.grants.ended(&plan.execution, lease.is_some());
             let finished = journal::abandoned(*progressed, lease.as_ref(), wall(), &why);
             return self.shared.report(finished, keys);
         };
-        tracing::info!(execution = %plan.execution, "a run that was cut off is taken up");
+        tracing::info!(execution = %plan.execution, "resuming an interrupted run");
         let intent = progressed.intent.clone();
         let setup = Box::new(Setup {
             intent,
@@ -253,7 +253,7 @@ impl State {
         );
     }
 
-    fn question_found(
+    fn approval_recovered(
         &mut self,
         myself: &ActorRef<Message>,
         asked: Asked,
@@ -266,17 +266,17 @@ impl State {
             // Its run, or its report, has records of its own.
             return self.forget(&id);
         }
-        self.questions.insert(id, asked.clone());
+        self.pending_approvals.insert(id, asked.clone());
         let is_answered = matches!(state, Some(ApprovalState::Denied | ApprovalState::Expired));
         match known {
             _ if !is_open && !is_answered => {
-                let why = "the signals are normal again";
+                let why = "the signals returned to normal";
                 self.withdraw(&asked, why);
                 let why = format!("{why}; nothing was run");
                 self.close(&asked, OutcomeStatus::SelfResolved, why, Mode::Autonomous);
             }
             // It never reached the ledger.
-            None => questions::put(Arc::clone(&self.shared), myself.clone(), asked),
+            None => approvals::submit(Arc::clone(&self.shared), myself.clone(), asked),
             Some(known) => self.approval_changed(myself, known),
         }
     }

@@ -24,14 +24,14 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::{sleep, timeout};
 
-/// How long the ledger may take to answer.
-const LEDGER_PATIENCE: Duration = Duration::from_secs(10);
-/// How often databases are connected to, to see whether they still let anybody in.
-const RECONNECT: Duration = Duration::from_secs(10);
-/// Progress that waits for who watches; more is left out.
+/// The timeout of a ledger request.
+const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often each database is checked for accepting connections.
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(10);
+/// The capacity of the progress queue. Further events are dropped.
 const MAX_PROGRESS: usize = 256;
-/// How long whoever watches may take.
-const PROGRESS_PATIENCE: Duration = Duration::from_secs(2);
+/// The timeout for publishing one progress event.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct Shared {
     pub(super) config: ExecutorConfig,
@@ -69,7 +69,7 @@ impl Shared {
         let tell = ports.progress.clone();
         let teller = tokio::spawn(async move {
             while let Some(p) = told.recv().await {
-                let _ = timeout(PROGRESS_PATIENCE, tell(p)).await;
+                let _ = timeout(PROGRESS_TIMEOUT, tell(p)).await;
             }
         });
         Self {
@@ -99,12 +99,12 @@ impl Shared {
                     .collect();
                 for (name, why) in &failed {
                     if was_told.get(name) != Some(why) {
-                        tracing::warn!(database = %name, "it can't be reached for playbooks: {why}");
+                        tracing::warn!(database = %name, "failed to connect to the database for playbooks: {why}");
                     }
                 }
                 was_told = failed;
                 drop(shared);
-                sleep(RECONNECT).await;
+                sleep(RECONNECT_INTERVAL).await;
             }
         });
     }
@@ -119,7 +119,7 @@ impl Shared {
 
     /// Asks the ledger, with an end to the waiting.
     pub(super) async fn ledger(&self, command: Command) -> Result<Answer, LedgerError> {
-        self.ledger_within(LEDGER_PATIENCE, command).await
+        self.ledger_within(LEDGER_TIMEOUT, command).await
     }
 
     /// Asks the ledger, and waits so long.
@@ -289,7 +289,7 @@ impl Shared {
                 remove,
             };
             if let Err(why) = (shared.ports.journal)(write).await {
-                tracing::warn!("a report can't be journaled and is handed over without: {why}");
+                tracing::warn!("failed to journal the report; submitting it anyway: {why}");
             }
             shared.hand_over(finished, vec![key]).await;
         });
@@ -298,7 +298,7 @@ impl Shared {
     /// Hands over what ended until it is taken, then forgets it.
     pub(super) async fn hand_over(&self, finished: Finished, forget: Vec<String>) {
         let what = finished.report.incident.id.clone();
-        let taken = persist("a report can't be handed over", || {
+        let taken = persist("failed to submit the report", || {
             (self.ports.finished)(finished.clone())
         });
         taken.await;
@@ -308,7 +308,7 @@ impl Shared {
         };
         if let Err(why) = (self.ports.journal)(write).await {
             // It is handed over once more after a restart, and known then.
-            tracing::warn!(incident = %what, "the journal can't forget what was handed over: {why}");
+            tracing::warn!(incident = %what, "failed to remove a submitted report from the journal: {why}");
         }
     }
 }
@@ -319,15 +319,15 @@ where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<T, String>>,
 {
-    const SLOWEST: Duration = Duration::from_secs(30);
+    const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
     let mut pause = Duration::from_millis(200);
     loop {
         match attempt().await {
             Ok(value) => return value,
-            Err(why) => tracing::warn!("{what} yet: {why}; trying again"),
+            Err(why) => tracing::warn!("{what}: {why}; retrying"),
         }
         sleep(pause).await;
-        pause = (pause * 2).min(SLOWEST);
+        pause = (pause * 2).min(MAX_RETRY_DELAY);
     }
 }
 

@@ -10,30 +10,30 @@ use hale_playbooks::language::{Action, Step};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// A verification whose attempts take long is given up after so many times what its pauses may last together,
-/// and not before so many retries.
-const MUTE_PATIENCE: u32 = 3;
-const MUTE_ATTEMPTS: u32 = 3;
+/// A verification with slow attempts is abandoned after this multiple of its total retry delay, but
+/// not before the minimum number of retries.
+const SLOW_VERIFICATION_FACTOR: u32 = 3;
+const MIN_SLOW_VERIFICATION_RETRIES: u32 = 3;
 /// The shortest time between two attempts.
-const MIN_PAUSE: Duration = Duration::from_millis(100);
-/// How long a stopped action has to end before its children are killed.
-const GRACE: Duration = Duration::from_secs(3);
-/// How long a killed one is waited for: beyond that it is in the kernel's hands.
-const LAST_GRACE: Duration = Duration::from_secs(10);
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// How long a stopped action has to finish before its processes are killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a killed action is awaited. After that it is assumed to be blocked in the kernel.
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// When a running action next needs attention.
 pub(super) fn wake(until: Duration, stopping: Option<Stopping>) -> Duration {
     match stopping {
         None => until,
-        Some(s) if s.killed => s.since + LAST_GRACE,
-        Some(s) => s.since + GRACE,
+        Some(s) if s.killed => s.since + KILL_TIMEOUT,
+        Some(s) => s.since + STOP_TIMEOUT,
     }
 }
 
 /// What is waited for has often come about in a moment: a verification is looked at again soon at first,
 /// and then ever later, up to its delay. All pauses together are as long as if each took the delay.
 fn soon(failures: u32) -> Duration {
-    MIN_PAUSE * 2_u32.saturating_pow(failures.saturating_sub(1).min(16))
+    MIN_RETRY_DELAY * 2_u32.saturating_pow(failures.saturating_sub(1).min(16))
 }
 
 impl Run {
@@ -75,7 +75,7 @@ impl Run {
                 Ok(false) => {
                     let line = line_of(step, &cursor, self.now, StepStatus::Skipped, Value::Null);
                     let line = LogLine {
-                        message: "it did not apply".into(),
+                        message: "its `when` condition is false".into(),
                         ..line
                     };
                     self.log(cursor, line);
@@ -194,7 +194,7 @@ impl Run {
                 Stopping { killed: true, ..s }
             }
             Some(s) => {
-                let message = "it was killed and has not ended: it may hang in the kernel";
+                let message = "did not exit after it was killed; it may be blocked in the kernel";
                 let result = ActionResult::new(s.status, Value::Null, message);
                 return self.performed(ticket, result);
             }
@@ -246,7 +246,7 @@ impl Run {
                     self.regain(cursor, true);
                 }
             }
-            _ if result.is_for_a_person => {
+            _ if result.must_escalate => {
                 let why = format!("`{}`: {}", line.step, line.message);
                 self.log(cursor, line);
                 self.conclude(OutcomeStatus::Escalated, why);
@@ -259,18 +259,15 @@ impl Run {
     fn judge(&self, step: &Step, result: ActionResult, stopping: Option<Stopping>) -> ActionResult {
         if let Some(Stopping { status, .. }) = stopping {
             let said = if result.message.is_empty() {
-                "it was stopped"
+                "no output"
             } else {
                 &result.message
             };
             let message = match status {
                 StepStatus::TimedOut => {
-                    format!(
-                        "it took longer than {} s: {said}",
-                        step.timeout.as_secs_f64()
-                    )
+                    format!("timed out after {} s: {said}", step.timeout.as_secs_f64())
                 }
-                _ => format!("it was stopped: {said}"),
+                _ => format!("stopped: {said}"),
             };
             return ActionResult {
                 status,
@@ -287,11 +284,11 @@ impl Run {
         };
         let message = match expect.holds(&env::with_result(&self.setup.env, &result.result)) {
             Ok(true) if env::rests_on_a_part(expect, &self.setup.env, &result.result) => format!(
-                "the command wrote more than is kept, and what `{}` rules out may be in the rest; have it write less",
+                "failed to verify `{}`: the command's output was truncated; reduce its output",
                 expect.as_str()
             ),
             Ok(true) => return result,
-            Ok(false) => format!("`{}` does not hold of its result", expect.as_str()),
+            Ok(false) => format!("expectation not met: `{}`", expect.as_str()),
             Err(e) => e.to_string(),
         };
         ActionResult {
@@ -318,7 +315,7 @@ impl Run {
         }
         let since = *cursor.holding.get_or_insert(self.now);
         let left = (since + step.hold).saturating_sub(self.now);
-        (!left.is_zero()).then(|| self.now + left.min(step.retry_delay.max(MIN_PAUSE)))
+        (!left.is_zero()).then(|| self.now + left.min(step.retry_delay.max(MIN_RETRY_DELAY)))
     }
 
     fn failed(&mut self, mut cursor: Cursor, step: &Step, line: LogLine) {
@@ -328,7 +325,7 @@ impl Run {
         }
         // The others are not looked at while this one is tried again.
         self.holding.interrupted();
-        let delay = step.retry_delay.max(MIN_PAUSE);
+        let delay = step.retry_delay.max(MIN_RETRY_DELAY);
         let is_check = cursor.phase == Phase::Verification;
         // What takes long to find out is not asked more often than it says.
         let is_quick = self.now.saturating_sub(cursor.begun) < delay;
@@ -340,8 +337,8 @@ impl Run {
         };
         let allowed = delay * step.retries;
         // Who lets each question run out of time would be asked for many times as long as one who refuses.
-        let is_mute = cursor.failures > step.retries.min(MUTE_ATTEMPTS)
-            && self.now >= cursor.waited + allowed * MUTE_PATIENCE;
+        let is_mute = cursor.failures > step.retries.min(MIN_SLOW_VERIFICATION_RETRIES)
+            && self.now >= cursor.waited + allowed * SLOW_VERIFICATION_FACTOR;
         let patience = if is_mute {
             Duration::ZERO
         } else {

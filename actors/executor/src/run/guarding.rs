@@ -7,7 +7,7 @@ use hale_model::{OutcomeStatus, Route};
 use std::time::Duration;
 
 /// How long the guards may take. Their own limits are shorter.
-pub(super) const PATIENCE: Duration = Duration::from_secs(600);
+pub(super) const GUARD_TIMEOUT: Duration = Duration::from_secs(600);
 
 impl Run {
     /// Returns the point at which the guards must be asked before this step, if any. A rollback is
@@ -61,7 +61,7 @@ impl Run {
         // Waiting for a guard does not count towards the playbook's `max_duration`.
         self.began += self.now.saturating_sub(since);
         let left = match self.has_touched() {
-            true => "the earlier steps were not undone",
+            true => "the earlier steps were not rolled back",
             false => "nothing was changed",
         };
         match verdict {

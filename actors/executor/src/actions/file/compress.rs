@@ -1,25 +1,25 @@
 //! Compressing a file beside itself, also where the disk has no room for another file.
 
-use super::super::{Stop, command, process};
+use super::super::{Stop, process};
 use super::{Found, delete, open, size};
+use hale_host::Runner;
 use rustix::fs::{AtFlags, FallocateFlags, Mode, OFlags, fallocate, fstatvfs, openat, unlinkat};
 use std::ffi::CString;
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::process::Stdio;
 use std::time::Duration;
 
-// A full disk needs room soon: the usual level takes three times as long for a fifth less.
-const ARGUMENTS: [&str; 3] = ["-n", "-c", "-1"];
+// A full disk needs space quickly: the default level takes 3 times as long and saves 20% more.
+const GZIP: [&str; 4] = ["gzip", "-n", "-c", "-1"];
 /// What begins like this was compressed (RFC 1952 section 2.3.1).
 const MAGIC: [u8; 2] = [0x1f, 0x8b];
-/// How much is compressed at a time where there is no room.
-const PIECE: usize = 8 << 20;
-/// Others may take the room that a piece has left: so often, and so far apart, it is tried to write then.
-const TRIES: u32 = 50;
-const APART: Duration = Duration::from_millis(100);
+/// How much is compressed at a time on a full disk.
+const PIECE_BYTES: usize = 8 << 20;
+/// A write is retried because other processes may take the space that a piece has freed.
+const MAX_WRITE_ATTEMPTS: u32 = 50;
+const WRITE_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Compresses to a new name beside the file, then deletes the file; a half-made one is removed.
 pub(super) async fn gzip(file: &Found, stop: Stop) -> io::Result<u64> {
@@ -33,7 +33,7 @@ pub(super) async fn gzip(file: &Found, stop: Stop) -> io::Result<u64> {
     let whole = pipe_through_gzip(source, target.try_clone()?, stop.clone()).await;
     let whole = whole.and_then(|()| target.sync_all());
     let mut made = whole.and_then(|()| begins_as_gzip(&target));
-    let is_stuck = made.is_err() && !stop.is_asked() && is_full(&target);
+    let is_stuck = made.is_err() && !stop.is_requested() && is_full(&target);
     if let (true, Ok(source)) = (is_stuck, open(file, OFlags::RDWR)) {
         target.set_len(0)?;
         let pieces = Pieces::new(source, target.try_clone()?);
@@ -60,36 +60,24 @@ fn begins_as_gzip(file: &File) -> io::Result<()> {
     file.read_exact_at(&mut head, 0)?;
     match head == MAGIC {
         true => Ok(()),
-        false => Err(io::Error::other("gzip wrote no gzip")),
+        false => Err(io::Error::other("gzip produced invalid output")),
     }
 }
 
-async fn pipe_through_gzip(source: File, target: File, mut stop: Stop) -> io::Result<()> {
-    let mut child = tokio::process::Command::new("gzip")
-        .args(ARGUMENTS)
-        .env_clear()
-        .env("PATH", command::PATH)
-        .stdin(source)
-        .stdout(target)
-        .stderr(Stdio::null())
-        .kill_on_drop(true)
-        .spawn()?;
-    tokio::select! {
-        ended = child.wait() => match ended?.success() {
-            true => Ok(()),
-            false => Err(io::Error::other("gzip failed")),
-        },
-        () = stop.asked() => {
-            child.kill().await?;
-            Err(io::Error::other("it was stopped; the file is as it was"))
-        }
+async fn pipe_through_gzip(source: File, target: File, stop: Stop) -> io::Result<()> {
+    let runner = Runner::isolated().stop(stop);
+    let output = runner.run_with_files(&GZIP, source, target).await;
+    let output = output.map_err(io::Error::other)?;
+    if output.was_stopped {
+        return Err(io::Error::other("interrupted; the file is unchanged"));
     }
+    output.checked().map(drop).map_err(io::Error::other)
 }
 
 /// Whether the file system has no room for a piece.
 fn is_full(file: &File) -> bool {
     let free = fstatvfs(file).map(|s| s.f_bfree.saturating_mul(s.f_frsize));
-    free.is_ok_and(|free| free < PIECE as u64)
+    free.is_ok_and(|free| free < PIECE_BYTES as u64)
 }
 
 /// Why not all was compressed.
@@ -126,10 +114,10 @@ impl Pieces {
         // Whoever reads on in it, as a log shipper does, would find zeros.
         let found = self.source.metadata().map_err(Broken::Untouched)?;
         if process::is_open_elsewhere((found.dev(), found.ino())) {
-            let why = "the disk is full, and somebody still reads it";
+            let why = "the disk is full and another process has the file open";
             return Err(Broken::Untouched(io::Error::other(why)));
         }
-        let mut piece = vec![0; PIECE];
+        let mut piece = vec![0; PIECE_BYTES];
         loop {
             match self.next(&mut piece, stop) {
                 Ok(true) => {}
@@ -137,8 +125,8 @@ impl Pieces {
                 Err(why) if self.at == 0 => return Err(Broken::Untouched(why)),
                 Err(why) => {
                     return Err(Broken::Between(io::Error::other(format!(
-                        "its first {} bytes are in the compressed file beside it now, and the rest is where \
-                         it was: {why}",
+                        "the first {} bytes were moved to the compressed file, and the rest remains in the \
+                         original: {why}",
                         self.at
                     ))));
                 }
@@ -148,8 +136,8 @@ impl Pieces {
 
     /// Moves a piece; says whether there was one.
     fn next(&mut self, piece: &mut [u8], stop: &Stop) -> io::Result<bool> {
-        if stop.is_asked() {
-            return Err(io::Error::other("it was stopped"));
+        if stop.is_requested() {
+            return Err(io::Error::other("interrupted"));
         }
         let n = read(&self.source, piece, self.at)?;
         if n == 0 {
@@ -171,14 +159,11 @@ impl Pieces {
     }
 
     /// Puts what came of a piece in the piece's own place, gives the rest of that back, and writes it then.
-    #[allow(
-        clippy::disallowed_methods,
-        reason = "it has a thread of its own, which may block"
-    )]
+    #[allow(clippy::disallowed_methods, reason = "this runs on a blocking thread")]
     fn make_room(&mut self, raw: &[u8], packed: &[u8]) -> io::Result<()> {
         let (kept, length) = (packed.len() as u64, raw.len() as u64);
         if kept * 2 > length {
-            return Err(io::Error::other("it hardly becomes smaller"));
+            return Err(io::Error::other("the file does not compress well enough"));
         }
         let (begin, rest) = (self.at, self.at + kept);
         let parked = self.source.write_all_at(packed, begin);
@@ -187,11 +172,11 @@ impl Pieces {
             self.source.write_all_at(&raw[..packed.len()], begin)?;
             return Err(why);
         }
-        let mut why = io::Error::other("others take all room at once");
-        for _ in 0..TRIES {
+        let mut why = io::Error::other("other processes immediately use the freed space");
+        for _ in 0..MAX_WRITE_ATTEMPTS {
             match self.write(packed) {
                 Ok(true) => return Ok(()),
-                Ok(false) => std::thread::sleep(APART),
+                Ok(false) => std::thread::sleep(WRITE_RETRY_DELAY),
                 Err(other) => {
                     why = other;
                     break;
@@ -203,7 +188,7 @@ impl Pieces {
         let restored = restored.and_then(|()| self.source.sync_data());
         if restored.is_err() {
             self.at += length;
-            let kept = format!("{why}; {kept} bytes from {begin} on are compressed already");
+            let kept = format!("{why}; {kept} bytes at offset {begin} are already compressed");
             return Err(io::Error::other(kept));
         }
         self.source.write_all_at(&raw[..packed.len()], begin)?;
@@ -251,26 +236,10 @@ fn read(source: &File, piece: &mut [u8], at: u64) -> io::Result<usize> {
 }
 
 fn deflate(piece: &[u8]) -> io::Result<Vec<u8>> {
-    let mut child = std::process::Command::new("gzip")
-        .args(ARGUMENTS)
-        .env_clear()
-        .env("PATH", command::PATH)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()?;
-    let (stdin, stdout) = (child.stdin.take(), child.stdout.take());
-    let packed = std::thread::scope(|scope| {
-        let feeding = scope.spawn(move || stdin.map_or(Ok(()), |mut to| to.write_all(piece)));
-        let mut packed = vec![];
-        let read = stdout.map_or(Ok(0), |mut from| from.read_to_end(&mut packed));
-        let fed = feeding.join().unwrap_or(Ok(()));
-        read.and(fed).map(|()| packed)
-    });
-    let ended = child.wait()?;
-    match packed {
-        Ok(packed) if ended.success() && packed.starts_with(&MAGIC) => Ok(packed),
-        Ok(_) => Err(io::Error::other("gzip failed")),
-        Err(e) => Err(e),
+    let packed = Runner::isolated().filter_blocking(&GZIP, piece);
+    let packed = packed.map_err(io::Error::other)?;
+    match packed.starts_with(&MAGIC) {
+        true => Ok(packed),
+        false => Err(io::Error::other("gzip produced invalid output")),
     }
 }

@@ -1,0 +1,168 @@
+//! Finds scripts that have stopped a unit and will start it again, and editors that have its
+//! configuration open.
+
+use super::unit_paths::UnitPaths;
+use crate::actions::process;
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::Path;
+
+const EDITORS: [&str; 10] = [
+    "vi",
+    "vim",
+    "vim.basic",
+    "vim.tiny",
+    "nvim",
+    "nano",
+    "emacs",
+    "mcedit",
+    "joe",
+    "micro",
+];
+const INTERPRETERS: [&str; 9] = [
+    "sh", "ash", "bash", "dash", "ksh", "zsh", "python", "perl", "ruby",
+];
+/// The longest prefix of a script that is read, in bytes.
+const MAX_SCRIPT_BYTES: u64 = 64 << 10;
+
+/// Describes what a script or editor does with a unit.
+pub(super) fn activity(pid: i32, paths: &UnitPaths) -> Option<String> {
+    let words = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
+    let words = String::from_utf8_lossy(&words);
+    let words: Vec<&str> = words.trim_end_matches('\0').split('\0').collect();
+    let (program, arguments) = words.split_first()?;
+    let program = program.trim_start_matches('-').rsplit('/').next()?;
+    if EDITORS.contains(&program) && !paths.predates_outage(process::start_time(pid)) {
+        let file = arguments.iter().find(|a| paths.is_named_in(a))?;
+        return Some(format!("has {file} open in an editor"));
+    }
+    let language = language(program)?;
+    let text = script_text(pid, language, arguments)?;
+    stops_and_starts(&text, paths).then(|| "stops the unit and starts it again later".to_owned())
+}
+
+/// Returns the language of an interpreter: `python` for `python3.11`.
+pub(super) fn language(program: &str) -> Option<&str> {
+    let name = program.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+    INTERPRETERS.contains(&name).then_some(name)
+}
+
+/// Returns the script that an interpreter runs: an inline text, or the start of a file, which may
+/// be its standard input.
+fn script_text(pid: i32, language: &str, arguments: &[&str]) -> Option<String> {
+    let text_follows = if matches!(language, "perl" | "ruby") {
+        'e'
+    } else {
+        'c'
+    };
+    let is_shell = !matches!(language, "python" | "perl" | "ruby");
+    let is_short = |a: &str| a.starts_with('-') && !a.starts_with("--");
+    let is_given = |at: &usize| {
+        let argument = arguments[*at];
+        // The argument after `-eo` is the option's value.
+        let before = at.checked_sub(1).map(|before| arguments[before]);
+        let is_value = is_shell && before.is_some_and(|b| is_short(b) && b.ends_with('o'));
+        !argument.starts_with('-') && !is_value
+            || is_short(argument) && argument.ends_with(text_follows)
+    };
+    let at = (0..arguments.len()).find(is_given);
+    let comes_by_input = |at: &usize| is_shell && arguments[..*at].contains(&"-s");
+    let file = match at.filter(|at| !comes_by_input(at)) {
+        Some(at) if arguments[at].starts_with('-') => {
+            return arguments.get(at + 1).map(|text| (*text).to_owned());
+        }
+        Some(at) => Path::new(&format!("/proc/{pid}/cwd")).join(arguments[at]),
+        None => format!("/proc/{pid}/fd/0").into(),
+    };
+    // Reading a device or pipe could block forever.
+    if !fs::metadata(&file).ok()?.is_file() {
+        return None;
+    }
+    let mut text = vec![];
+    File::open(file)
+        .ok()?
+        .take(MAX_SCRIPT_BYTES)
+        .read_to_end(&mut text)
+        .ok()?;
+    Some(String::from_utf8_lossy(&text).into_owned())
+}
+
+/// Returns whether a script first stops a unit and later starts it.
+fn stops_and_starts(text: &str, paths: &UnitPaths) -> bool {
+    let is_code = |line: &&str| !line.trim_start().starts_with('#');
+    let lines: Vec<&str> = text.lines().filter(is_code).collect();
+    let has_verb = |line: &str, verbs: &[&str]| {
+        let mut words = line.split(|c: char| !c.is_ascii_alphanumeric());
+        (line.contains("systemctl") || line.contains("service"))
+            && words.any(|w| verbs.contains(&w))
+    };
+    // The unit's name may be in a variable.
+    let is_its = |line: &str| line.contains('$') || paths.is_named_in(line);
+    let mut all = lines.iter();
+    let stops = all.position(|line| has_verb(line, &["stop"]) && is_its(line));
+    let starts = lines
+        .iter()
+        .rposition(|line| has_verb(line, &["start", "restart"]));
+    stops
+        .zip(starts)
+        .is_some_and(|(stops, starts)| stops <= starts)
+        && lines.iter().any(|line| paths.is_named_in(line))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::process::CommandExt;
+    use std::process::Command;
+
+    #[test]
+    fn a_script_that_stops_and_then_starts_the_unit_is_detected() {
+        let nats = UnitPaths::parse("nats-server.service", "", "");
+        let matches_script = |text: &str| stops_and_starts(text, &nats);
+        assert!(matches_script(
+            "set -e\nsystemctl stop nats\n./migrate\nsystemctl start nats\n"
+        ));
+        assert!(matches_script(
+            "service nats-server stop; cp -a /a /b; service nats-server start"
+        ));
+        assert!(matches_script(
+            "systemctl stop nats\nhale status\nsystemctl start nats\n"
+        ));
+        for other in [
+            "systemctl stop redis\n./migrate\nsystemctl start redis\n",
+            "systemctl start nats\nsleep 9\nsystemctl stop nats\n",
+            "# systemctl stop nats\nsystemctl restart nats\n",
+            "while ! nats ping; do sleep 1; done",
+            "systemctl stop shop\nnats request backup\nsystemctl start shop\n",
+            "",
+        ] {
+            assert!(!matches_script(other), "{other}");
+        }
+    }
+
+    #[test]
+    fn a_script_is_read_where_its_interpreter_finds_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let script = "systemctl() { sleep 60; }\nsystemctl stop shop\nsystemctl start shop\n";
+        fs::write(directory.path().join("deploy"), script).unwrap();
+        let mut deploy = Command::new("sh");
+        let mut deploy = deploy
+            .args(["-eo", "noglob", "deploy", "-s"])
+            .current_dir(&directory)
+            .process_group(0)
+            .spawn()
+            .unwrap();
+        let pid = deploy.id() as i32;
+        let activity = |unit| activity(pid, &UnitPaths::parse(unit, "", ""));
+        // The child has this test's command line until it executes the shell.
+        while fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.starts_with(b"sh\0"))
+        {
+            std::thread::yield_now();
+        }
+        let found = (activity("shop.service"), activity("stock.service"));
+        let group = rustix::process::Pid::from_raw(pid).unwrap();
+        rustix::process::kill_process_group(group, rustix::process::Signal::KILL).unwrap();
+        deploy.wait().unwrap();
+        assert!(found.0.is_some() && found.1.is_none(), "{found:?}");
+    }
+}
