@@ -2,7 +2,7 @@
 //! others that join it. Each can be killed and started again with the same command line. Dropping
 //! them ends them all.
 
-use crate::demo::ask::{self, Asker};
+use crate::demo::client::{self, Asker};
 use crate::demo::ports::FreePorts;
 use crate::demo::{DemoError, service};
 use serde_json::{Value, json};
@@ -159,7 +159,7 @@ impl Member {
 impl Fleet {
     /// Hosts for so many nodes in a directory; none is started yet.
     pub(super) fn plan(dir: &Path, count: usize, free: &mut FreePorts) -> Result<Self, DemoError> {
-        let http = ask::client()?;
+        let http = client::client()?;
         let ports = addresses(free, count)?;
         let mut members = Vec::new();
         for (number, at) in (1..).zip(&ports) {

@@ -2,7 +2,7 @@
 //! another is chosen, the playbook ends as if nothing had happened, and the killed node comes back.
 
 use crate::demo::DemoError;
-use crate::demo::ask::Asker;
+use crate::demo::client::Asker;
 use crate::demo::forming::listed;
 use crate::demo::screen::{Look, Screen};
 use crate::demo::world::World;

@@ -2,7 +2,7 @@
 //! real things break on it, and each stage of their healing is told live with its numbers. While
 //! the last is healed the cluster's leader is killed. Nothing is left behind.
 
-mod ask;
+mod client;
 mod faults;
 mod fleet;
 mod forming;
@@ -164,7 +164,7 @@ async fn show(
 async fn heal(
     world: &mut World,
     screen: &mut Screen,
-    events: &mut ask::Events,
+    events: &mut client::Events,
     fault: Fault,
     with_loss: bool,
     outcome: &mut Outcome,

@@ -2,7 +2,7 @@
 //! chain; and the leader's end in the middle of it.
 
 use crate::demo::DemoError;
-use crate::demo::ask::Events;
+use crate::demo::client::Events;
 use crate::demo::loss::{self, Loss};
 use crate::demo::screen::Screen;
 use crate::demo::world::World;
