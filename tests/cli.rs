@@ -1,5 +1,5 @@
-//! The command line as its users meet it: help that teaches, JSON for programs, exit codes for
-//! scripts, the demo, and an audit that finds every change.
+//! End-to-end tests of the command line: help, JSON output, exit codes, completions, manual pages,
+//! the demo and audit verification.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -9,6 +9,7 @@ use hale_tests::{
 use serde_json::Value;
 use std::io::Write;
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 const QUICK: &str = "[telemetry]\ninterval = \"200ms\"\n";
@@ -182,19 +183,87 @@ fn every_answer_is_json_where_json_is_wanted() {
         let ended = scene.node.cli(&[args, &["--json"]].concat());
         assert!(ended.json().is_object(), "hale {args:?}: {ended}");
     }
-    let told = scene.node.cli(&["why", id]).succeeded().stdout;
-    for part in ["similarity", "confidence", "zulu_revive"] {
-        assert!(
-            told.contains(part),
-            "`hale why` says nothing of {part}:\n{told}"
-        );
-    }
-    // A stream is a line of JSON each.
+    let short = scene.node.cli(&["why", id]).succeeded().stdout;
+    let lead: Vec<&str> = short.lines().take(3).collect();
+    assert!(lead[0].starts_with("Incident: zulu"), "{short}");
+    assert_eq!(lead[1], "Decision: Ran zulu_revive, which succeeded");
+    assert!(lead[2].starts_with("Reason: "), "{short}");
+    let long = scene.node.cli(&["why", id, "--verbose"]).succeeded().stdout;
+    assert!(long.contains("similarity") && !short.contains("similarity"));
+    assert_fits(&short);
+    assert_fits(&long);
+    // A stream has one JSON value per line.
     let tail = scene.node.cli(&["audit", "tail", "--json"]).succeeded();
     assert!(tail.stdout.lines().count() > 2, "{tail}");
     for line in tail.stdout.lines() {
         let entry: Value = serde_json::from_str(line).unwrap();
         assert!(entry["hash"].is_string(), "{entry}");
+    }
+}
+
+#[track_caller]
+fn assert_fits(output: &str) {
+    let wide = output.lines().find(|line| line.chars().count() > 100);
+    assert_eq!(wide, None, "wider than 100 columns:\n{output}");
+}
+
+#[test]
+fn bash_completes_subcommands_and_flags() {
+    let scratch = Scratch::new();
+    let script = hale(&["completions", "bash"]).succeeded().stdout;
+    let script = scratch.write("hale.bash", script);
+    run(Command::new("bash").arg("-n").arg(&script), SOON).succeeded();
+    let complete = r#"source "$0"; COMP_WORDS=(hale "$@"); COMP_CWORD=$#
+        _hale hale "${COMP_WORDS[-1]}" "${COMP_WORDS[-2]}"; echo "${COMPREPLY[@]}""#;
+    for (typed, offered) in [
+        ("inc", "incidents"),
+        ("audit ve", "verify"),
+        ("why-not --se", "--series"),
+        ("dem", "demo"),
+    ] {
+        let mut bash = Command::new("bash");
+        bash.args(["-c", complete])
+            .arg(&script)
+            .args(typed.split(' '));
+        assert_eq!(run(&mut bash, SOON).succeeded().stdout.trim(), offered);
+    }
+    for (shell, marker) in [("zsh", "#compdef hale"), ("fish", "complete -c hale")] {
+        let script = hale(&["completions", shell]).succeeded().stdout;
+        assert!(
+            script.contains(marker) && script.contains("why-not"),
+            "{shell}"
+        );
+    }
+}
+
+#[test]
+fn the_manual_covers_every_command() {
+    let scratch = Scratch::new();
+    let manual = hale(&["man"]).succeeded().stdout;
+    hale(&["man", "--dir", &scratch.text_path("man1")]).succeeded();
+    assert_eq!(scratch.read("man1/hale.1"), manual);
+    for (path, _) in commands(&[]).iter().filter(|(path, _)| !path.is_empty()) {
+        let heading = format!("\n.SS hale {}\n", path.join(" "));
+        assert!(manual.contains(&heading), "{heading}");
+        let page = scratch.read(&format!("man1/hale-{}.1", path.join("-")));
+        assert!(page.contains(".SH SYNOPSIS"), "{path:?}");
+    }
+}
+
+#[test]
+fn a_closed_pipe_is_not_an_error() {
+    for args in [
+        &["man"][..],
+        &["completions", "bash"],
+        &["playbook", "schema"],
+    ] {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let output = hale_command(args).stdout(writer).output().unwrap();
+        assert!(
+            output.status.success() && output.stderr.is_empty(),
+            "{output:?}"
+        );
     }
 }
 
@@ -375,6 +444,27 @@ fn forgeries(bytes: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
+/// Runs the demo with text output, which must show every stage of each fault on one screen.
+fn assert_demo_is_brief(faults: usize) {
+    let scratch = Scratch::new();
+    let mut command = hale_command(&["demo"]);
+    command.env("TMPDIR", scratch.dir());
+    let ended = run(&mut command, Duration::from_secs(90)).succeeded();
+    let output = ended.stdout + &ended.stderr;
+    assert!(output.lines().count() <= 60, "{output}");
+    assert_fits(&output);
+    let sections: Vec<&str> = output.split("✗ Fault:").skip(1).collect();
+    assert_eq!(sections.len(), faults, "{output}");
+    for section in sections {
+        for stage in ["detected", "decided", "acted", "verified", "recorded"] {
+            assert!(
+                section.contains(&format!(" s  {stage} ")),
+                "{stage}:\n{output}"
+            );
+        }
+    }
+}
+
 /// Processes whose command line or environment-free name holds a text.
 fn processes_with(text: &str) -> Vec<String> {
     let all = std::fs::read_dir("/proc").unwrap().flatten();
@@ -463,4 +553,5 @@ fn the_demo_heals_everything_and_survives_its_leader_within_a_minute_and_leaves_
         each.join(", ")
     )
     .unwrap();
+    assert_demo_is_brief(faults.len());
 }

@@ -1,9 +1,9 @@
-//! `hale approve` and `hale deny`: a human's answer to a plan. An answer is bound to the digest of
+//! `hale approve` and `hale deny`: approve or deny a plan. The response is bound to the digest of
 //! the plan that was shown.
 
 use super::client::part;
-use super::out::{Look, Out, ago, until};
-use super::{CliError, Client, who};
+use super::out::{FACT_WIDTH, Out, Style, ago, until};
+use super::{CliError, Client, operator};
 use clap::Args;
 use hale_api::{AnswerRequest, ApprovalView};
 use hale_model::Digest;
@@ -12,18 +12,18 @@ use std::process::ExitCode;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hale approve                                      the plans that wait for you
+  hale approve                                      list pending approvals
   hale approve apr_20260212_112604_77c0a1ee
-  hale approve apr_… --by ana --reason 'checked the replica first'
-  hale approve apr_… --plan sha256:…                only if the plan is still this one
+  hale approve apr_... --by ana --reason 'checked the replica first'
+  hale approve apr_... --plan sha256:...            only if the plan has not changed
 
-Exit code 4 if the plan changed, was answered before, or has expired.")]
+Exits with 4 if the plan changed, or the request was already answered or has expired.")]
 pub(crate) struct ApproveArgs {
-    /// Which; without it those that wait are listed
+    /// Approval ID; omit it to list pending approvals
     #[arg(value_name = "APPROVAL")]
     id: Option<String>,
     #[command(flatten)]
-    said: Said,
+    response: ResponseArgs,
 }
 
 #[derive(Debug, Args)]
@@ -31,22 +31,22 @@ pub(crate) struct ApproveArgs {
 Examples:
   hale deny apr_20260212_112604_77c0a1ee --reason 'a migration is running'")]
 pub(crate) struct DenyArgs {
-    /// Which
+    /// Approval ID, from `hale approve`
     #[arg(value_name = "APPROVAL")]
     id: String,
     #[command(flatten)]
-    said: Said,
+    response: ResponseArgs,
 }
 
 #[derive(Debug, Args)]
-struct Said {
-    /// Who answers [default: your user name]
+struct ResponseArgs {
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
-    /// Why; it stands in the record
+    /// Reason, recorded in the audit log
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
-    /// The digest of the plan that you have seen [default: that of the plan as it is now]
+    /// Digest of the plan that you reviewed [default: the current plan's digest]
     #[arg(long, value_name = "DIGEST")]
     plan: Option<Digest>,
 }
@@ -57,13 +57,13 @@ pub(super) async fn approve(
     out: &Out,
 ) -> Result<ExitCode, CliError> {
     match args.id {
-        Some(id) => answer(&id, "approve", args.said, client, out).await,
+        Some(id) => answer(&id, "approve", args.response, client, out).await,
         None => list(client, out).await,
     }
 }
 
 pub(super) async fn deny(args: DenyArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
-    answer(&args.id, "deny", args.said, client, out).await
+    answer(&args.id, "deny", args.response, client, out).await
 }
 
 async fn waiting(client: &Client) -> Result<Vec<ApprovalView>, CliError> {
@@ -74,12 +74,12 @@ async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
     let waiting = waiting(client).await?;
     out.value(&waiting)?;
     if waiting.is_empty() {
-        out.line("Nothing waits for you.")?;
+        out.line("No pending approvals.")?;
     }
     for a in &waiting {
         show(a, out)?;
         out.line(out.paint(
-            Look::Dim,
+            Style::Dim,
             &format!("  hale approve {}   or   hale deny {}\n", a.id, a.id),
         ))?;
     }
@@ -88,25 +88,23 @@ async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
 
 fn show(a: &ApprovalView, out: &Out) -> Result<(), CliError> {
     let title = format!("{} {} on {}", a.playbook, a.version, a.host);
-    out.line(format!(
-        "{}  {}",
-        out.paint(Look::Bold, &title),
-        out.paint(Look::Dim, a.id.as_str())
-    ))?;
+    out.wrapped("", &out.paint(Style::Bold, &title))?;
+    out.fact("approval", a.id.as_str())?;
     out.fact("incident", a.incident.as_str())?;
-    out.fact("why", &out.paint(Look::Plain, &a.rationale))?;
+    out.fact(
+        "reason",
+        &out.paint(Style::Plain, &out.readable(&a.rationale)),
+    )?;
     out.fact("confidence", &format!("{:.2}", a.confidence))?;
     if let Some(params) = a.plan.get("params").and_then(|p| p.as_object()) {
         for (name, value) in params {
-            out.fact(
-                "param",
-                &out.paint(Look::Plain, &format!("{name} = {value}")),
-            )?;
+            let text = out.shortened(&format!("{name} = {value}"), FACT_WIDTH);
+            out.fact("parameter", &text)?;
         }
     }
     out.fact("plan", &a.plan_digest.to_string())?;
     out.fact(
-        "asked",
+        "requested",
         &format!("{}, expires {}", ago(a.asked_at), until(a.expires_at)),
     )
 }
@@ -114,13 +112,12 @@ fn show(a: &ApprovalView, out: &Out) -> Result<(), CliError> {
 async fn answer(
     id: &str,
     word: &str,
-    said: Said,
+    response: ResponseArgs,
     client: &Client,
     out: &Out,
 ) -> Result<ExitCode, CliError> {
-    let by = who(said.by);
-    // What is agreed to is what is shown here, not what it may have become by the time the
-    // answer arrives.
+    let by = operator(response.by);
+    // Bind the response to the plan shown here, in case it changes before the request arrives.
     let shown = waiting(client)
         .await?
         .into_iter()
@@ -128,28 +125,31 @@ async fn answer(
     if let Some(approval) = &shown {
         show(approval, out)?;
     }
-    let plan_digest = said.plan.or(shown.map(|a| a.plan_digest));
+    let plan_digest = response.plan.or(shown.map(|a| a.plan_digest));
     let request = AnswerRequest {
         by,
         plan_digest,
-        reason: said.reason,
+        reason: response.reason,
     };
     let path = format!("/v1/approvals/{}/{word}", part(id));
     let answered: ApprovalView = client.send(reqwest::Method::POST, &path, &request).await?;
     out.value(&answered)?;
-    let (look, done) = if word == "approve" {
-        (Look::Good, "approved")
+    let (style, done) = if word == "approve" {
+        (Style::Good, "Approved")
     } else {
-        (Look::Warn, "denied")
+        (Style::Warn, "Denied")
     };
     out.line(format!(
         "{} by {}",
-        out.paint(look, done),
-        out.paint(Look::Plain, &request.by)
+        out.paint(style, done),
+        out.paint(Style::Plain, &request.by)
     ))?;
     out.line(out.paint(
-        Look::Dim,
-        &format!("hale incidents {} shows how it goes on", answered.incident),
+        Style::Dim,
+        &format!(
+            "Follow the incident with `hale incidents {}`.",
+            answered.incident
+        ),
     ))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,15 +1,17 @@
-//! `hale audit`: verify, export and follow the record of all that was done. Verification runs
-//! here, over the exported bytes: the node is not asked whether it is honest.
+//! `hale audit`: verifies, exports and follows the audit log. Verification runs in the client, over
+//! the exported bytes, so it does not trust the node.
 
 use super::client::{Lines, part};
-use super::out::{Look, Out, ago, clean, count, many};
+use super::out::{Out, Style, ago, count, many, size};
 use super::{CliError, Client, ok_unless};
+use crate::demo::summary::step_status;
+use crate::demo::text::{MAX_WIDTH, clean, width};
 use clap::{Args, Subcommand};
 use hale_api::{ChainProblem, EntryView, Status, Verification};
 use hale_audit::recovery::Cause;
 use hale_audit::verify::{Check, ExportVerifier, RecoveryNote, Report, Trust};
 use hale_model::ledger::Window;
-use hale_model::{NodeId, TimelineEvent};
+use hale_model::{NodeId, StepStatus, TimelineEvent};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -21,27 +23,27 @@ use std::process::ExitCode;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {
-    /// Check every link, signature, grant and the checkpoint: of the node, or of a file offline
+    /// Verify the hash chain, signatures, leases and checkpoint of the audit log
     Verify(VerifyArgs),
-    /// Write the whole chain to a file, one JSON line an entry
+    /// Export the audit log as JSON Lines
     Export(ExportArgs),
-    /// The newest entries; with -f what happens, as it happens
+    /// Show the latest audit entries and optionally follow events
     Tail(TailArgs),
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hale audit verify                            the node's chain, checked here
-  hale audit verify audit.jsonl                a file, offline
-  hale audit verify audit.jsonl --key 3f9a…    believing this founder's key only
+  hale audit verify                            download the node's audit log and verify it locally
+  hale audit verify audit.jsonl                verify an export offline
+  hale audit verify audit.jsonl --key 3f9a...  trust only this key as the cluster's first node
 
-Exit code 1 if anything does not hold; each fault is located by line, entry and byte.")]
+Exits with 1 if a check fails. Each fault is reported with its line, entry and byte offset.")]
 pub(crate) struct VerifyArgs {
-    /// An exported file; without it the node's chain
+    /// Exported file to verify [default: the node's audit log]
     pub(super) file: Option<PathBuf>,
-    /// A key that you trust from elsewhere; may be given several times [default: the key that
-    /// enrols itself in the first entry]
+    /// Public key to trust, obtained independently; repeatable [default: the key that enrols itself
+    /// in the first entry]
     #[arg(long = "key", value_name = "KEY")]
     keys: Vec<NodeId>,
 }
@@ -52,7 +54,7 @@ Examples:
   hale audit export audit.jsonl
   hale audit export - | gzip > audit.jsonl.gz")]
 pub(crate) struct ExportArgs {
-    /// The file; - writes to standard output
+    /// File to write, or - for standard output
     #[arg(default_value = "-")]
     file: PathBuf,
 }
@@ -64,13 +66,13 @@ Examples:
   hale audit tail -n 50 --incident inc_20260212_112600_a8f3b2c1
   hale audit tail -f --json | jq -r .text")]
 pub(crate) struct TailArgs {
-    /// How many entries
+    /// Number of entries to show
     #[arg(short = 'n', long, default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000))]
     lines: u16,
-    /// Go on with what happens, as it happens
+    /// Keep running and print incident events as they occur
     #[arg(short, long)]
     follow: bool,
-    /// Of one incident only
+    /// Show only this incident
     #[arg(long, value_name = "ID")]
     incident: Option<String>,
 }
@@ -87,8 +89,8 @@ pub(super) async fn run(
     }
 }
 
-/// What a report says, in the API's shape.
-fn told(report: &Report) -> Verification {
+/// Converts a report to the API's format.
+fn verification(report: &Report) -> Verification {
     let of = |check: Check| {
         let found = report.faults.iter().filter(|f| f.check == check);
         found
@@ -122,7 +124,7 @@ fn trust(keys: &[NodeId]) -> Trust {
     }
 }
 
-/// A bar on standard error, where somebody sees it; it is gone when the work is done.
+/// Returns a progress bar on standard error, hidden unless that is a terminal.
 fn bar(length: u64, unit: &str, out: &Out) -> ProgressBar {
     if !out.shows_progress() {
         return ProgressBar::hidden();
@@ -135,11 +137,11 @@ fn bar(length: u64, unit: &str, out: &Out) -> ProgressBar {
     bar
 }
 
-/// Checks a file without a node.
+/// Verifies an export without a node.
 pub(super) fn verify_file(args: &VerifyArgs, out: &Out) -> Result<ExitCode, CliError> {
     let path = args.file.clone().unwrap_or_default();
     let failed = |source| CliError::File {
-        done: "read",
+        action: "read",
         path: path.clone(),
         source,
     };
@@ -158,7 +160,7 @@ pub(super) fn verify_file(args: &VerifyArgs, out: &Out) -> Result<ExitCode, CliE
         }
     }
     bar.finish_and_clear();
-    say(&verifier.finish(), &path.display().to_string(), out)
+    print_report(&verifier.finish(), &path.display().to_string(), out)
 }
 
 async fn verify_node(args: &VerifyArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
@@ -171,15 +173,15 @@ async fn verify_node(args: &VerifyArgs, client: &Client, out: &Out) -> Result<Ex
         bar.set_position(verifier.progress().1);
     }
     bar.finish_and_clear();
-    say(
+    print_report(
         &verifier.finish(),
-        &format!("the chain of {}", status.host),
+        &format!("the audit log of {}", status.host),
         out,
     )
 }
 
-fn say(report: &Report, what: &str, out: &Out) -> Result<ExitCode, CliError> {
-    let verification = told(report);
+fn print_report(report: &Report, what: &str, out: &Out) -> Result<ExitCode, CliError> {
+    let verification = verification(report);
     let mut json = serde_json::to_value(&verification).unwrap_or_default();
     json["kinds"] = json!(report.kinds);
     json["roster"] = json!(report.roster);
@@ -189,68 +191,67 @@ fn say(report: &Report, what: &str, out: &Out) -> Result<ExitCode, CliError> {
     json["fault_count"] = json!(report.fault_count);
     json["faults"] = json!(report.faults);
     out.value(&json)?;
-    out.line(format!(
-        "{} in {}",
-        many(report.entries, "entry", "entries"),
-        out.paint(Look::Bold, what)
-    ))?;
+    let verdict = match report.is_sound() {
+        true => out.paint(Style::Good, "Verified"),
+        false => out.paint(Style::Bad, "Verification failed"),
+    };
+    let entries = many(report.entries, "entry", "entries");
+    out.wrapped("", &format!("{verdict}: {entries} in {}", clean(what)))?;
     let n = count(report.entries);
-    for (check, label, says) in [
+    for (check, label, finding) in [
         (
             Check::Form,
-            "form",
-            "every line is written in its one form".to_owned(),
+            "format",
+            "every line is in canonical form".to_owned(),
         ),
         (
             Check::Chain,
-            "chain",
-            format!("{} of {n} follow the one before", count(verification.chain)),
+            "hash chain",
+            format!(
+                "{} of {n} link to the previous entry",
+                count(verification.chain)
+            ),
         ),
         (
             Check::Signature,
             "signatures",
-            format!("{} of {n} hold", count(report.signatures)),
+            format!("{} of {n} are valid", count(report.signatures)),
         ),
         (
             Check::Roster,
-            "roster",
+            "signers",
             format!(
-                "{} enrolled, nobody else signs",
+                "only enrolled nodes sign ({})",
                 many(report.roster.len() as u64, "key", "keys")
             ),
         ),
         (
             Check::Grants,
-            "grants",
-            format!("closed once each, {} open", report.open_grants.len()),
+            "leases",
+            format!(
+                "each lease is closed at most once, {} still open",
+                report.open_grants.len()
+            ),
         ),
         (Check::Checkpoint, "checkpoint", checkpoint(report)),
     ] {
-        // Without a checkpoint there is nothing to check, and that is the fault.
+        // A missing checkpoint is itself a fault.
         let passed =
             report.passes(check) && (check != Check::Checkpoint || report.checkpoint.is_some());
         let mark = if passed {
-            out.paint(Look::Good, "PASS")
+            out.paint(Style::Good, "PASS")
         } else {
-            out.paint(Look::Bad, "FAIL")
+            out.paint(Style::Bad, "FAIL")
         };
-        out.line(format!("  {mark}  {label:<10}  {says}"))?;
+        out.line(format!("  {mark}  {label:<10}  {finding}"))?;
     }
     for note in &report.recoveries {
-        out.line(format!(
-            "  {}  {}",
-            out.paint(Look::Warn, "NOTE"),
-            recovery(note)
-        ))?;
+        out.wrapped(&out.paint(Style::Warn, "  NOTE  "), &recovery(note))?;
     }
-    out.fact("root", &report.root.to_string())?;
-    out.fact("tip", &report.tip.to_string())?;
+    out.fact("tree root", &report.root.to_string())?;
+    out.fact("head", &report.tip.to_string())?;
     for fault in &report.faults {
-        out.line(format!(
-            "  {} {}",
-            out.paint(Look::Bad, "✗"),
-            out.paint(Look::Plain, &fault.to_string())
-        ))?;
+        out.wrapped(&out.paint(Style::Bad, "  ✗ "), &clean(&fault.to_string()))?;
     }
     let more = report
         .fault_count
@@ -258,30 +259,24 @@ fn say(report: &Report, what: &str, out: &Out) -> Result<ExitCode, CliError> {
     if more > 0 {
         out.line(format!("  and {} more", count(more)))?;
     }
-    let verdict = if report.is_sound() {
-        out.paint(Look::Good, "nothing was changed, left out or added")
-    } else {
-        out.paint(
-            Look::Bad,
-            "this is not what was recorded: keep this copy, compare it with another node's",
-        )
-    };
-    out.line(verdict)?;
+    if !report.is_sound() {
+        out.hint("Keep this copy as evidence and compare it with another node's export.")?;
+    }
     Ok(ok_unless(!report.is_sound()))
 }
 
-/// What an auditor is to ask about.
+/// Describes a recovery, which an auditor should ask about.
 fn recovery(note: &RecoveryNote) -> String {
     let how = match (note.cause, note.vouched) {
-        (Cause::QuorumLost, _) => "its quorum was lost, and it went on from the copy of",
-        (Cause::Restored, true) => "it was restored from a backup as",
+        (Cause::QuorumLost, _) => "the cluster lost its quorum and was recovered from",
+        (Cause::Restored, true) => "the cluster was restored from a backup as",
         (Cause::Restored, false) => {
-            "it was restored from a backup by a key that nobody vouched for:"
+            "the cluster was restored from a backup with a key that no member signed for:"
         }
     };
     format!(
-        "entry {}: {how} {} ({}), {}; {} shut out, and what others acknowledged and that copy \
-         lacked is not here",
+        "entry {}: {how} {} ({}) at {}; {} revoked. Entries that other nodes acknowledged but \
+         that copy lacked are missing.",
         note.entry,
         note.node,
         note.host,
@@ -293,11 +288,11 @@ fn recovery(note: &RecoveryNote) -> String {
 fn checkpoint(report: &Report) -> String {
     match &report.checkpoint {
         Some(c) => format!(
-            "over {} entries, signed by {}",
+            "covers {} entries, signed by {}",
             count(c.size),
             c.signer.short()
         ),
-        None => "there is none: the end may be cut off".into(),
+        None => "missing: the log may be truncated".into(),
     }
 }
 
@@ -309,7 +304,7 @@ async fn export(file: &Path, client: &Client, out: &Out) -> Result<ExitCode, Cli
         }
         return Ok(ExitCode::SUCCESS);
     }
-    // Under another name until it is whole: half a file would look like a cut chain.
+    // Write under a temporary name: a partial file would look like a truncated log.
     let mut partial = file.as_os_str().to_owned();
     partial.push(".partial");
     let partial = PathBuf::from(partial);
@@ -319,11 +314,11 @@ async fn export(file: &Path, client: &Client, out: &Out) -> Result<ExitCode, Cli
     }
     let bytes = written?;
     out.value(&json!({ "file": file, "bytes": bytes }))?;
-    out.line(format!("{} bytes in {}", count(bytes), file.display()))?;
+    out.line(format!("Exported {} to {}", size(bytes), file.display()))?;
     out.line(out.paint(
-        Look::Dim,
+        Style::Dim,
         &format!(
-            "hale audit verify {} checks it, with or without a node",
+            "Verify it with `hale audit verify {}`; no node is needed.",
             file.display()
         ),
     ))?;
@@ -336,7 +331,7 @@ async fn write_all(
     partial: &Path,
 ) -> Result<u64, CliError> {
     let failed = |source: io::Error| CliError::File {
-        done: "written",
+        action: "write",
         path: file.to_owned(),
         source,
     };
@@ -357,7 +352,7 @@ struct Page {
 }
 
 async fn tail(args: &TailArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
-    // Asked for first, so that nothing falls between the entries and what follows.
+    // Subscribe first, so that no event is lost between the listing and the stream.
     let follow = if args.follow {
         Some(client.stream("/v1/events?follow=true").await?)
     } else {
@@ -373,12 +368,12 @@ async fn tail(args: &TailArgs, client: &Client, out: &Out) -> Result<ExitCode, C
         .await?;
     for entry in &page.entries {
         out.item(entry)?;
-        let hash = out.paint(Look::Dim, &entry.hash.short());
+        let hash = out.paint(Style::Dim, &entry.hash.short());
+        let prefix = format!("{:>6}  {hash}  {:<11}  ", entry.index, entry.kind.as_str());
+        let columns = MAX_WIDTH.saturating_sub(width(&prefix));
         out.line(format!(
-            "{:>6}  {hash}  {:<11}  {}",
-            entry.index,
-            entry.kind.as_str(),
-            gist(&entry.body)
+            "{prefix}{}",
+            out.shortened(&out.readable(&gist(&entry.body)), columns)
         ))?;
     }
     let Some(mut stream) = follow else {
@@ -387,25 +382,29 @@ async fn tail(args: &TailArgs, client: &Client, out: &Out) -> Result<ExitCode, C
     let mut lines = Lines::default();
     while let Some(piece) = stream.next().await? {
         for line in lines.feed(&piece) {
-            let Ok(h) = serde_json::from_slice::<TimelineEvent>(&line) else {
+            let Ok(event) = serde_json::from_slice::<TimelineEvent>(&line) else {
                 continue;
             };
-            let of_other = |id: &str| h.incident.as_ref().is_none_or(|i| i.as_str() != id);
+            let of_other = |id: &str| event.incident.as_ref().is_none_or(|i| i.as_str() != id);
             if args.incident.as_deref().is_some_and(of_other) {
                 continue;
             }
-            out.item(&h)?;
-            let text = h.text.lines().next().unwrap_or_default();
-            let incident = h.incident.as_ref().map_or("-", |i| i.as_str());
-            let stage = out.paint(Look::Bold, &format!("{:<10}", h.stage.as_str()));
-            let when = out.paint(Look::Dim, &format!("{}  {incident}", h.at));
-            out.line(format!("{when}  {stage} {}", out.paint(Look::Plain, text)))?;
+            out.item(&event)?;
+            if !out.verbose && step_status(&event) == Some(StepStatus::Skipped) {
+                continue;
+            }
+            let text = event.text.lines().next().unwrap_or_default();
+            let incident = event.incident.as_ref().map_or("-", |i| i.as_str());
+            let stage = out.paint(Style::Bold, &format!("{:<10}", event.stage.as_str()));
+            let when = out.paint(Style::Dim, &format!("{}  {incident}", event.at));
+            out.line(format!("{when}  {stage}"))?;
+            out.wrapped("  ", &clean(&out.readable(text)))?;
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// An entry's body in a line.
+/// Summarizes an entry's body in one line.
 fn gist(body: &Value) -> String {
     if let Ok(window) = Window::deserialize(body) {
         return clean(&window_gist(&window));
@@ -416,9 +415,14 @@ fn gist(body: &Value) -> String {
         .or_else(|| text("/at"))
         .and_then(|t| t.parse().ok())
         .map(ago);
+    // These records name the top-ranked playbook even if it is a poor match.
+    let status = text("/outcome/status");
+    let is_chosen = !matches!(status.as_deref(), Some("escalated" | "self_resolved"));
     let parts = [
-        text("/outcome/status"),
-        text("/decision/playbook_selected").or_else(|| text("/playbook")),
+        status,
+        text("/decision/playbook_selected")
+            .filter(|_| is_chosen)
+            .or_else(|| text("/playbook")),
         text("/incident_id").or_else(|| text("/incident")),
         text("/incident_context/host").or_else(|| text("/host")),
         text("/from")

@@ -1,7 +1,7 @@
-//! `hale backtest`: what Hale would have seen, decided and done in recorded history.
+//! `hale backtest`: shows what Hale would have detected and decided in recorded metrics.
 
 use super::CliError;
-use super::out::{Look, Out, Table, many, number, plain, span};
+use super::out::{Out, Style, Table, many, maybe, number, plain, span};
 use crate::offline::backtest::{self, Asked, Report, Settings, Source};
 use clap::{ArgGroup, Args};
 use hale_baseline::BaselineConfig;
@@ -15,13 +15,15 @@ use std::time::Duration;
 #[command(
     group = ArgGroup::new("source").required(true),
     after_help = "\
-A folder holds `timestamp,value` files in UTC; each folder is a host. Its series.json may say more of
-a file than its name does:
+DIR holds CSV files of `timestamp,value` rows in UTC, in one directory per host. An optional
+series.json describes the files:
   {\"db-01/disk.csv\": {\"series\": \"system.disk_usage_percent\", \"min\": 0, \"max\": 100, \"harm\": \"high\"}}
 
-Nothing is run and no node is asked: the history goes through the baselines, the correlation and the
-decision that a node has. Logs and events are not in it, and no playbook has a history yet, so a node
-decides no worse.
+`harm` is the direction in which the metric is unhealthy.
+
+No playbook runs and no node is contacted. The metrics pass through the same baselines, correlation
+and decision logic as on a node. A node also has logs, events and playbook history, so its decisions
+are at least as well informed.
 
 Examples:
   hale backtest recorded/
@@ -31,35 +33,35 @@ Examples:
   hale --json backtest recorded/ | jq .counts"
 )]
 pub(crate) struct BacktestArgs {
-    /// A folder of `timestamp,value` files
+    /// Directory of `timestamp,value` CSV files
     #[arg(value_name = "DIR", group = "source")]
     dir: Option<PathBuf>,
-    /// Metrics as OTLP/JSON: one export request a line, or one in the file
+    /// OTLP/JSON metrics: one export request per line, or one in the whole file
     #[arg(long, value_name = "FILE", group = "source")]
     otlp: Option<PathBuf>,
-    /// A Prometheus server, asked by its range API
+    /// Prometheus server to read through its range query API
     #[arg(long, value_name = "URL", group = "source", requires_all = ["query", "from", "until"])]
     prometheus: Option<String>,
-    /// A PromQL expression; each series of its result is one
+    /// PromQL expression; each series in its result is tested; repeatable
     #[arg(long, value_name = "PROMQL", requires = "prometheus")]
     query: Vec<String>,
-    /// From when on, like 2026-02-01T00:00:00Z
+    /// Start of the range, such as 2026-02-01T00:00:00Z
     #[arg(long, value_name = "TIME", requires = "prometheus")]
     from: Option<Timestamp>,
-    /// Until when
+    /// End of the range
     #[arg(long, value_name = "TIME", requires = "prometheus")]
     until: Option<Timestamp>,
-    /// Seconds between two values
+    /// Query resolution in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 30, requires = "prometheus",
           value_parser = clap::value_parser!(u64).range(1..=86_400))]
     step: u64,
-    /// Whose nights are nights: a name of the IANA database; `tz` in series.json wins
+    /// IANA time zone for daily and weekly patterns; `tz` in series.json overrides it
     #[arg(long, value_name = "ZONE", default_value = "UTC")]
     timezone: String,
-    /// So many days are only learned from: what is told in them is not counted
+    /// Baseline warm-up period in days; its alerts are not counted
     #[arg(long, value_name = "DAYS", default_value_t = 7.0)]
     learn_days: f64,
-    /// How many incidents are listed
+    /// Maximum number of incidents to list
     #[arg(long, value_name = "N", default_value_t = 50)]
     limit: usize,
 }
@@ -104,19 +106,19 @@ pub(super) async fn run(args: BacktestArgs, out: &Out) -> Result<ExitCode, CliEr
     };
     let report = backtest::run(&args.source(), settings, entries, &bar)
         .await
-        .map_err(|e| CliError::offline(e, "hale backtest --help shows what a history may be"))?;
+        .map_err(|e| CliError::offline(e, "see `hale backtest --help` for the input formats"))?;
     bar.finish_and_clear();
     out.value(&report)?;
-    tell(&report, args.limit, out)?;
+    print_report(&report, args.limit, out)?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn tell(report: &Report, limit: usize, out: &Out) -> Result<(), CliError> {
+fn print_report(report: &Report, limit: usize, out: &Out) -> Result<(), CliError> {
     let samples: usize = report.hosts.iter().map(|h| h.samples).sum();
     let series: usize = report.hosts.iter().map(|h| h.series).sum();
     let c = &report.counts;
     out.line(format!(
-        "{} of {}, {}: {} series-weeks after the days that are only learned from",
+        "Tested {} of {} ({}): {} series-weeks after warm-up",
         many(series as u64, "series", "series"),
         many(report.hosts.len() as u64, "host", "hosts"),
         many(samples as u64, "value", "values"),
@@ -126,29 +128,29 @@ fn tell(report: &Report, limit: usize, out: &Out) -> Result<(), CliError> {
         of.get(name).copied().unwrap_or_default()
     };
     out.line(format!(
-        "  alerts      {} critical, {} warning: {} a series and week",
+        "  alerts      {} critical, {} warning ({} per series per week)",
         count(&c.alerts, "critical"),
         count(&c.alerts, "warning"),
         number(c.alerts_per_series_week)
     ))?;
     out.line(format!(
-        "  incidents   {} acted on alone, {} asked about, {} escalated",
+        "  incidents   {} remediated, {} sent for approval, {} escalated",
         count(&c.incidents, "acted"),
         count(&c.incidents, "asked"),
         count(&c.incidents, "escalated")
     ))?;
     out.line(format!(
-        "  people      {} interruptions a host and week, {} minutes",
+        "  operators   {} interruptions and {} minutes per host per week",
         number(c.interruptions_per_host_week),
         number(c.minutes_per_host_week)
     ))?;
     if c.series_weeks <= 0.0 {
         out.line(
-            "All of it is only learned from: give a longer history, or a smaller --learn-days.",
+            "All data falls in the warm-up period. Provide more history or lower --learn-days.",
         )?;
     }
-    let told: Vec<_> = report.incidents.iter().filter(|i| !i.learning).collect();
-    if told.is_empty() {
+    let incidents: Vec<_> = report.incidents.iter().filter(|i| !i.learning).collect();
+    if incidents.is_empty() {
         return Ok(());
     }
     out.line("")?;
@@ -156,33 +158,33 @@ fn tell(report: &Report, limit: usize, out: &Out) -> Result<(), CliError> {
         "OPENED",
         "LASTED",
         "HOST",
-        "WHAT",
         "OUTCOME",
-        "PLAYBOOK",
         ">CONFIDENCE",
-    ]);
-    for i in told.iter().take(limit) {
-        let look = match i.severity {
-            Severity::Critical => Look::Bad,
-            Severity::Warning => Look::Warn,
-            Severity::Info => Look::Plain,
+        "PLAYBOOK",
+    ])
+    .with_flexible_end();
+    for i in incidents.iter().take(limit) {
+        let style = match i.severity {
+            Severity::Critical => Style::Bad,
+            Severity::Warning => Style::Warn,
+            Severity::Info => Style::Plain,
         };
         let lasted = i.resolved_at.map(|end| span(end.since(i.opened_at)));
         table.row([
             plain(i.opened_at),
             plain(lasted.unwrap_or_else(|| "open".into())),
             plain(&i.host),
-            (i.title.clone(), look),
-            plain(i.outcome.as_str()),
-            plain(i.playbook.clone().unwrap_or_default()),
+            (i.outcome.as_str().into(), style),
             plain(format!("{:.2}", i.confidence)),
+            maybe(i.playbook.as_ref()),
         ]);
+        table.detail(&i.title);
     }
     table.print(out)?;
-    if told.len() > limit {
+    if incidents.len() > limit {
         out.line(format!(
-            "and {} more; --limit says how many are listed",
-            told.len() - limit
+            "{} more not shown; raise --limit to list them.",
+            incidents.len() - limit
         ))?;
     }
     Ok(())

@@ -1,7 +1,7 @@
-//! `hale backup`: the ledger's state and the chain in one file.
+//! `hale backup`: writes the replicated state and the audit log to one file.
 
 use super::client::Stream;
-use super::out::{Look, Out, ago, count, many};
+use super::out::{Out, Style, ago, count, many, size};
 use super::{CliError, Client};
 use crate::cluster::backup::Backup;
 use clap::Args;
@@ -13,7 +13,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// Only its owner reads it: it holds all that the cluster knows.
+/// Readable only by its owner, because a backup holds the cluster's entire state.
 const MODE: u32 = 0o600;
 
 #[derive(Debug, Args)]
@@ -22,16 +22,17 @@ Examples:
   hale backup hale.backup
   hale backup /mnt/backups/hale-$(date +%F) --force
 
-The file is complete or not there: it is written as FILE.part, verified whole (digest, signature,
-every link and signature of the chain, and that the state is what the chain leads to), and renamed.
-Only its owner can read it. No private key is in it. `hale restore` makes a node of it.
+The backup is written as FILE.part, verified, and then renamed, so FILE is never incomplete.
+Verification covers the backup's digest and signature, every link and signature of the audit log,
+and that the state matches the log. Only the file's owner can read it. It contains no private key.
+Use `hale restore` to create a node from it.
 
-Exit code 1 if what came does not hold.")]
+Exits with 1 if the backup fails verification.")]
 pub(crate) struct BackupArgs {
-    /// Where to
+    /// File to write
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Overwrite the file if it is there
+    /// Overwrite the file if it exists
     #[arg(long)]
     force: bool,
 }
@@ -42,7 +43,7 @@ pub(super) async fn run(
     out: &Out,
 ) -> Result<ExitCode, CliError> {
     let file = args.file;
-    free(&file, args.force)?;
+    check_overwrite(&file, args.force)?;
     let mut stream = client.stream("/v1/backup").await?;
     let bar = bar(out);
     let part = Part::of(&file)?;
@@ -50,7 +51,7 @@ pub(super) async fn run(
     bar.finish_and_clear();
     let bytes = filled?;
     let found = part.verified()?;
-    free(&file, args.force)?;
+    check_overwrite(&file, args.force)?;
     part.finish(&file)?;
     let (header, report) = (&found.header, &found.report);
     out.value(&json!({
@@ -70,22 +71,22 @@ pub(super) async fn run(
         "open_grants": report.open_grants.len(),
         "recoveries": report.recoveries,
     }))?;
-    say(&found, &file, out)?;
+    print_summary(&found, &file, out)?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// What is in a backup that holds.
-pub(super) fn say(found: &Backup, file: &Path, out: &Out) -> Result<(), CliError> {
+/// Prints a summary of a verified backup.
+pub(super) fn print_summary(found: &Backup, file: &Path, out: &Out) -> Result<(), CliError> {
     let (header, report) = (&found.header, &found.report);
-    let (name, bytes) = (file.display().to_string(), count(found.bytes));
+    let (name, bytes) = (file.display().to_string(), size(found.bytes));
     out.line(format!(
-        "{} bytes in {}, verified: nothing was changed, left out or added",
+        "Backup verified ({}): {}",
         bytes,
-        out.paint(Look::Bold, &name)
+        out.paint(Style::Bold, &name)
     ))?;
     out.fact("cluster", &header.cluster)?;
     out.fact(
-        "made by",
+        "created by",
         &format!(
             "{} ({}), {} ({})",
             header.host,
@@ -98,39 +99,39 @@ pub(super) fn say(found: &Backup, file: &Path, out: &Out) -> Result<(), CliError
     let nodes = many(hosts.len() as u64, "node", "nodes");
     let some = hosts.iter().take(8).cloned().collect::<Vec<_>>().join(", ");
     let more = if hosts.len() > 8 { ", …" } else { "" };
-    out.fact("roster", &format!("{nodes}: {some}{more}"))?;
+    out.fact("members", &format!("{nodes}: {some}{more}"))?;
     out.fact(
-        "chain",
+        "audit log",
         &format!(
-            "{}, {} signatures hold, {} open",
+            "{}, {} valid signatures, {} open",
             many(report.entries, "entry", "entries"),
             count(report.signatures),
-            many(report.open_grants.len() as u64, "grant", "grants"),
+            many(report.open_grants.len() as u64, "lease", "leases"),
         ),
     )?;
-    out.fact("tip", &report.tip.to_string())?;
+    out.fact("head", &report.tip.to_string())?;
     out.fact(
         "state",
         &format!(
-            "{} bytes, of log index {}",
-            count(header.state_bytes),
+            "{}, at Raft index {}",
+            size(header.state_bytes),
             header.applied
         ),
     )
 }
 
-/// Nothing is overwritten unasked.
-fn free(file: &Path, force: bool) -> Result<(), CliError> {
+/// Refuses to overwrite a file without `--force`.
+fn check_overwrite(file: &Path, force: bool) -> Result<(), CliError> {
     if force || file.symlink_metadata().is_err() {
         return Ok(());
     }
     Err(CliError::Usage {
-        what: format!("{} is there already", file.display()),
-        next: "take another name, or overwrite it with --force".into(),
+        what: format!("cannot write the backup: {} already exists", file.display()),
+        next: "choose another name, or overwrite it with --force".into(),
     })
 }
 
-/// Bytes so far: how many there will be, nobody knows.
+/// Returns a spinner that counts bytes, because the total is not known in advance.
 fn bar(out: &Out) -> ProgressBar {
     if !out.shows_progress() {
         return ProgressBar::hidden();
@@ -155,13 +156,13 @@ async fn fill(part: &Part, stream: &mut Stream, bar: &ProgressBar) -> Result<u64
 
 fn failed(path: &Path, source: io::Error) -> CliError {
     CliError::File {
-        done: "written",
+        action: "write",
         path: path.to_owned(),
         source,
     }
 }
 
-/// A file under another name until it is whole; gone if it never is.
+/// A file that has a temporary name until it is complete, and is removed if it never is.
 struct Part {
     path: PathBuf,
     file: File,
@@ -169,7 +170,7 @@ struct Part {
 }
 
 impl Part {
-    /// `FILE.part`, new: what another run left there goes.
+    /// Creates `FILE.part`, replacing one that an earlier run left.
     fn of(file: &Path) -> Result<Self, CliError> {
         let mut path = file.as_os_str().to_owned();
         path.push(".part");
@@ -187,18 +188,21 @@ impl Part {
         })
     }
 
-    /// What is in it, if all of it holds.
+    /// Reads the backup back and verifies it.
     fn verified(&self) -> Result<Backup, CliError> {
         let unread = |e| failed(&self.path, e);
         let file = File::open(&self.path).map_err(unread)?;
         let read =
             crate::cluster::backup::read(io::BufReader::with_capacity(1 << 20, file), |_| Ok(()));
         read.map_err(|e| {
-            CliError::offline(e, "hale backup again, or of another member with --addr")
+            CliError::offline(
+                e,
+                "run `hale backup` again, or use another node with --addr",
+            )
         })
     }
 
-    /// Gives it its name, once it is on the disk.
+    /// Syncs the file and gives it its final name.
     fn finish(mut self, file: &Path) -> Result<(), CliError> {
         self.file.sync_all().map_err(|e| failed(&self.path, e))?;
         std::fs::rename(&self.path, file).map_err(|e| failed(file, e))?;
@@ -236,7 +240,7 @@ mod tests {
         let mode = file.metadata().unwrap().permissions().mode();
         assert_eq!(mode & 0o777, MODE);
         assert!(!left.exists());
-        // One that is given up leaves nothing, and what was there stays.
+        // An abandoned backup leaves nothing behind and keeps the existing file.
         drop(Part::of(&file).unwrap());
         assert!(!left.exists() && file.exists());
     }
@@ -245,9 +249,9 @@ mod tests {
     fn what_is_there_is_not_overwritten_unasked() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("b");
-        assert!(free(&file, false).is_ok());
+        assert!(check_overwrite(&file, false).is_ok());
         std::fs::write(&file, "").unwrap();
-        assert_eq!(free(&file, false).unwrap_err().code(), 2);
-        assert!(free(&file, true).is_ok());
+        assert_eq!(check_overwrite(&file, false).unwrap_err().code(), 2);
+        assert!(check_overwrite(&file, true).is_ok());
     }
 }

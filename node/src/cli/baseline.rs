@@ -1,8 +1,8 @@
-//! `hale baseline`: what a baseline makes of recorded history, and what is not to be learned.
+//! `hale baseline`: scores recorded series and excludes periods from learning.
 
 use super::client::part;
 use super::out::{Out, many};
-use super::{CliError, Client, who};
+use super::{CliError, Client, operator};
 use crate::offline::replay::Options;
 use clap::{Args, Subcommand};
 use hale_api::{ExcludeRequest, Excluded};
@@ -12,34 +12,35 @@ use reqwest::Method;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// What can be done with baselines.
+/// The subcommands of `hale baseline`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum BaselineCommand {
-    /// Run recorded series through a baseline
+    /// Score recorded series against a baseline
     Replay(ReplayArgs),
-    /// Draw a recorded series with its band and its alerts
+    /// Plot a recorded series with its normal range and alerts
     Plot(PlotArgs),
-    /// Keep a bad period from being learned as normal
+    /// Exclude a period from baseline learning
     Exclude(ExcludeArgs),
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each IN/NAME.csv holds `timestamp,value` in UTC; IN/series.json may tell of each what a sensor knows:
+Each IN/NAME.csv holds `timestamp,value` rows in UTC. An optional IN/series.json describes them:
   {\"NAME.csv\": {\"kind\": \"gauge\", \"min\": 0, \"max\": 100, \"tz\": \"Europe/Berlin\"}}
-Each OUT/NAME.csv gets a row for each of its rows:
-  anomaly_score  0 to 1, where a surprise enters a higher level than in the last 12 h; 0.5 is a warning
-  alert          1 where an alert is told, with its severity
-  sigma          spreads from what was expected, and the band that was normal
+
+Each OUT/NAME.csv has one row per input row, with these columns:
+  anomaly_score  0 to 1, set where the score exceeds its level of the last 12 h; 0.5 is a warning
+  alert          1 where an alert fires, with its severity
+  sigma          deviation from the expected value, followed by the normal range
 
 Examples:
   hale baseline replay recorded/ scored/
   hale baseline replay --profile novelty recorded/ scored/")]
 pub(crate) struct ReplayArgs {
-    /// The rows to run through it
+    /// Directory of CSV files to score
     #[arg(value_name = "IN")]
     pub(crate) input: PathBuf,
-    /// Where scores and alerts are written
+    /// Directory for the scores and alerts
     #[arg(value_name = "OUT")]
     pub(crate) output: PathBuf,
     #[command(flatten)]
@@ -52,28 +53,29 @@ Examples:
   hale baseline plot recorded/cpu.csv cpu.svg
   hale baseline plot --last-days 3 recorded/cpu.csv cpu.svg
 
-All rows are learned from; --last-days only limits what is drawn. A series.json beside the file is read.")]
+The baseline learns from all rows; --last-days only limits the plot. A series.json in the same
+directory is read if it exists.")]
 pub(crate) struct PlotArgs {
-    /// `timestamp,value` in UTC
+    /// CSV file of `timestamp,value` rows in UTC
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// The picture, as SVG
+    /// SVG file to write
     #[arg(value_name = "SVG")]
     pub(crate) output: PathBuf,
-    /// Draw the last days only
+    /// Plot only the last N days
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=3660))]
     pub(crate) last_days: Option<u16>,
     #[command(flatten)]
     judged: JudgedArgs,
 }
 
-/// How it is judged.
+/// The options that control detection.
 #[derive(Debug, Args)]
 struct JudgedArgs {
-    /// From how many spreads on an alert is told: low 5σ, medium 3σ, high 2σ
+    /// Alert threshold in standard deviations: low is 5, medium is 3, high is 2
     #[arg(long, value_enum, default_value_t = SensitivityArg::Medium)]
     sensitivity: SensitivityArg,
-    /// What surprises: balanced for hosts and services, novelty where what was never seen counts most
+    /// Scoring profile: balanced for hosts and services, novelty to stress values never seen before
     #[arg(long, value_enum, default_value_t = ProfileArg::Balanced)]
     profile: ProfileArg,
 }
@@ -122,36 +124,37 @@ impl PlotArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hale baseline exclude --from 2026-02-12T11:00:00Z --until 2026-02-12T12:30:00Z --reason 'load test'
-  hale baseline exclude db-01 --series 'system.disk_*' --from … --until …
+  hale baseline exclude --from 2026-02-12T11:00:00Z --until 2026-02-12T12:30:00Z --reason load-test
+  hale baseline exclude db-01 --series 'system.disk_*' --from TIME --until TIME
 
-Samples are held back for up to two hours before they are learned, and what looks like trouble for
-longer: of the period, what is still held back is forgotten, and what is still to come is judged and
-not learned. It begins now at the latest, and ends within a day. What was learned before fades within
-the baseline's window; where that takes too long, --forget lets the series begin anew, from what hosts
-of the same role know where there are some.")]
+Samples are buffered for up to 2 hours before they are learned, and anomalous ones for longer.
+Buffered samples in the period are discarded. Future samples in it are checked but not learned.
+The period must start now or earlier and end within a day.
+
+Samples that were already learned age out of the baseline's window. If that takes too long, --forget
+resets the series. They restart from the baselines of hosts with the same role, if there are any.")]
 pub(crate) struct ExcludeArgs {
-    /// The host [default: the node's own]
+    /// Host name [default: the node's own host]
     host: Option<String>,
-    /// A pattern for the metric
+    /// Metric name pattern
     #[arg(long, value_name = "PATTERN")]
     series: Option<String>,
-    /// A pattern for the service
+    /// Service name pattern
     #[arg(long, value_name = "PATTERN")]
     service: Option<String>,
-    /// From when on, like 2026-02-12T11:00:00Z
+    /// Start of the period, such as 2026-02-12T11:00:00Z
     #[arg(long, value_name = "TIME")]
     from: Timestamp,
-    /// Until when
+    /// End of the period
     #[arg(long, value_name = "TIME")]
     until: Timestamp,
-    /// Forget all that was learned of these series too: they begin anew
+    /// Also discard everything learned for these series
     #[arg(long, requires = "series")]
     forget: bool,
-    /// Why; it stands in the node's log
+    /// Reason, written to the node's log
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
-    /// Who excludes it [default: your user name]
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -168,7 +171,7 @@ pub(super) async fn exclude(
         from: args.from,
         until: args.until,
         forget: args.forget,
-        by: who(args.by),
+        by: operator(args.by),
         reason: args.reason,
     };
     let path = format!("/v1/hosts/{}/baselines/exclude", part(&host));
@@ -176,12 +179,12 @@ pub(super) async fn exclude(
     out.value(&excluded)?;
     let (from, until) = (request.from, request.until);
     out.line(match excluded.series {
-        0 => format!("No series of {host} fits; `hale metrics {host}` lists them."),
+        0 => format!("No series of {host} matches. List them with `hale metrics {host}`."),
         n => format!(
-            "{from} to {until} is not learned as normal for {} of {host}.{}",
+            "Excluded {from} to {until} from learning for {} of {host}.{}",
             many(n, "series", "series"),
             if request.forget {
-                " What was learned before is forgotten."
+                "\nTheir baselines were reset."
             } else {
                 ""
             }

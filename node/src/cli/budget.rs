@@ -1,8 +1,8 @@
-//! `hale budget`: how much may be done at once, or within an hour.
+//! `hale budget`: limits concurrent and hourly playbook runs.
 
 use super::client::part;
-use super::out::{Look, Out, Table, count, maybe, plain};
-use super::{CliError, Client, who};
+use super::out::{Out, Style, Table, count, maybe, plain};
+use super::{CliError, Client, operator};
 use clap::{Args, Subcommand};
 use hale_api::{BudgetView, ByRequest, MAX_BUDGET, SetBudgetRequest};
 use hale_model::ServiceName;
@@ -11,7 +11,7 @@ use std::process::ExitCode;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BudgetCommand {
-    /// The budgets, and how much of each is spent
+    /// List budgets and their usage
     #[command(
         visible_alias = "list",
         after_help = "\
@@ -20,31 +20,31 @@ Examples:
   hale budget ls --json | jq '.[] | select(.used >= .allowed)'"
     )]
     Ls,
-    /// Set one, in place of one of the same name
+    /// Create or replace a budget
     Set(SetArgs),
-    /// Take one away
+    /// Delete a budget
     Rm(RmArgs),
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hale budget set web --service nginx --at-most 2     two nginx at once in the whole cluster
-  hale budget set web --service nginx --percent 20    a fifth of them
-  hale budget set calm --per-hour 10                  ten executions within an hour, of any kind
+  hale budget set web --service nginx --at-most 2     2 concurrent runs for nginx in the cluster
+  hale budget set web --service nginx --percent 20    concurrent runs on 20% of the hosts
+  hale budget set calm --per-hour 10                  10 runs per hour, for any service
 
-The ledger counts them, so a partition can't spend one twice. An execution that would go over a
-budget waits or is refused.")]
+Usage is counted through Raft, so a network partition cannot spend a budget twice. A run that would
+exceed a budget waits or is refused.")]
 pub(crate) struct SetArgs {
-    /// Its name
+    /// Budget name
     #[arg(value_name = "NAME")]
     name: String,
-    /// For which service [default: every execution]
+    /// Limit only runs for this service [default: all runs]
     #[arg(long, value_name = "NAME")]
     service: Option<ServiceName>,
     #[command(flatten)]
     limit: Limit,
-    /// Who sets it [default: your user name]
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -52,13 +52,13 @@ pub(crate) struct SetArgs {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 struct Limit {
-    /// Executions at once
+    /// Maximum number of concurrent runs
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=MAX_BUDGET))]
     at_most: Option<u64>,
-    /// Executions at once, in percent of the hosts
+    /// Maximum concurrent runs, as a percentage of the hosts
     #[arg(long, value_name = "P", value_parser = clap::value_parser!(u64).range(1..=100))]
     percent: Option<u64>,
-    /// Executions begun within an hour
+    /// Maximum number of runs started per hour
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=MAX_BUDGET))]
     per_hour: Option<u64>,
 }
@@ -68,10 +68,10 @@ struct Limit {
 Examples:
   hale budget rm web")]
 pub(crate) struct RmArgs {
-    /// Its name
+    /// Budget name
     #[arg(value_name = "NAME")]
     name: String,
-    /// Who takes it away [default: your user name]
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -92,7 +92,7 @@ async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
     let budgets: Vec<BudgetView> = client.list("/v1/budgets", "budgets").await?;
     out.value(&budgets)?;
     if budgets.is_empty() {
-        out.line("There is none; `hale budget set NAME --at-most N` sets one.")?;
+        out.line("No budgets. Create one with `hale budget set NAME --at-most N`.")?;
         return Ok(ExitCode::SUCCESS);
     }
     table(&budgets).print(out)?;
@@ -103,8 +103,8 @@ pub(super) fn table(budgets: &[BudgetView]) -> Table {
     let mut table = Table::new(["BUDGET", "SERVICE", "LIMIT", ">USED", ">ALLOWED"]);
     for b in budgets {
         let used = match b.used >= b.allowed {
-            true => Look::Warn,
-            false => Look::Plain,
+            true => Style::Warn,
+            false => Style::Plain,
         };
         table.row([
             plain(&b.name),
@@ -124,7 +124,7 @@ async fn set(args: SetArgs, client: &Client, out: &Out) -> Result<ExitCode, CliE
         at_most: args.limit.at_most,
         percent: args.limit.percent,
         per_hour: args.limit.per_hour,
-        by: who(args.by),
+        by: operator(args.by),
     };
     let budget: BudgetView = client.send(Method::POST, "/v1/budgets", &request).await?;
     out.value(&budget)?;
@@ -133,8 +133,8 @@ async fn set(args: SetArgs, client: &Client, out: &Out) -> Result<ExitCode, CliE
         None => String::new(),
     };
     out.line(format!(
-        "{} allows {}{of}; {} of {} used",
-        out.paint(Look::Good, &budget.name),
+        "Budget {} allows {}{of}; {} of {} used",
+        out.paint(Style::Good, &budget.name),
         budget.limit,
         count(budget.used),
         count(budget.allowed)
@@ -143,14 +143,16 @@ async fn set(args: SetArgs, client: &Client, out: &Out) -> Result<ExitCode, CliE
 }
 
 async fn remove(args: RmArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
-    let request = ByRequest { by: who(args.by) };
+    let request = ByRequest {
+        by: operator(args.by),
+    };
     let path = format!("/v1/budgets/{}", part(&args.name));
     let budget: BudgetView = client.send(Method::DELETE, &path, &request).await?;
     out.value(&budget)?;
     out.line(format!(
-        "{}: {} limits nothing any more",
-        out.paint(Look::Warn, "removed"),
-        out.paint(Look::Plain, &budget.name)
+        "{} budget {}",
+        out.paint(Style::Warn, "Deleted"),
+        out.paint(Style::Plain, &budget.name)
     ))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,17 +1,16 @@
-//! A series in the terminal: its values over the band that was normal, a column for each part of
-//! the time.
+//! Draws a series and its normal range in the terminal, one column per time bucket.
 
 use super::CliError;
-use super::out::{Look, Out, number};
+use super::out::{Out, Style, number};
 use hale_api::{PointView, SeriesView};
 use hale_model::Timestamp;
 
 const COLUMNS: usize = 72;
 const ROWS: usize = 12;
-/// Less surprise than this says nothing.
-const LEAST_TELLING: f64 = 0.25;
+/// Anomaly scores below this are not worth explaining.
+const MIN_NOTABLE_SCORE: f64 = 0.25;
 
-/// What one column shows.
+/// The values in one time bucket.
 #[derive(Debug, Clone, Copy)]
 struct Column {
     least: f64,
@@ -21,7 +20,7 @@ struct Column {
     strange: bool,
 }
 
-/// Draws the points, with the anomalies marked below and why the last reading is as it is.
+/// Draws the points, then lists the anomalies and explains the latest reading.
 pub(super) fn draw(series: &SeriesView, out: &Out) -> Result<(), CliError> {
     let points = &series.points;
     let (Some(first), Some(last)) = (points.first(), points.last()) else {
@@ -50,9 +49,9 @@ pub(super) fn draw(series: &SeriesView, out: &Out) -> Result<(), CliError> {
         let mut line = format!("{label:>10} │");
         for column in &columns {
             let mark = match column {
-                Some(c) if within(c.least, c.most) && c.strange => out.paint(Look::Bad, "×"),
+                Some(c) if within(c.least, c.most) && c.strange => out.paint(Style::Bad, "×"),
                 Some(c) if within(c.least, c.most) => "•".to_owned(),
-                Some(c) if within(c.low, c.high) => out.paint(Look::Dim, "░"),
+                Some(c) if within(c.low, c.high) => out.paint(Style::Dim, "░"),
                 _ => " ".to_owned(),
             };
             line.push_str(&mark);
@@ -64,7 +63,7 @@ pub(super) fn draw(series: &SeriesView, out: &Out) -> Result<(), CliError> {
     let gap = width.saturating_sub(from.len() + until.len()).max(2);
     out.line(format!("{:>12}{from}{}{until}", "", " ".repeat(gap)))?;
     out.line(format!(
-        "{:>12}• value  × 3σ or more  ░ normal then; {} points, {} s apart",
+        "{:>12}• value  × 3σ or more  ░ normal range; {} points, {} s apart",
         "",
         points.len(),
         number(series.step_seconds)
@@ -79,11 +78,11 @@ pub(super) fn draw(series: &SeriesView, out: &Out) -> Result<(), CliError> {
     }
     out.line("")?;
     for why in &series.explanation.why {
-        out.line(format!("  {why}"))?;
+        out.wrapped("  ", &out.paint(Style::Plain, why))?;
     }
-    if series.explanation.surprise >= LEAST_TELLING {
+    if series.explanation.surprise >= MIN_NOTABLE_SCORE {
         out.line(format!(
-            "  if all were told that surprises as much ({}), a series like it gave {} false alerts a week",
+            "  Anomaly score {}: alerting at this score would give about {} false alerts per week.",
             number(series.explanation.surprise),
             number(series.explanation.false_alerts_per_week)
         ))?;
@@ -91,7 +90,7 @@ pub(super) fn draw(series: &SeriesView, out: &Out) -> Result<(), CliError> {
     Ok(())
 }
 
-/// The points of each part of the time, together.
+/// Groups the points into time buckets.
 fn columns(
     points: &[PointView],
     first: Timestamp,

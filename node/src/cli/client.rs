@@ -1,4 +1,4 @@
-//! How commands ask a node: where it is, the token, and what its answers mean.
+//! The client for a node's HTTP API: finds the address and token, and converts error responses.
 
 use super::{CliError, Globals};
 use hale_api::{ErrorBody, ErrorView, Status};
@@ -12,12 +12,11 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
-/// How long a node may take to take a connection.
-const CONNECT: Duration = Duration::from_secs(5);
-/// How long an answer may take; a little more than the node's own limit.
-const ANSWER: Duration = Duration::from_secs(35);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Slightly longer than the node's own request timeout.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
 
-/// A node to ask.
+/// The API client for one node.
 #[derive(Clone)]
 pub(crate) struct Client {
     http: reqwest::Client,
@@ -25,7 +24,7 @@ pub(crate) struct Client {
     token: String,
 }
 
-/// What a node leaves in its data directory.
+/// The contents of `api.json` in a node's data directory.
 #[derive(Debug, Deserialize)]
 struct Announced {
     addr: String,
@@ -33,15 +32,16 @@ struct Announced {
 }
 
 impl Client {
-    /// The node that the command line, the environment or the data directory names, in this order.
+    /// Finds the node in the arguments, the environment or the data directory, in that order.
     pub(crate) fn new(globals: &Globals) -> Result<Self, CliError> {
         let (addr, token) = match (&globals.addr, &globals.token) {
             (Some(addr), Some(token)) => (addr.clone(), token.clone()),
             (Some(addr), None) if !is_this_host(addr) => {
-                let what = format!("{addr} is another host, and its token is not known here");
+                let what =
+                    format!("cannot authenticate to {addr}: a remote node needs an API token");
                 return Err(CliError::Usage {
                     what,
-                    next: "set HALE_TOKEN to its token".into(),
+                    next: "set HALE_TOKEN to that node's token".into(),
                 });
             }
             (addr, token) => {
@@ -59,14 +59,13 @@ impl Client {
         let base = base_url(&addr);
         let mut builder = reqwest::Client::builder();
         if base.starts_with("http://") {
-            // Without TLS the system's certificates are neither needed nor asked for: a bare
-            // container has none.
+            // Plain HTTP must work without system certificates, as in a minimal container.
             builder = builder.tls_certs_only([]);
         }
         let http = builder
-            // A proxy has no business between a host and its own node.
+            // Requests to the local node must not go through a proxy.
             .no_proxy()
-            .connect_timeout(CONNECT)
+            .connect_timeout(CONNECT_TIMEOUT)
             .redirect(reqwest::redirect::Policy::none())
             .build()
             .map_err(|e| unreachable(&base, e))?;
@@ -77,12 +76,12 @@ impl Client {
         })
     }
 
-    /// Reads.
+    /// Sends a GET request.
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CliError> {
-        self.answer(path, self.request(Method::GET, path)).await
+        self.parse(path, self.request(Method::GET, path)).await
     }
 
-    /// The host that is named, or the node's own.
+    /// Returns the given host, or else the node's own.
     pub(super) async fn host(&self, named: Option<String>) -> Result<String, CliError> {
         match named {
             Some(host) => Ok(host),
@@ -93,7 +92,7 @@ impl Client {
         }
     }
 
-    /// Reads what it finds in a list's field: `{"leases": […]}`.
+    /// Gets the list in a field of the response: `{"leases": […]}`.
     pub(super) async fn list<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -101,21 +100,21 @@ impl Client {
     ) -> Result<Vec<T>, CliError> {
         let mut body: Value = self.get(path).await?;
         let items = body.get_mut(field).map(Value::take).unwrap_or_default();
-        serde_json::from_value(items).map_err(|e| not_understood(path, &e))
+        serde_json::from_value(items).map_err(|e| malformed(path, &e))
     }
 
-    /// Does something.
+    /// Sends a request with a JSON body.
     pub(super) async fn send<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
         body: &impl Serialize,
     ) -> Result<T, CliError> {
-        self.answer(path, self.request(method, path).json(body))
+        self.parse(path, self.request(method, path).json(body))
             .await
     }
 
-    /// Follows a stream, piece by piece, for as long as it lasts.
+    /// Opens a streaming response, which has no timeout.
     pub(super) async fn stream(&self, path: &str) -> Result<Stream, CliError> {
         let response = self.sent(self.request(Method::GET, path)).await?;
         Ok(Stream {
@@ -134,17 +133,17 @@ impl Client {
         request.send().await.map_err(|e| unreachable(&self.base, e))
     }
 
-    async fn answer<T: DeserializeOwned>(
+    async fn parse<T: DeserializeOwned>(
         &self,
         path: &str,
         request: RequestBuilder,
     ) -> Result<T, CliError> {
-        let response = accepted(self.sent(request.timeout(ANSWER)).await?).await?;
+        let response = accepted(self.sent(request.timeout(REQUEST_TIMEOUT)).await?).await?;
         let body = response
             .bytes()
             .await
             .map_err(|e| broken(path, e.without_url()))?;
-        serde_json::from_slice(&body).map_err(|e| not_understood(path, &e))
+        serde_json::from_slice(&body).map_err(|e| malformed(path, &e))
     }
 }
 
@@ -157,20 +156,20 @@ fn announced(dir: &Path) -> Result<Announced, CliError> {
         }
         Err(source) => {
             return Err(CliError::File {
-                done: "read",
+                action: "read",
                 path,
                 source,
             });
         }
     };
     serde_json::from_slice(&text).map_err(|e| CliError::File {
-        done: "read",
+        action: "read",
         path,
         source: io::Error::other(e),
     })
 }
 
-/// Whether an address is on loopback: a node's token is for that node, and shown to no other.
+/// Returns whether an address is on loopback. The local token is never sent to another host.
 fn is_this_host(addr: &str) -> bool {
     let url = reqwest::Url::parse(&base_url(addr)).ok();
     let host = url.as_ref().and_then(|u| u.host_str()).unwrap_or_default();
@@ -178,7 +177,7 @@ fn is_this_host(addr: &str) -> bool {
     host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback())
 }
 
-/// `127.0.0.1:7117` and `http://127.0.0.1:7117/` name the same node.
+/// Normalizes `127.0.0.1:7117` and `http://127.0.0.1:7117/` to the same URL.
 fn base_url(addr: &str) -> String {
     let addr = addr.trim().trim_end_matches('/');
     if addr.contains("://") {
@@ -188,7 +187,7 @@ fn base_url(addr: &str) -> String {
     }
 }
 
-/// A part of a path, with everything encoded that could end it (RFC 3986 section 2.3).
+/// Percent-encodes a path segment or query value (RFC 3986 section 2.3).
 pub(super) fn part(text: &str) -> String {
     let mut out = String::new();
     for byte in text.bytes() {
@@ -211,25 +210,25 @@ async fn accepted(response: Response) -> Result<Response, CliError> {
         Ok(body) => body.error,
         Err(_) => ErrorView {
             code: "unknown".into(),
-            message: format!("something that is no node of Hale answered with {status}"),
+            message: format!("unexpected response {status}: the server is not a Hale node"),
             next: "check --addr".into(),
         },
     };
-    // The node names the file; this command reads it, unless another token was given.
+    // The node's own hint names the token file, which this client reads unless given a token.
     let error = match status {
         StatusCode::UNAUTHORIZED => ErrorView {
-            next: "leave out --token and HALE_TOKEN to use the one in the data directory, or give the right one".into(),
+            next: "correct the token, or unset --token and HALE_TOKEN to use the data directory's token".into(),
             ..error
         },
         _ => error,
     };
-    Err(CliError::Said {
+    Err(CliError::Api {
         status: status.as_u16(),
         error,
     })
 }
 
-/// Three layers of a client say that a request failed; only the last says why.
+/// Keeps only the innermost cause, because the HTTP client's outer layers add nothing.
 fn unreachable(addr: &str, error: reqwest::Error) -> CliError {
     let error = error.without_url();
     let mut cause: &dyn Error = &error;
@@ -243,25 +242,25 @@ fn unreachable(addr: &str, error: reqwest::Error) -> CliError {
 }
 
 fn broken(path: &str, source: impl std::error::Error + Send + Sync + 'static) -> CliError {
-    CliError::BrokenOff {
+    CliError::BadResponse {
         path: path.to_owned(),
         source: Box::new(source),
     }
 }
 
-fn not_understood(path: &str, error: &serde_json::Error) -> CliError {
-    let what = format!("it is not what this version of hale expects: {error}");
+pub(super) fn malformed(path: &str, error: &serde_json::Error) -> CliError {
+    let what = format!("unexpected format; the node may run another version of Hale: {error}");
     broken(path, io::Error::other(what))
 }
 
-/// An answer that comes piece by piece.
+/// A streaming response.
 pub(super) struct Stream {
     response: Response,
     path: String,
 }
 
 impl Stream {
-    /// The next piece; none at the end.
+    /// Returns the next chunk, or `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<u8>>, CliError> {
         let piece = self.response.chunk().await;
         let piece = piece.map_err(|e| broken(&self.path, e.without_url()))?;
@@ -269,17 +268,17 @@ impl Stream {
     }
 }
 
-/// Lines out of pieces.
+/// Splits chunks into lines.
 #[derive(Default)]
 pub(super) struct Lines(Vec<u8>);
 
-/// The longest line that is waited for.
-const MAX_LINE: usize = 16 << 20;
+/// Longer lines are discarded.
+const MAX_LINE_BYTES: usize = 16 << 20;
 
 impl Lines {
-    /// The lines that a piece ends.
+    /// Returns the lines that a chunk completes.
     pub(super) fn feed(&mut self, piece: &[u8]) -> Vec<Vec<u8>> {
-        if self.0.len() + piece.len() > MAX_LINE {
+        if self.0.len() + piece.len() > MAX_LINE_BYTES {
             self.0.clear();
         }
         self.0.extend_from_slice(piece);
@@ -295,13 +294,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_part_of_a_path_can_not_leave_it() {
+    fn path_segments_are_percent_encoded() {
         assert_eq!(part("inc_1"), "inc_1");
         assert_eq!(part("../x?y#z"), "..%2Fx%3Fy%23z");
     }
 
     #[test]
-    fn lines_come_whole_however_they_are_cut() {
+    fn lines_are_reassembled_across_chunks() {
         let mut lines = Lines::default();
         assert!(lines.feed(b"{\"a\"").is_empty());
         assert_eq!(lines.feed(b":1}\n\n{"), [b"{\"a\":1}".to_vec()]);
@@ -315,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_not_shown_to_another_host() {
+    fn a_token_is_not_sent_to_another_host() {
         for here in ["127.0.0.1:1", "http://localhost:2/", "[::1]:3", "127.9.9.9"] {
             assert!(is_this_host(here), "{here}");
         }
@@ -335,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn a_data_directory_without_a_node_is_told_as_such() {
+    fn a_data_directory_without_a_node_is_reported_as_such() {
         let dir = tempfile::tempdir().unwrap();
         assert!(matches!(announced(dir.path()), Err(CliError::NoNode(_))));
         std::fs::write(dir.path().join("api.json"), "{").unwrap();

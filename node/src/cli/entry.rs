@@ -1,8 +1,9 @@
 //! The entry point: parses the command line, starts the runtime and dispatches the command.
 
-use super::{
-    BaselineCommand, Cli, Command, DecisionCommand, DemoServiceCommand, Globals, JoinArgs, NodeArgs,
+use super::args::{
+    Cli, ClientCommand, Command, DecisionCommand, DemoServiceCommand, Globals, JoinArgs, NodeArgs,
 };
+use super::baseline::BaselineCommand;
 use crate::offline::replay;
 use crate::pipeline::step_helper;
 use crate::support::{logging, tls};
@@ -12,10 +13,10 @@ use std::error::Error;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// A task that can't be cancelled (a hung mount) is not waited for longer.
-const RUNTIME_END: Duration = Duration::from_secs(2);
+/// Limits the wait for tasks that cannot be cancelled, such as I/O on a hung mount.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Does what the command line says, and gives the exit code.
+/// Runs the command line and returns the exit code.
 pub fn main() -> ExitCode {
     let cli = Cli::parse();
     tls::install_provider();
@@ -29,18 +30,19 @@ pub fn main() -> ExitCode {
         Err(e) => return cli::failed(&e, &cli.globals),
     };
     let code = runtime.block_on(run(cli.command, &cli.globals));
-    runtime.shutdown_timeout(RUNTIME_END);
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     code
 }
 
 async fn run(command: Command, globals: &Globals) -> ExitCode {
-    let ended: Result<ExitCode, Box<dyn Error>> = match command {
+    let result: Result<ExitCode, Box<dyn Error>> = match command {
         Command::Node(args) => node(args, globals).await,
         Command::Init(args) => init(args, globals).await,
         Command::Join(args) => join(args, globals).await,
         Command::Demo(args) => {
             let options = demo::DemoOptions {
                 json: globals.json,
+                verbose: globals.verbose,
                 keep: args.keep,
                 nodes: usize::from(args.nodes),
                 only: args.only,
@@ -61,7 +63,7 @@ async fn run(command: Command, globals: &Globals) -> ExitCode {
         )
         .map_err(Into::into),
         Command::Baseline(BaselineCommand::Exclude(args)) => {
-            return cli::run(cli::ClientCommand::Exclude(args), globals).await;
+            return cli::run(ClientCommand::Exclude(args), globals).await;
         }
         Command::Decision(DecisionCommand::Replay(args)) => {
             let replayed = replay::decisions::command(&args, globals.json).await;
@@ -77,7 +79,7 @@ async fn run(command: Command, globals: &Globals) -> ExitCode {
         }
         Command::StepHelper { unit } => return step_helper::run(&unit).await,
     };
-    ended.unwrap_or_else(|e| cli::failed(&*e, globals))
+    result.unwrap_or_else(|e| cli::failed(&*e, globals))
 }
 
 fn configured(args: NodeArgs, globals: &Globals) -> Result<config::Config, daemon::NodeError> {
@@ -106,7 +108,7 @@ async fn init(args: NodeArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Err
     let options = args.for_each_start();
     let config = configured(args, globals)?;
     let founding = daemon::init(config).await?;
-    cli::founded(&founding, &options, globals);
+    cli::print_initialized(&founding, &options, globals);
     Ok(ExitCode::SUCCESS)
 }
 

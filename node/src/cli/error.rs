@@ -1,70 +1,70 @@
-//! Why a command could not be done, its exit code, and what to type next.
+//! Errors of the client commands, with their exit codes and suggested next steps.
 
 use std::error::Error;
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
-/// Why a client command could not be done.
+/// The failure of a client command.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
-    /// Nobody has said where a node is.
-    #[error("no node has run in {0}")]
+    /// The data directory does not name a node.
+    #[error("cannot find a node: none has run in {0}")]
     NoNode(PathBuf),
-    /// Nobody answers there.
-    #[error("no node answers at {addr}")]
+    /// The connection failed.
+    #[error("cannot reach a node at {addr}")]
     Unreachable {
-        /// Where.
+        /// The address.
         addr: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// The answer broke off.
-    #[error("the node's answer to {path} broke off")]
-    BrokenOff {
-        /// What was asked.
+    /// The response was incomplete or malformed.
+    #[error("cannot read the node's response to {path}")]
+    BadResponse {
+        /// The request path.
         path: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: Box<dyn Error + Send + Sync>,
     },
-    /// The node said no.
+    /// The node returned an error.
     #[error("{}", .error.message)]
-    Said {
+    Api {
         /// The HTTP status.
         status: u16,
-        /// What it said.
+        /// The response body.
         error: hale_api::ErrorView,
     },
-    /// The command line makes no sense.
+    /// The arguments are invalid.
     #[error("{what}")]
     Usage {
-        /// Why.
+        /// The problem.
         what: String,
-        /// What to type instead.
+        /// The suggested next step.
         next: String,
     },
-    /// A file.
-    #[error("{path} can't be {done}")]
+    /// A file operation failed.
+    #[error("cannot {action} {path}")]
     File {
-        /// `read`, `written`.
-        done: &'static str,
-        /// Which.
+        /// `read` or `write`.
+        action: &'static str,
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// What is done on files, without a node.
+    /// A command that works without a node failed.
     #[error(transparent)]
     Offline(Offline),
-    /// Whoever read the output has seen enough.
+    /// The reader of standard output closed the pipe.
     #[error("the output was closed")]
     Closed,
 }
 
-/// What can't be done on files: the error as it is, and what to type next.
+/// The error of an offline command, with a suggested next step.
 #[derive(Debug)]
 pub(crate) struct Offline {
     error: Box<dyn Error + Send + Sync>,
@@ -96,25 +96,25 @@ impl CliError {
             Self::Closed => 0,
             Self::File { .. } | Self::Offline(_) => 1,
             Self::Usage { .. } => 2,
-            Self::NoNode(_) | Self::Unreachable { .. } | Self::BrokenOff { .. } => 3,
-            // What is not there, or fails inside, is wrong; all else was refused.
-            Self::Said {
+            Self::NoNode(_) | Self::Unreachable { .. } | Self::BadResponse { .. } => 3,
+            // A missing object or a server error is a failure. Any other status is a refusal.
+            Self::Api {
                 status: 404 | 500..,
                 ..
             } => 1,
-            Self::Said { .. } => 4,
+            Self::Api { .. } => 4,
         }
     }
 
-    /// What to type next.
+    /// Returns the suggested next step.
     pub(super) fn next(&self) -> String {
         match self {
-            Self::NoNode(_) => "start one with `hale node`, or say where one is with --addr and --token, or --data-dir".into(),
-            Self::Unreachable { .. } => "start one with `hale node`, or say where one is with --addr".into(),
-            Self::BrokenOff { .. } => "try again; `hale status` tells how the node is".into(),
-            Self::Said { error, .. } => error.next.clone(),
+            Self::NoNode(_) => "start one with `hale node`, or select one with --data-dir, or with --addr and --token".into(),
+            Self::Unreachable { .. } => "start one with `hale node`, or select another with --addr".into(),
+            Self::BadResponse { .. } => "retry, or check the node with `hale status`".into(),
+            Self::Api { error, .. } => error.next.clone(),
             Self::Usage { next, .. } | Self::Offline(Offline { next, .. }) => next.clone(),
-            Self::File { .. } => "give another path, or look at its owner and the disk".into(),
+            Self::File { .. } => "check the path, its permissions and the free disk space".into(),
             Self::Closed => String::new(),
         }
     }

@@ -1,7 +1,7 @@
-//! `hale freeze` and `hale thaw`: stop all execution, allow it again.
+//! `hale freeze` and `hale thaw`: pause and resume remediation in the whole cluster.
 
-use super::out::{Look, Out};
-use super::{CliError, Client, who};
+use super::out::{Out, Style};
+use super::{CliError, Client, operator};
 use clap::Args;
 use hale_api::{FreezeRequest, FreezeState};
 use reqwest::Method;
@@ -10,16 +10,16 @@ use std::process::ExitCode;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hale freeze --reason 'release 4.2 rolls out'
+  hale freeze --reason 'rolling out release 4.2'
   hale thaw
 
-Diagnosis goes on, nothing new is started anywhere; what runs already runs to its end. Both stand
-in the chain.")]
+Detection and diagnosis continue, but no playbook starts on any host. Running playbooks finish. The
+audit log records the freeze and the thaw.")]
 pub(crate) struct FreezeArgs {
-    /// Why; it stands in the record and in every refusal
+    /// Reason, recorded in the audit log and shown in every refusal
     #[arg(long, value_name = "TEXT")]
     reason: String,
-    /// Who freezes [default: your user name]
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -30,10 +30,10 @@ Examples:
   hale thaw
   hale thaw --reason 'release 4.2 is out'")]
 pub(crate) struct ThawArgs {
-    /// Why; it stands in the record
+    /// Reason, recorded in the audit log
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
-    /// Who thaws [default: your user name]
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -44,28 +44,28 @@ pub(super) async fn freeze(
     out: &Out,
 ) -> Result<ExitCode, CliError> {
     let request = FreezeRequest {
-        by: who(args.by),
+        by: operator(args.by),
         reason: args.reason,
     };
     let state: FreezeState = client.send(Method::POST, "/v1/freeze", &request).await?;
     out.value(&state)?;
     out.line(format!(
-        "{}: nothing new is started until `hale thaw`",
-        out.paint(Look::Warn, "frozen")
+        "Remediation is {}: no playbook starts until `hale thaw`",
+        out.paint(Style::Warn, "frozen")
     ))?;
     Ok(ExitCode::SUCCESS)
 }
 
 pub(super) async fn thaw(args: ThawArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
     let request = FreezeRequest {
-        by: who(args.by),
+        by: operator(args.by),
         reason: args.reason,
     };
     let state: FreezeState = client.send(Method::DELETE, "/v1/freeze", &request).await?;
     out.value(&state)?;
     out.line(format!(
-        "{}: execution is allowed again",
-        out.paint(Look::Good, "thawed")
+        "Remediation is {}: playbooks can start again",
+        out.paint(Style::Good, "thawed")
     ))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,56 +1,51 @@
-//! `hale incidents` and `hale why`: what is wrong, what was done, and why.
+//! `hale incidents`: lists incidents, or shows one with its evidence.
 
 use super::client::part;
-use super::out::{Look, Out, Table, ago, maybe, number, plain};
-use super::{CliError, Client, ok_unless};
+use super::out::{Out, Style, Table, age, ago, maybe, plain};
+use super::{CliError, Client, ok_unless, why};
+use crate::config::DecisionConfig;
 use clap::{Args, ValueEnum};
-use hale_api::{IncidentRow, IncidentView, Why};
-use hale_decision::actor::is_held;
-use hale_model::decision::Decision;
-use hale_model::{IncidentState, OutcomeStatus, Severity};
+use hale_api::{IncidentRow, IncidentView};
+use hale_model::ledger::ApprovalState;
+use hale_model::{IncidentState, OutcomeStatus, Route, Severity};
 use std::process::ExitCode;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+/// Total time for fetching the decisions behind a list's escalated incidents.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hale incidents                              those that are open
+  hale incidents                                open incidents
   hale incidents --state all --service nginx
-  hale incidents inc_20260212_112600_a8f3b2c1 one with its evidence
+  hale incidents inc_20260212_112600_a8f3b2c1   one incident with its evidence
   hale incidents --json | jq -r '.[].id'
 
-Exit code 1 if any that is shown is open.")]
+PLAYBOOK is - if no playbook ran or reached the confidence needed to request approval. With --json,
+`playbook` is always the top-ranked candidate.
+
+Exits with 1 if any incident shown is open.")]
 pub(crate) struct IncidentsArgs {
-    /// One incident with its evidence
+    /// Incident to show with its evidence
     id: Option<String>,
-    /// Which to list
-    #[arg(long, value_enum, default_value_t = Standing::Open)]
-    state: Standing,
-    /// Of one service only
+    /// List incidents in this state
+    #[arg(long, value_enum, default_value_t = StateFilter::Open)]
+    state: StateFilter,
+    /// List only incidents of this service
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
-    /// How many at most
+    /// Maximum number of incidents to list
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum Standing {
+enum StateFilter {
     Open,
     Resolved,
     All,
-}
-
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Examples:
-  hale why inc_20260212_112600_a8f3b2c1
-
-Shows the text that was searched with, the best matches, the parts of the confidence, every gate
-with the change that would have flipped it, and the story as it went.")]
-pub(crate) struct WhyArgs {
-    /// The incident
-    #[arg(value_name = "INCIDENT")]
-    id: String,
 }
 
 pub(super) async fn run(
@@ -59,12 +54,12 @@ pub(super) async fn run(
     out: &Out,
 ) -> Result<ExitCode, CliError> {
     if let Some(id) = &args.id {
-        return one(id, client, out).await;
+        return show(id, client, out).await;
     }
     let state = match args.state {
-        Standing::Open => "open",
-        Standing::Resolved => "resolved",
-        Standing::All => "all",
+        StateFilter::Open => "open",
+        StateFilter::Resolved => "resolved",
+        StateFilter::All => "all",
     };
     let service = args
         .service
@@ -74,290 +69,184 @@ pub(super) async fn run(
     let rows: Vec<IncidentRow> = client.list(&path, "incidents").await?;
     out.value(&rows)?;
     if rows.is_empty() {
-        out.line(if state == "all" {
-            "No incidents.".into()
-        } else {
-            format!("No {state} incidents.")
+        out.line(match args.state {
+            StateFilter::All => "No incidents.".into(),
+            _ => format!("No {state} incidents."),
         })?;
-        return Ok(ExitCode::SUCCESS);
+    } else if !out.json {
+        let deadline = Instant::now() + LOOKUP_TIMEOUT;
+        let mut playbooks = Vec::new();
+        for row in &rows {
+            playbooks.push(playbook(row, client, deadline).await);
+        }
+        table(&rows, &playbooks).print(out)?;
+        out.hint("Explain an incident with `hale why INCIDENT`.")?;
     }
-    let mut table = Table::new([
-        "INCIDENT", "SEVERITY", "STATE", "OPENED", "SERVICE", "PLAYBOOK", "OUTCOME", "TITLE",
-    ]);
-    for row in &rows {
-        table.row([
-            plain(&row.id),
-            (row.severity.as_str().into(), severity(row.severity)),
-            standing(row.state),
-            plain(ago(row.opened_at)),
-            maybe(row.service.as_ref()),
-            maybe(row.playbook.as_ref()),
-            row.outcome
-                .map_or_else(|| maybe(None::<&str>), |o| (o.as_str().into(), outcome(o))),
-            plain(&row.title),
-        ]);
-    }
-    table.print(out)?;
-    out.line(out.paint(
-        Look::Dim,
-        "hale why INCIDENT tells why it was treated as it was",
-    ))?;
     Ok(ok_unless(
         rows.iter().any(|r| r.state == IncidentState::Open),
     ))
 }
 
-async fn one(id: &str, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+/// Returns the playbook to show for a row. The approval threshold is configurable and not part of
+/// the row, so the decision of an escalated incident is fetched.
+async fn playbook(row: &IncidentRow, client: &Client, deadline: Instant) -> Option<String> {
+    if row.route == Some(Route::Escalate)
+        && Instant::now() < deadline
+        && let Ok(Ok(why)) = timeout_at(deadline, why::fetch(row.id.as_str(), client)).await
+    {
+        return why::playbook(&why).map(str::to_owned);
+    }
+    playbook_by_default_threshold(row)
+}
+
+fn playbook_by_default_threshold(row: &IncidentRow) -> Option<String> {
+    let is_match =
+        row.route? != Route::Escalate || row.confidence? >= DecisionConfig::default().ask_at;
+    row.playbook
+        .as_ref()
+        .filter(|_| is_match)
+        .map(ToString::to_string)
+}
+
+fn table(rows: &[IncidentRow], playbooks: &[Option<String>]) -> Table {
+    let head = [
+        "INCIDENT", "SEVERITY", "STATE", ">AGE", "OUTCOME", "PLAYBOOK",
+    ];
+    let mut table = Table::new(head).with_flexible_end();
+    for (row, playbook) in rows.iter().zip(playbooks) {
+        table.row([
+            plain(&row.id),
+            (row.severity.as_str().into(), severity_style(row.severity)),
+            state_cell(row.state),
+            plain(age(row.opened_at)),
+            row.outcome.map_or_else(
+                || maybe(None::<&str>),
+                |o| (o.as_str().into(), outcome_style(o)),
+            ),
+            maybe(playbook.as_ref()),
+        ]);
+        table.detail(&row.title);
+    }
+    table
+}
+
+async fn show(id: &str, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
     let view: IncidentView = client.get(&format!("/v1/incidents/{}", part(id))).await?;
     out.value(&view)?;
     let i = &view.incident;
-    let (state, look) = standing(i.state);
-    out.line(format!(
-        "{}  {}",
-        out.paint(Look::Bold, &i.title),
-        out.paint(look, &state)
-    ))?;
+    let code = ok_unless(i.state == IncidentState::Open);
+    if out.json {
+        return Ok(code);
+    }
+    out.wrapped("", &out.paint(Style::Bold, &i.title))?;
     out.fact("incident", i.id.as_str())?;
-    let service = i
-        .service
-        .as_ref()
-        .map(|s| format!(", service {s}"))
-        .unwrap_or_default();
-    out.fact(
-        "where",
-        &format!(
-            "{} ({}){service}",
-            i.host,
-            out.paint(Look::Plain, &i.environment)
-        ),
-    )?;
+    let (state, style) = state_cell(i.state);
+    out.fact("state", &out.paint(style, &state))?;
     out.fact(
         "severity",
-        &out.paint(severity(i.severity), i.severity.as_str()),
+        &out.paint(severity_style(i.severity), i.severity.as_str()),
     )?;
+    let host = format!("{} ({})", i.host, i.environment);
+    out.fact("host", &out.paint(Style::Plain, &host))?;
+    if let Some(service) = &i.service {
+        out.fact("service", service.as_str())?;
+    }
     out.fact("opened", &format!("{} ({})", i.opened_at, ago(i.opened_at)))?;
     if let Some(at) = i.resolved_at {
         out.fact("resolved", &format!("{at} ({})", ago(at)))?;
     }
     if i.recurrence_30d > 0 {
-        out.fact(
-            "recurrence",
-            &format!("{} like it in the 30 days before", i.recurrence_30d),
-        )?;
+        let similar = format!("{} similar in the previous 30 days", i.recurrence_30d);
+        out.fact("recurrence", &similar)?;
     }
-    for a in &i.anomalies {
-        let r = &a.reading;
-        let text = format!(
-            "{} is {} where {} is normal, {:+.1}σ, {:+.3}/h",
-            r.series,
-            number(r.value),
-            number(r.baseline.expected),
-            r.sigma,
-            r.trend_per_hour
-        );
-        out.fact("value", &out.paint(severity(a.severity), &text))?;
+    for item in why::evidence(i) {
+        out.fact("evidence", &out.paint(Style::Plain, &item))?;
     }
-    for e in &i.events {
-        out.fact(
-            "event",
-            &out.paint(Look::Plain, &format!("{}× {}", e.count, e.message)),
-        )?;
-    }
-    for c in &i.top_consumers {
-        out.fact("consumer", &out.paint(Look::Plain, &c.text))?;
-    }
-    ending(&view, out)?;
-    out.line(out.paint(Look::Dim, &format!("hale why {} tells why", i.id)))?;
-    Ok(ok_unless(i.state == IncidentState::Open))
-}
-
-fn ending(view: &IncidentView, out: &Out) -> Result<(), CliError> {
-    if let Some(m) = view.decision.as_ref().and_then(Decision::chosen) {
-        let total = view.decision.as_ref().map_or(0.0, |d| d.confidence.total);
+    if view.decision.is_some() {
+        let why = why::fetch(id, client).await?;
         out.fact(
             "playbook",
-            &format!(
-                "{} {} at {total:.2}",
-                m.playbook,
-                out.paint(Look::Plain, &m.version)
-            ),
+            why::playbook(&why).unwrap_or("no playbook matches"),
         )?;
     }
+    show_progress(&view, out)?;
+    out.hint(&format!("Explain it with `hale why {}`.", i.id))?;
+    Ok(code)
+}
+
+fn show_progress(view: &IncidentView, out: &Out) -> Result<(), CliError> {
     if let Some(e) = &view.execution {
-        let step = e.step.as_deref().unwrap_or("-");
-        out.fact(
-            "running",
-            &out.paint(Look::Plain, &format!("{}: {} {step}", e.id, e.phase)),
-        )?;
+        let text = format!("{}: {} {}", e.id, e.phase, e.step.as_deref().unwrap_or("-"));
+        out.fact("running", &out.paint(Style::Plain, &text))?;
     }
     if let Some(a) = view
         .approval
         .as_ref()
-        .filter(|a| a.state == hale_model::ledger::ApprovalState::Waiting)
+        .filter(|a| a.state == ApprovalState::Waiting)
     {
-        out.fact("waits", &format!("for you: hale approve {}", a.id))?;
+        out.fact("approval", &format!("pending: hale approve {}", a.id))?;
     }
     if let Some(o) = &view.outcome {
-        let text = format!("{}: {}", o.status.as_str(), o.reason);
-        out.fact("outcome", &out.paint(outcome(o.status), &text))?;
+        let text = format!("{}: {}", o.status.as_str(), out.readable(&o.reason));
+        out.fact("outcome", &out.paint(outcome_style(o.status), &text))?;
     }
     if let Some(e) = &view.entry {
-        out.fact("record", &format!("entry {} {}", e.index, e.hash))?;
+        out.fact("audit log", &format!("entry {}, {}", e.index, e.hash))?;
     }
     Ok(())
 }
 
-pub(super) async fn why(args: WhyArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
-    let why: Why = client
-        .get(&format!("/v1/incidents/{}/why", part(&args.id)))
-        .await?;
-    out.value(&why)?;
-    told(&why, out)?;
-    Ok(ExitCode::SUCCESS)
-}
-
-/// All of why an incident was treated as it was.
-pub(super) fn told(why: &Why, out: &Out) -> Result<(), CliError> {
-    let (state, look) = standing(why.incident.state);
-    out.line(format!(
-        "{}  {}",
-        out.paint(Look::Bold, &why.incident.title),
-        out.paint(look, &state)
-    ))?;
-    match &why.decision {
-        Some(decision) => decided(decision, out)?,
-        None => out.line("  nothing was decided yet: its signals are still being gathered")?,
-    }
-    if !why.story.is_empty() {
-        heading(out, "what happened")?;
-        let begun = why.incident.opened_at;
-        for h in &why.story {
-            let seconds = h.at.since(begun).as_secs_f64();
-            let first = h.text.lines().next().unwrap_or_default();
-            let stage = out.paint(
-                Look::Dim,
-                &format!("{seconds:>7.1} s  {:<10}", h.stage.as_str()),
-            );
-            out.line(format!("  {stage} {}", out.paint(Look::Plain, first)))?;
-        }
-    }
-    if let Some(o) = &why.outcome {
-        heading(out, "how it ended")?;
-        let after = format!("after {:.1} s: {}", o.resolution_time_seconds, o.reason);
-        out.line(format!(
-            "  {} {}",
-            out.paint(outcome(o.status), o.status.as_str()),
-            out.paint(Look::Plain, &after)
-        ))?;
-    }
-    if let Some(e) = &why.entry {
-        out.line(format!("  recorded as entry {} {}", e.index, e.hash))?;
-    }
-    Ok(())
-}
-
-fn heading(out: &Out, text: &str) -> Result<(), CliError> {
-    out.line(format!("\n{}", out.paint(Look::Dim, text)))
-}
-
-fn decided(d: &Decision, out: &Out) -> Result<(), CliError> {
-    heading(out, "understood as")?;
-    for line in d.text.lines() {
-        out.line(format!("  {}", out.paint(Look::Plain, line)))?;
-    }
-    if !d.read_by.is_empty() {
-        let by = format!("read by {}", d.read_by);
-        out.line(format!("  {}", out.paint(Look::Dim, &by)))?;
-    }
-    heading(out, "what fits")?;
-    for (i, m) in d.matches.iter().enumerate() {
-        let look = if i == 0 { Look::Bold } else { Look::Plain };
-        let parts: Vec<String> = m
-            .features
-            .iter()
-            .map(|(k, v)| format!("{k} {}", number(*v)))
-            .collect();
-        let parts = out.paint(Look::Dim, &parts.join(", "));
-        out.line(format!(
-            "  {:.2}  {}  {parts}",
-            m.similarity,
-            out.paint(look, m.playbook.as_str())
-        ))?;
-    }
-    for (m, f) in d
-        .matches
-        .iter()
-        .flat_map(|m| m.findings.iter().map(move |f| (m, f)))
-    {
-        let (mark, look) = match f.found {
-            Some(true) => ("found", Look::Good),
-            Some(false) => ("not so", Look::Bad),
-            None => ("unknown", Look::Dim),
-        };
-        let strong = if f.is_strong { "" } else { ", weak" };
-        out.line(format!(
-            "        {} {} of {}{strong}: {}",
-            out.paint(look, &format!("{mark:<8}")),
-            f.probe,
-            m.playbook,
-            out.paint(Look::Dim, &f.saw)
-        ))?;
-    }
-    heading(out, "how sure")?;
-    let c = &d.confidence;
-    out.line(format!(
-        "  {:.2} = similarity {:.2} {:+.2} history {:+.2} recurrence",
-        c.total, c.similarity, c.history, c.recurrence
-    ))?;
-    heading(out, "gates")?;
-    gates(&d.gates, out)?;
-    let took = d.took_us as f64 / 1000.0;
-    out.line(format!(
-        "\n→ {}: {} ({took:.1} ms)",
-        if is_held(d) { "held" } else { d.route.as_str() },
-        out.paint(Look::Plain, &d.rationale)
-    ))
-}
-
-/// Gates in the order they were asked.
-pub(super) fn gates(gates: &[hale_model::Gate], out: &Out) -> Result<(), CliError> {
-    let mut table = Table::new(["  ", "GATE", "VALUE", "NEEDED", "WHAT WOULD FLIP IT"]);
-    for g in gates {
-        let mark = if g.passed {
-            ("  ✓".into(), Look::Good)
-        } else {
-            ("  ✗".into(), Look::Bad)
-        };
-        table.row([
-            mark,
-            plain(&g.name),
-            plain(&g.value),
-            plain(&g.needed),
-            plain(&g.flip),
-        ]);
-    }
-    table.print(out)
-}
-
-fn severity(s: Severity) -> Look {
-    match s {
-        Severity::Info => Look::Dim,
-        Severity::Warning => Look::Warn,
-        Severity::Critical => Look::Bad,
+fn severity_style(severity: Severity) -> Style {
+    match severity {
+        Severity::Info => Style::Dim,
+        Severity::Warning => Style::Warn,
+        Severity::Critical => Style::Bad,
     }
 }
 
-fn standing(s: IncidentState) -> (String, Look) {
-    match s {
-        IncidentState::Open => ("open".into(), Look::Warn),
-        IncidentState::Resolved => ("resolved".into(), Look::Good),
+fn state_cell(state: IncidentState) -> (String, Style) {
+    match state {
+        IncidentState::Open => ("open".into(), Style::Warn),
+        IncidentState::Resolved => ("resolved".into(), Style::Good),
     }
 }
 
-fn outcome(o: OutcomeStatus) -> Look {
-    match o {
-        OutcomeStatus::Success | OutcomeStatus::SelfResolved => Look::Good,
-        OutcomeStatus::Failed | OutcomeStatus::Abandoned => Look::Bad,
-        _ => Look::Warn,
+fn outcome_style(status: OutcomeStatus) -> Style {
+    match status {
+        OutcomeStatus::Success | OutcomeStatus::SelfResolved => Style::Good,
+        OutcomeStatus::Failed | OutcomeStatus::Abandoned => Style::Bad,
+        _ => Style::Warn,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use unicode_width::UnicodeWidthStr;
+
+    fn row(route: &str, confidence: f64) -> IncidentRow {
+        let at = "2026-02-12T11:26:00Z";
+        let row = serde_json::json!({
+            "id": "inc_20260212_112600_a8f3b2c1", "host": "db-01", "severity": "critical",
+            "state": "resolved", "title": "接続がタイムアウト ".repeat(40), "opened_at": at,
+            "updated_at": at, "playbook": "postgres_connection_pool_reset_with_a_long_name",
+            "confidence": confidence, "route": route, "outcome": "would_have_run",
+        });
+        serde_json::from_value(row).unwrap()
+    }
+
+    #[test]
+    fn a_list_fits_100_columns_and_hides_poor_matches() {
+        let rows = [
+            row("escalate", 0.07),
+            row("escalate", 0.95),
+            row("ask", 0.4),
+        ];
+        let playbooks = rows.each_ref().map(playbook_by_default_threshold);
+        let lines = table(&rows, &playbooks).lines(&Out::plain());
+        assert!(lines.iter().all(|line| line.width() <= 100), "{lines:#?}");
+        assert!(lines[1].ends_with("  -"), "{lines:#?}");
+        assert!(lines[2].starts_with("  接続"), "{lines:#?}");
+        assert!(lines[3].contains("postgres_") && lines[5].contains("postgres_"));
     }
 }

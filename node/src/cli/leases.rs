@@ -1,6 +1,6 @@
-//! `hale leases`: who may act on what, who looks at what, and what runs now.
+//! `hale leases`: lists leases, queued runs and running executions.
 
-use super::out::{Look, Out, Table, ago, maybe, plain};
+use super::out::{Out, Style, Table, ago, plain};
 use super::{CliError, Client};
 use clap::Args;
 use hale_api::{ExecutionView, LeaseView, SharedLeaseView, WaitView};
@@ -12,7 +12,10 @@ use std::process::ExitCode;
 #[command(after_help = "\
 Examples:
   hale leases
-  hale leases --json | jq '.leases[] | select(.live)'")]
+  hale leases --json | jq '.leases[] | select(.live)'
+
+A playbook holds an exclusive lease on its host or service while it runs. Diagnostic probes hold a
+shared lease. FENCE is the lease's fencing token.")]
 pub(crate) struct LeasesArgs {}
 
 #[derive(Deserialize)]
@@ -35,15 +38,22 @@ pub(super) async fn run(_: LeasesArgs, client: &Client, out: &Out) -> Result<Exi
         "leases": leases, "shared": shared, "waiting": waiting, "executions": executions
     }))?;
     if leases.is_empty() && shared.is_empty() && waiting.is_empty() && executions.is_empty() {
-        out.line("Nothing is leased, nothing waits, nothing runs.")?;
+        out.line("No leases, queued runs or running executions.")?;
     }
     if !leases.is_empty() {
-        let mut table = Table::new([">FENCE", "SCOPE", "PLAYBOOK", "HOLDER", ">RENEWED", "STATE"]);
+        let mut table = Table::new([
+            ">FENCE",
+            "SCOPE",
+            "PLAYBOOK",
+            "HOLDER",
+            ">RENEWALS",
+            "STATE",
+        ]);
         for l in &leases {
             let state = if l.live {
-                ("live".into(), Look::Good)
+                ("live".into(), Style::Good)
             } else {
-                ("to be closed".into(), Look::Warn)
+                ("closing".into(), Style::Warn)
             };
             let renewed = plain(l.renewals);
             table.row([
@@ -58,7 +68,7 @@ pub(super) async fn run(_: LeasesArgs, client: &Client, out: &Out) -> Result<Exi
         table.print(out)?;
     }
     if !shared.is_empty() {
-        let mut table = Table::new([">FENCE", "LOOKED AT", "BY"]);
+        let mut table = Table::new([">FENCE", "SHARED SCOPE", "HOLDER"]);
         for l in &shared {
             table.row([plain(l.fence), plain(&l.scope), plain(l.holder.short())]);
         }
@@ -68,16 +78,19 @@ pub(super) async fn run(_: LeasesArgs, client: &Client, out: &Out) -> Result<Exi
         waits(&waiting).print(out)?;
     }
     if !executions.is_empty() {
-        let mut table = Table::new(["RUNNING", "PLAYBOOK", "HOST", "PHASE", "STEP", "PLANNED"]);
+        let mut table = Table::new(["EXECUTION", "HOST", "STARTED", "PLAYBOOK"]);
         for e in &executions {
             table.row([
                 plain(&e.id),
-                plain(&e.playbook),
                 plain(&e.host),
-                plain(&e.phase),
-                maybe(e.step.as_ref()),
                 plain(ago(e.started_at)),
+                plain(&e.playbook),
             ]);
+            table.detail(&format!(
+                "{} {}",
+                e.phase,
+                e.step.as_deref().unwrap_or_default()
+            ));
         }
         table.print(out)?;
     }
@@ -85,14 +98,15 @@ pub(super) async fn run(_: LeasesArgs, client: &Client, out: &Out) -> Result<Exi
 }
 
 pub(super) fn waits(waiting: &[WaitView]) -> Table {
-    let mut table = Table::new([">WAITS", "ON", "FOR", "NODE", "EXECUTION"]);
+    let mut table =
+        Table::new([">QUEUED", "SCOPE", "NODE", "EXECUTION", "WAITING FOR"]).with_flexible_end();
     for w in waiting {
         table.row([
             plain(w.position),
             plain(&w.scope),
-            plain(&w.waits_for),
             plain(w.holder.short()),
             plain(&w.execution),
+            plain(&w.waits_for),
         ]);
     }
     table

@@ -1,8 +1,8 @@
 //! `hale maintenance`: starts, ends and lists maintenance windows.
 
 use super::client::part;
-use super::out::{Look, Out, Table, plain, until};
-use super::{CliError, Client, who};
+use super::out::{Out, Style, Table, plain, until};
+use super::{CliError, Client, operator};
 use clap::{Args, Subcommand};
 use hale_api::{ByRequest, StartWindowRequest, StartedWindow};
 use hale_model::ConfigDuration;
@@ -42,19 +42,19 @@ Hale still detects and diagnoses the incidents that a window covers, but it star
 requests no approval and sends no notification for them. Incidents that are still open when the
 window is over are decided again. The window is recorded in the audit log.")]
 pub(crate) struct StartArgs {
-    /// The host [default: all hosts]
+    /// Host to cover [default: all hosts]
     #[arg(long, value_name = "NAME")]
     host: Option<HostName>,
     /// Cover only the incidents of this service [default: all incidents]
     #[arg(long, value_name = "NAME")]
     service: Option<ServiceName>,
-    /// How long the window lasts: 30m, 2h, 7d; at most 30d
+    /// Length of the window, such as 30m, 2h or 7d; at most 30d
     #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
     duration: Duration,
-    /// Why; recorded in the audit log
+    /// Reason, recorded in the audit log
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     reason: String,
-    /// Who starts it [default: your user name]
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -68,7 +68,7 @@ Examples:
 
 One window is ended at a time. If several match, they are listed and none is ended.")]
 pub(crate) struct EndArgs {
-    /// The window's ID, from `hale maintenance ls`
+    /// Window ID, from `hale maintenance ls`
     #[arg(value_name = "ID", conflicts_with_all = ["host", "service"])]
     id: Option<String>,
     /// Select the window that was started for this host
@@ -77,7 +77,7 @@ pub(crate) struct EndArgs {
     /// Select the window that was started for this service
     #[arg(long, value_name = "NAME")]
     service: Option<ServiceName>,
-    /// Who ends it [default: your user name]
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -115,7 +115,7 @@ async fn start(args: StartArgs, client: &Client, out: &Out) -> Result<(), CliErr
         host: args.host,
         service: args.service,
         duration_seconds: args.duration.as_secs(),
-        by: who(args.by),
+        by: operator(args.by),
         reason: args.reason,
     };
     let started: StartedWindow = client.send(Method::POST, PATH, &request).await?;
@@ -123,13 +123,13 @@ async fn start(args: StartArgs, client: &Client, out: &Out) -> Result<(), CliErr
     let window = &started.window;
     out.line(format!(
         "{} {}: remediation is paused for {} until {}",
-        out.paint(Look::Warn, "started"),
-        out.paint(Look::Plain, &window.id),
+        out.paint(Style::Warn, "Started"),
+        out.paint(Style::Plain, &window.id),
         window.scope(),
         window.until
     ))?;
     for warning in &started.warnings {
-        out.line(out.paint(Look::Warn, &format!("warning: {warning}")))?;
+        out.line(out.paint(Style::Warn, &format!("warning: {warning}")))?;
     }
     Ok(())
 }
@@ -142,14 +142,16 @@ async fn end(args: EndArgs, client: &Client, out: &Out) -> Result<(), CliError> 
             select(&active, &args, out)?
         }
     };
-    let request = ByRequest { by: who(args.by) };
+    let request = ByRequest {
+        by: operator(args.by),
+    };
     let path = format!("{PATH}/{}", part(&id));
     let window: Window = client.send(Method::DELETE, &path, &request).await?;
     out.value(&window)?;
     out.line(format!(
         "{} {}, which covered {}",
-        out.paint(Look::Good, "ended"),
-        out.paint(Look::Plain, &window.id),
+        out.paint(Style::Good, "Ended"),
+        out.paint(Style::Plain, &window.id),
         window.scope()
     ))
 }
@@ -202,7 +204,8 @@ async fn list(client: &Client, out: &Out) -> Result<(), CliError> {
 }
 
 fn table<'a>(windows: impl Iterator<Item = &'a Window>) -> Table {
-    let mut table = Table::new(["WINDOW", "HOST", "SERVICE", "EXPIRES", "BY", "REASON"]);
+    let mut table =
+        Table::new(["WINDOW", "HOST", "SERVICE", "EXPIRES", "BY", "REASON"]).with_flexible_end();
     for window in windows {
         table.row([
             plain(&window.id),

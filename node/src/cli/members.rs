@@ -1,9 +1,9 @@
-//! `hale members`, `hale remove` and `hale leave`: who belongs to the cluster, and who does not
-//! any more.
+//! `hale members`, `hale remove` and `hale leave`: list and remove cluster members.
 
 use super::client::part;
-use super::out::{Look, Out, Table, clean, count, maybe, plain};
-use super::{CliError, Client, ok_unless, who};
+use super::out::{Out, Style, Table, count, maybe, plain};
+use super::{CliError, Client, ok_unless, operator};
+use crate::demo::text::clean;
 use clap::Args;
 use hale_api::{Code, MemberName, MemberState, MemberView, Problem, RemoveRequest, Seat};
 use reqwest::Method;
@@ -14,13 +14,19 @@ use std::process::ExitCode;
 #[command(after_help = "\
 Examples:
   hale members
-  hale members --all                                    those that were removed too
+  hale members --all                                    include removed members
   hale members --json | jq -r '.[] | select(.state == \"down\") | .host'
 
-Who belongs to the cluster is on the ledger's roster; how each is, gossip tells. Where nobody leads
-it is what this node knows. Exit code 1 if a member is down.")]
+Columns:
+  STATE    liveness according to gossip
+  SEAT     Raft role: leader, voter, learner, or - for none
+  ENTRIES  length of the member's copy of the audit log
+
+The member list is replicated through Raft. Without a leader, this node's local copy is shown.
+
+Exits with 1 if a member is down.")]
 pub(crate) struct MembersArgs {
-    /// Those that were removed too
+    /// Include removed members
     #[arg(long)]
     all: bool,
 }
@@ -28,23 +34,23 @@ pub(crate) struct MembersArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hale remove db-03 --reason 'the machine is scrapped'
-  hale remove 1a2b3c4d                  a node by the first 8 digits of its key, or more
-  hale remove db-03 --yes               without being asked, in a script
+  hale remove db-03 --reason decommissioned
+  hale remove 1a2b3c4d                  by node ID, at least 8 digits
+  hale remove db-03 --yes               without a prompt, for scripts
 
-The node is shut out everywhere at once, and its key never comes back: to let the host in again,
-give it an empty data directory and a token. What it has written stays in the chain.")]
+The node's key is revoked in the whole cluster, immediately and permanently. To add the host again,
+join with an empty data directory and a new token. Its entries stay in the audit log.")]
 pub(crate) struct RemoveArgs {
-    /// Its host, or 8 digits of its key or more
+    /// Host name, or at least 8 digits of the node ID
     #[arg(value_name = "NODE|HOST")]
     member: MemberName,
-    /// Why; it stands in the record
+    /// Reason, recorded in the audit log
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long, short)]
     yes: bool,
-    /// Who removes it [default: your user name]
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -55,14 +61,14 @@ Examples:
   hale leave
   hale leave --reason 'the host is retired'
 
-This node hands on its seat, is taken off the roster and does nothing any more. Where the others
-could decide nothing without its vote, it waits up to 20 s for another to take its seat. Another
-node that is gone already is taken out with `hale remove`.")]
+The node hands over its Raft role, is removed from the cluster and stops. If the quorum depends on
+its vote, it waits up to 20 s for a replacement. To remove a node that is already down, use
+`hale remove`.")]
 pub(crate) struct LeaveArgs {
-    /// Why; it stands in the record
+    /// Reason, recorded in the audit log
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
-    /// Who says so [default: your user name]
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -77,19 +83,20 @@ pub(super) async fn run(
     out.value(&members)?;
     table(&members).print(out)?;
     if !confirmed {
-        let text = "nobody leads: this is what this node knows; hale voters shows who is silent";
-        out.line(out.paint(Look::Warn, text))?;
+        let text =
+            "No leader: this list may be stale. `hale voters` shows which voters are unreachable.";
+        out.line(out.paint(Style::Warn, text))?;
     }
     let down = |m: &MemberView| !m.removed && m.state == MemberState::Down;
     Ok(ok_unless(members.iter().any(down)))
 }
 
-/// The members, and whether the group has confirmed who they are: without a leader they are what
-/// the node knows.
+/// Returns the members and whether a quorum confirmed them. Without a leader, returns the node's
+/// local copy.
 async fn members(client: &Client) -> Result<(Vec<MemberView>, bool), CliError> {
     let unavailable = Code::Unavailable.status().as_u16();
     match client.list("/v1/members", "members").await {
-        Err(CliError::Said { status, .. }) if status == unavailable => {
+        Err(CliError::Api { status, .. }) if status == unavailable => {
             let path = "/v1/members?consistency=stale";
             Ok((client.list(path, "members").await?, false))
         }
@@ -99,15 +106,15 @@ async fn members(client: &Client) -> Result<(Vec<MemberView>, bool), CliError> {
 
 pub(super) fn table(members: &[MemberView]) -> Table {
     let mut table = Table::new([
-        "HOST", "NODE", "STATE", "SEAT", "ZONE", "VERSION", ">CHAIN", "ADDRESS",
+        "HOST", "NODE", "STATE", "SEAT", "ZONE", "VERSION", ">ENTRIES", "ADDRESS",
     ]);
     for m in members {
         let state = match m.state {
-            _ if m.removed => ("removed".into(), Look::Dim),
-            MemberState::Alive => ("alive".into(), Look::Good),
-            MemberState::Suspect => ("suspect".into(), Look::Warn),
-            MemberState::Down => ("down".into(), Look::Bad),
-            MemberState::Unknown => ("unknown".into(), Look::Dim),
+            _ if m.removed => ("removed".into(), Style::Dim),
+            MemberState::Alive => ("alive".into(), Style::Good),
+            MemberState::Suspect => ("suspect".into(), Style::Warn),
+            MemberState::Down => ("down".into(), Style::Bad),
+            MemberState::Unknown => ("unknown".into(), Style::Dim),
         };
         let host = match m.is_self {
             true => format!("{} (this)", m.host),
@@ -133,24 +140,24 @@ pub(super) async fn remove(
     out: &Out,
 ) -> Result<ExitCode, CliError> {
     let (members, _) = members(client).await?;
-    let found = args.member.among(&members).map_err(said)?;
+    let found = args.member.among(&members).map_err(api_error)?;
     let shown = format!("{} ({})", found.host, found.node.short());
-    if !args.yes && !agreed(&format!("Remove {shown} from the cluster?"))? {
-        out.line("Nothing was done.")?;
+    if !args.yes && !confirm(&format!("Remove {shown} from the cluster?"))? {
+        out.line("Cancelled; nothing was changed.")?;
         return Ok(ExitCode::FAILURE);
     }
     let request = RemoveRequest {
-        by: who(args.by),
+        by: operator(args.by),
         reason: args.reason,
     };
-    // By its whole key: what is removed is what was shown.
+    // Use the full node ID, so that exactly the node that was shown is removed.
     let path = format!("/v1/members/{}/remove", part(&found.node.to_string()));
     let removed: MemberView = client.send(Method::POST, &path, &request).await?;
     out.value(&removed)?;
     out.line(format!(
-        "{}: {} is shut out",
-        out.paint(Look::Warn, "removed"),
-        out.paint(Look::Plain, &shown)
+        "{} {} from the cluster and revoked its key",
+        out.paint(Style::Warn, "Removed"),
+        out.paint(Style::Plain, &shown)
     ))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -161,23 +168,23 @@ pub(super) async fn leave(
     out: &Out,
 ) -> Result<ExitCode, CliError> {
     let request = RemoveRequest {
-        by: who(args.by),
+        by: operator(args.by),
         reason: args.reason,
     };
     let left: MemberView = client.send(Method::POST, "/v1/leave", &request).await?;
     out.value(&left)?;
     let shown = format!("{} ({})", left.host, left.node.short());
     out.line(format!(
-        "{}: {} belongs to no cluster any more",
-        out.paint(Look::Warn, "left"),
-        out.paint(Look::Plain, &shown)
+        "{} the cluster: {}",
+        out.paint(Style::Warn, "Left"),
+        out.paint(Style::Plain, &shown)
     ))?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// A problem found here, told as if the node had.
-fn said(problem: Problem) -> CliError {
-    CliError::Said {
+/// Converts a problem found by the client into the error that the node would return.
+fn api_error(problem: Problem) -> CliError {
+    CliError::Api {
         status: problem.code.status().as_u16(),
         error: hale_api::ErrorView {
             code: problem.code.as_str().into(),
@@ -187,17 +194,17 @@ fn said(problem: Problem) -> CliError {
     }
 }
 
-/// Asks whoever sits at the terminal.
-fn agreed(question: &str) -> Result<bool, CliError> {
+/// Asks for confirmation on the terminal.
+fn confirm(question: &str) -> Result<bool, CliError> {
     let failed = |source| CliError::File {
-        done: "read",
+        action: "read",
         path: "standard input".into(),
         source,
     };
     if !io::stdin().is_terminal() {
         return Err(CliError::Usage {
-            what: "nobody is there to be asked: standard input is not a terminal".into(),
-            next: "add --yes if it is meant".into(),
+            what: "cannot ask for confirmation: standard input is not a terminal".into(),
+            next: "add --yes to proceed without a prompt".into(),
         });
     }
     let mut to = io::stderr().lock();

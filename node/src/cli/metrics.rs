@@ -1,7 +1,7 @@
-//! `hale metrics`: what a host's sensors see, held against what is normal.
+//! `hale metrics`: compares a host's metrics with their baselines.
 
 use super::client::part;
-use super::out::{Look, Out, Table, maybe, number, plain, span};
+use super::out::{Out, Style, Table, maybe, number, plain, span};
 use super::{CliError, Client};
 use clap::Args;
 use hale_api::HostView;
@@ -13,29 +13,35 @@ use std::time::Duration;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hale metrics                                 this node's host
-  hale metrics --hosts                         the hosts it knows
-  hale metrics db-01 disk                      series whose name holds `disk`
-  hale metrics db-01 system.load_average_1m            one series: its last values, drawn, and why
+  hale metrics                                 all series of this node's host
+  hale metrics --hosts                         list the known hosts
+  hale metrics db-01 disk                      series whose name contains `disk`
+  hale metrics db-01 system.load_average_1m    one series, with a chart and an explanation
   hale metrics db-01 'database.connections_*'
   hale --json metrics db-01 system.load_average_1m --history
-  hale metrics --sort sigma                    the least normal first
-  hale metrics --snapshot                      the latest values as one JSON object")]
+  hale metrics --sort sigma                    the most anomalous first
+  hale metrics --snapshot                      the latest values as one JSON object
+
+Columns:
+  NORMAL    expected value and standard deviation
+  SIGMA     distance from the expected value, in standard deviations
+  PER HOUR  current trend
+  LIMIT     estimated time until the series reaches its limit")]
 pub(crate) struct MetricsArgs {
-    /// The host [default: the node's own]
+    /// Host name [default: the node's own host]
     host: Option<String>,
-    /// A part of the series' name, or a glob with *
+    /// Substring of the series name, or a glob with *
     series: Option<String>,
-    /// All of one series: its last values, the band that was normal, and why; drawn, or as JSON
+    /// Show the recent values, normal range and explanation of one series
     #[arg(long, requires = "series")]
     history: bool,
-    /// The latest values as one JSON object, grouped
+    /// Print the latest values as one grouped JSON object
     #[arg(long, conflicts_with = "series")]
     snapshot: bool,
-    /// The hosts that the node knows
+    /// List the hosts that the node knows
     #[arg(long, conflicts_with_all = ["host", "series", "snapshot"])]
     hosts: bool,
-    /// In which order
+    /// Sort order
     #[arg(long, value_enum, default_value_t = Sort::Series)]
     sort: Sort,
 }
@@ -59,7 +65,9 @@ pub(super) async fn run(
         let snapshot: Value = client
             .get(&format!("/v1/hosts/{}/telemetry", part(&host)))
             .await?;
-        return Out::new(true).value(&snapshot).map(|()| ExitCode::SUCCESS);
+        return Out::new(true, false)
+            .value(&snapshot)
+            .map(|()| ExitCode::SUCCESS);
     }
     let asked_for_one = args.series.is_some();
     let series = args
@@ -78,8 +86,11 @@ pub(super) async fn run(
     if args.history {
         let [only] = readings.as_slice() else {
             return Err(CliError::Usage {
-                what: format!("{} series fit, and --history is of one", readings.len()),
-                next: format!("hale metrics {host} lists them; name one in full"),
+                what: format!(
+                    "--history needs exactly 1 series, but {} match",
+                    readings.len()
+                ),
+                next: format!("list them with `hale metrics {host}` and give one full name"),
             });
         };
         if out.json {
@@ -90,30 +101,38 @@ pub(super) async fn run(
     out.value(&readings)?;
     if readings.is_empty() {
         out.line(format!(
-            "No series of {host} is known by that name yet; `hale metrics` lists all."
+            "No series of {host} matches yet. List them with `hale metrics {host}`."
         ))?;
         return Ok(ExitCode::SUCCESS);
     }
-    let mut table = Table::new(["SERIES", ">VALUE", ">NORMAL", ">σ", ">PER HOUR", "LIMIT"]);
+    let mut table = Table::new([
+        ">VALUE",
+        ">NORMAL",
+        ">SIGMA",
+        ">PER HOUR",
+        "LIMIT",
+        "SERIES",
+    ])
+    .with_flexible_end();
     for r in &readings {
-        let look = match Severity::of_sigma(r.sigma) {
-            Some(Severity::Critical) => Look::Bad,
-            Some(Severity::Warning) => Look::Warn,
-            _ => Look::Plain,
+        let style = match Severity::of_sigma(r.sigma) {
+            Some(Severity::Critical) => Style::Bad,
+            Some(Severity::Warning) => Style::Warn,
+            _ => Style::Plain,
         };
         let limit = r.seconds_to_limit.filter(|s| s.is_finite() && *s >= 0.0);
         let limit = limit.and_then(|s| Duration::try_from_secs_f64(s).ok());
         table.row([
-            plain(&r.series),
             plain(number(r.value)),
             plain(format!(
                 "{} ± {}",
                 number(r.baseline.expected),
                 number(r.baseline.spread)
             )),
-            (format!("{:+.1}", r.sigma), look),
+            (format!("{:+.1}", r.sigma), style),
             plain(number(r.trend_per_hour)),
-            limit.map_or_else(|| plain(""), |d| (format!("in {}", span(d)), Look::Warn)),
+            limit.map_or_else(|| plain(""), |d| (format!("in {}", span(d)), Style::Warn)),
+            plain(&r.series),
         ]);
     }
     table.print(out)?;
@@ -128,17 +147,18 @@ pub(super) async fn run(
 async fn hosts(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
     let hosts: Vec<HostView> = client.list("/v1/hosts", "hosts").await?;
     out.value(&hosts)?;
-    let mut table = Table::new(["HOST", "STATE", "ENVIRONMENT", ">INCIDENTS", "TAGS"]);
+    let mut table =
+        Table::new(["HOST", "STATE", "ENVIRONMENT", ">INCIDENTS", "TAGS"]).with_flexible_end();
     for h in &hosts {
-        let look = if h.state == "alive" {
-            Look::Good
+        let style = if h.state == "alive" {
+            Style::Good
         } else {
-            Look::Bad
+            Style::Bad
         };
         let tags: Vec<String> = h.tags.iter().map(|(k, v)| format!("{k}={v}")).collect();
         table.row([
             plain(&h.host),
-            (h.state.clone(), look),
+            (h.state.clone(), style),
             plain(&h.environment),
             maybe(h.incidents_open.as_ref()),
             plain(tags.join(" ")),

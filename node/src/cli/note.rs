@@ -1,7 +1,7 @@
-//! `hale note`: trouble that comes back however often it is mended, and what its cause was.
+//! `hale note`: lists and closes problem records, which track recurring incidents.
 
-use super::out::{Look, Out, Table, ago, maybe, plain};
-use super::{CliError, Client, who};
+use super::out::{Out, Style, Table, ago, maybe, plain};
+use super::{CliError, Client, operator};
 use clap::{Args, Subcommand};
 use hale_api::CloseNoteRequest;
 use hale_model::IncidentId;
@@ -11,7 +11,7 @@ use std::process::ExitCode;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NoteCommand {
-    /// The root-cause notes of all hosts, the open ones first
+    /// List the problem records of all hosts, open ones first
     #[command(
         visible_alias = "list",
         after_help = "\
@@ -19,26 +19,28 @@ Examples:
   hale note ls
   hale note ls --json | jq '.[] | select(.closed == null)'
 
-A note is opened when the same trouble has come ten times in thirty days (`root_cause_after` under
-[decision.autonomy]). From then on Hale asks before it mends it once more."
+Hale opens a note (a problem record) when the same incident occurs 10 times in 30 days; see
+`root_cause_after` under [decision.autonomy]. Further remediation of it then needs approval."
     )]
     Ls,
-    /// Say what the cause was: the trouble is counted anew, and mended alone again
+    /// Record the root cause and resume automatic remediation
     Close(CloseArgs),
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hale note close inc_20260212_112600_a8f3b2c1 --cause 'the importer leaked sessions; fixed in 4.2'")]
+  hale note close inc_20260212_112600_a8f3b2c1 --cause 'the importer leaked sessions; fixed in 4.2'
+
+Closing a note resets the incident's recurrence count.")]
 pub(crate) struct CloseArgs {
-    /// The note: it goes by the incident that opened it
+    /// ID of the note, which is the ID of the incident that opened it
     #[arg(value_name = "ID")]
     id: IncidentId,
-    /// What the cause was, for the audit chain
+    /// Root cause, recorded in the audit log
     #[arg(long, value_name = "TEXT")]
     cause: String,
-    /// Who closes it [default: your user name]
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -59,21 +61,16 @@ async fn list(client: &Client, out: &Out) -> Result<(), CliError> {
     let notes: Vec<Note> = client.list("/v1/notes", "notes").await?;
     out.value(&notes)?;
     if notes.is_empty() {
-        return out.line("There is none: no trouble keeps coming back.");
+        return out.line("No notes: no incident keeps recurring.");
     }
-    let mut table = Table::new([
-        "NOTE",
-        "STATE",
-        "HOST",
-        "SERVICE",
-        ">TIMES",
-        "OPENED",
-        "TROUBLE OR CAUSE",
-    ]);
+    let mut table = Table::new(["NOTE", "STATE", "HOST", "SERVICE", ">TIMES", "OPENED"]);
     for note in &notes {
         let (state, what) = match &note.closed {
-            None => (("open".to_owned(), Look::Warn), note.title.clone()),
-            Some(closed) => (plain("closed"), format!("{}: {}", closed.by, closed.cause)),
+            None => (("open".to_owned(), Style::Warn), note.title.clone()),
+            Some(closed) => (
+                plain("closed"),
+                format!("closed by {}: {}", closed.by, closed.cause),
+            ),
         };
         table.row([
             plain(&note.incident),
@@ -82,14 +79,14 @@ async fn list(client: &Client, out: &Out) -> Result<(), CliError> {
             maybe(note.service.as_ref()),
             plain(note.times),
             plain(ago(note.at)),
-            plain(what),
         ]);
+        table.detail(&what);
     }
     table.print(out)?;
     if notes.iter().any(|note| note.closed.is_none()) {
         out.line(out.paint(
-            Look::Dim,
-            "hale why NOTE has the evidence; hale note close NOTE --cause TEXT ends one",
+            Style::Dim,
+            "Show the evidence with `hale why NOTE`; close with `hale note close NOTE --cause TEXT`.",
         ))?;
     }
     Ok(())
@@ -97,14 +94,14 @@ async fn list(client: &Client, out: &Out) -> Result<(), CliError> {
 
 async fn close(args: CloseArgs, client: &Client, out: &Out) -> Result<(), CliError> {
     let request = CloseNoteRequest {
-        by: who(args.by),
+        by: operator(args.by),
         cause: args.cause,
     };
     let path = format!("/v1/notes/{}/close", args.id);
     let note: Note = client.send(Method::POST, &path, &request).await?;
     out.value(&note)?;
     let said = note.closed.map(|c| format!("by {}: {}", c.by, c.cause));
-    let said = out.paint(Look::Plain, &said.unwrap_or_default());
-    out.line(format!("{} {said}", out.paint(Look::Good, "closed")))?;
-    out.line(format!("{} counts this trouble anew", note.host))
+    let said = out.paint(Style::Plain, &said.unwrap_or_default());
+    out.line(format!("{} {said}", out.paint(Style::Good, "Closed")))?;
+    out.line(format!("The recurrence count on {} is reset.", note.host))
 }

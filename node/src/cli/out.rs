@@ -1,18 +1,24 @@
-//! Where commands say what they found: lines, tables, colours where a person looks, JSON where a
-//! program does. What a node sent can't steer the terminal.
+//! Output of the client commands: text and tables for operators, or JSON for programs. Text from a
+//! node cannot send control sequences to the terminal.
 
 use super::CliError;
-use crate::support::with_causes;
+use crate::demo::text::{self, MAX_WIDTH, clean};
+use crate::support::{now, with_causes};
 use hale_model::Timestamp;
 use serde::Serialize;
 use std::error::Error;
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-/// How a piece of text looks.
+/// The columns that `Out::fact` leaves for a value.
+pub(super) const FACT_WIDTH: usize = MAX_WIDTH - 14;
+/// The minimum width of a shortened table column.
+const MIN_FLEXIBLE_WIDTH: usize = 16;
+
+/// The colour or emphasis of text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) enum Look {
+pub(super) enum Style {
     #[default]
     Plain,
     Bold,
@@ -22,7 +28,7 @@ pub(super) enum Look {
     Bad,
 }
 
-impl Look {
+impl Style {
     /// SGR parameters (ECMA-48 section 8.3.117).
     fn sgr(self) -> &'static str {
         match self {
@@ -36,49 +42,53 @@ impl Look {
     }
 }
 
-/// Standard output, as the user wants it.
+/// Standard output in the requested format.
 #[derive(Debug)]
 pub(super) struct Out {
-    /// JSON and nothing else.
+    /// Whether to print only JSON.
     pub(super) json: bool,
+    /// Whether to print internals and unshortened values.
+    pub(super) verbose: bool,
     colour: bool,
 }
 
 impl Out {
-    pub(super) fn new(json: bool) -> Self {
-        // https://no-color.org: any value but the empty one.
+    pub(super) fn new(json: bool, verbose: bool) -> Self {
+        // https://no-color.org: any non-empty value disables colour.
         let no_colour = std::env::var_os("NO_COLOR").is_some_and(|v| !v.is_empty());
         Self {
             json,
+            verbose,
             colour: !json && !no_colour && io::stdout().is_terminal(),
         }
     }
 
-    /// For people, without colours.
+    /// Returns text output without colour.
     #[cfg(test)]
     pub(super) fn plain() -> Self {
         Self {
             json: false,
+            verbose: false,
             colour: false,
         }
     }
 
-    /// Whether a progress bar would be seen.
+    /// Returns whether a progress bar would be visible.
     pub(super) fn shows_progress(&self) -> bool {
         !self.json && io::stderr().is_terminal()
     }
 
-    /// Text in a look.
-    pub(super) fn paint(&self, look: Look, text: &str) -> String {
+    /// Cleans text and applies a style.
+    pub(super) fn paint(&self, style: Style, text: &str) -> String {
         let text = clean(text);
-        if self.colour && look != Look::Plain {
-            format!("\x1b[{}m{text}\x1b[0m", look.sgr())
+        if self.colour && style != Style::Plain {
+            format!("\x1b[{}m{text}\x1b[0m", style.sgr())
         } else {
             text
         }
     }
 
-    /// One line for people. Says nothing where JSON is wanted.
+    /// Prints a line, unless the output is JSON.
     pub(super) fn line(&self, line: impl AsRef<str>) -> Result<(), CliError> {
         if self.json {
             Ok(())
@@ -87,12 +97,43 @@ impl Out {
         }
     }
 
-    /// Bytes as they are.
-    pub(super) fn bytes(&self, bytes: &[u8]) -> Result<(), CliError> {
-        io::stdout().lock().write_all(bytes).map_err(closed)
+    /// Prints wrapped text after a prefix, indenting the following lines to match.
+    pub(super) fn wrapped(&self, prefix: &str, painted: &str) -> Result<(), CliError> {
+        let indent = " ".repeat(text::width(prefix));
+        let lines = text::wrap(painted, MAX_WIDTH.saturating_sub(indent.len()));
+        self.line(format!("{prefix}{}", lines.join(&format!("\n{indent}"))))
     }
 
-    /// A value as JSON, over several lines. Says nothing where people read.
+    /// Prints a suggestion, such as the next command.
+    pub(super) fn hint(&self, hint: &str) -> Result<(), CliError> {
+        self.wrapped("", &self.paint(Style::Dim, hint))
+    }
+
+    /// Hides the CEL expressions in a node's message, unless `--verbose` is set.
+    pub(super) fn readable(&self, message: &str) -> String {
+        match self.verbose {
+            true => message.to_owned(),
+            false => text::hide_expressions(message),
+        }
+    }
+
+    /// Shortens text to `columns`, unless `--verbose` is set.
+    pub(super) fn shortened(&self, value: &str, columns: usize) -> String {
+        match self.verbose {
+            true => text::one_line(value),
+            false => text::shorten(value, columns),
+        }
+    }
+
+    /// Writes bytes unchanged.
+    pub(super) fn bytes(&self, bytes: &[u8]) -> Result<(), CliError> {
+        let mut out = io::stdout().lock();
+        out.write_all(bytes)
+            .and_then(|()| out.flush())
+            .map_err(closed)
+    }
+
+    /// Prints a value as indented JSON, if the output is JSON.
     pub(super) fn value(&self, value: &impl Serialize) -> Result<(), CliError> {
         if !self.json {
             return Ok(());
@@ -103,7 +144,7 @@ impl Out {
         )
     }
 
-    /// A value as one line of JSON: a stream's item.
+    /// Prints an item of a stream as one line of JSON, if the output is JSON.
     pub(super) fn item(&self, value: &impl Serialize) -> Result<(), CliError> {
         if !self.json {
             return Ok(());
@@ -111,15 +152,15 @@ impl Out {
         raw(&serde_json::to_string(value).unwrap_or_default(), true)
     }
 
-    /// A label with what it says.
-    pub(super) fn fact(&self, label: &str, says: &str) -> Result<(), CliError> {
-        self.line(format!(
-            "  {}  {says}",
-            self.paint(Look::Dim, &format!("{label:<10}"))
-        ))
+    /// Prints a label and its value.
+    pub(super) fn fact(&self, label: &str, painted: &str) -> Result<(), CliError> {
+        self.wrapped(
+            &self.paint(Style::Dim, &format!("  {label:<10}  ")),
+            painted,
+        )
     }
 
-    /// Why it failed: each cause on its own line, and what to type next.
+    /// Prints an error, its causes and the next step. Long lines stay whole, for `grep`.
     pub(super) fn failed(&self, error: &dyn Error, next: &str, code: u8) {
         if self.json {
             let error = serde_json::json!({
@@ -137,7 +178,7 @@ impl Out {
         let mut text = format!("{red}error:{end} {}\n", clean(&error.to_string()));
         let mut cause = error.source();
         while let Some(inner) = cause {
-            let _ = writeln!(text, "  because {}", clean(&inner.to_string()));
+            let _ = writeln!(text, "  caused by: {}", clean(&inner.to_string()));
             cause = inner.source();
         }
         if !next.is_empty() {
@@ -155,107 +196,122 @@ fn raw(text: &str, end: bool) -> Result<(), CliError> {
     written.and_then(|()| out.flush()).map_err(closed)
 }
 
-/// `hale … | head` has seen enough; a full disk has not.
+/// Distinguishes a closed pipe, as in `hale … | head`, from a real write error.
 fn closed(source: io::Error) -> CliError {
     match source.kind() {
         io::ErrorKind::BrokenPipe => CliError::Closed,
         _ => CliError::File {
-            done: "written",
+            action: "write",
             path: "standard output".into(),
             source,
         },
     }
 }
 
-/// Text without what steers a terminal: a log line may hold escape sequences.
-pub(super) fn clean(text: &str) -> String {
-    text.chars()
-        .map(|c| {
-            if c.is_control() && c != '\n' && c != '\t' {
-                '\u{fffd}'
-            } else {
-                c
-            }
-        })
-        .collect()
-}
-
-/// Rows under headings, each column as wide as its widest cell.
+/// Rows under headings. Each column is as wide as its widest cell.
 pub(super) struct Table {
     head: Vec<&'static str>,
-    rows: Vec<Vec<(String, Look)>>,
+    rows: Vec<Row>,
+    has_flexible_end: bool,
+}
+
+struct Row {
+    cells: Vec<(String, Style)>,
+    detail: Option<String>,
 }
 
 impl Table {
-    /// With these headings; a heading that starts with `>` is a column of numbers, set right.
+    /// Creates a table. A heading that starts with `>` marks a right-aligned column.
     pub(super) fn new<const N: usize>(head: [&'static str; N]) -> Self {
         Self {
             head: head.into(),
             rows: Vec::new(),
+            has_flexible_end: false,
         }
     }
 
-    pub(super) fn row<const N: usize>(&mut self, cells: [(String, Look); N]) {
-        let one_line =
-            |(text, look): (String, Look)| (clean(&text).replace(['\n', '\t'], " "), look);
-        self.rows.push(cells.map(one_line).into());
+    /// Shortens the last column to fit the terminal, unless `--verbose` is set.
+    pub(super) fn with_flexible_end(mut self) -> Self {
+        self.has_flexible_end = true;
+        self
+    }
+
+    pub(super) fn row<const N: usize>(&mut self, cells: [(String, Style); N]) {
+        let cells = cells.map(|(cell, style)| (text::one_line(&cell), style));
+        self.rows.push(Row {
+            cells: cells.into(),
+            detail: None,
+        });
+    }
+
+    /// Adds text under the last row: one line, or wrapped with `--verbose`.
+    pub(super) fn detail(&mut self, detail: &str) {
+        if let Some(row) = self.rows.last_mut() {
+            row.detail = Some(detail.to_owned());
+        }
     }
 
     pub(super) fn print(&self, out: &Out) -> Result<(), CliError> {
         self.lines(out).iter().try_for_each(|line| out.line(line))
     }
 
-    /// The headings' line, then one for each row.
+    /// Returns the lines of the headings and the rows.
     pub(super) fn lines(&self, out: &Out) -> Vec<String> {
-        let heads: Vec<&str> = self
-            .head
-            .iter()
-            .map(|h| h.trim_start_matches('>'))
-            .collect();
+        let head = |h: &&str| (h.trim_start_matches('>').to_owned(), Style::Dim);
+        let heads: Vec<_> = self.head.iter().map(head).collect();
         let width = |i: usize| {
-            let cells = self
-                .rows
-                .iter()
-                .filter_map(|r| r.get(i))
-                .map(|(t, _)| t.chars().count());
-            cells.chain([heads[i].chars().count()]).max().unwrap_or(0)
+            let cells = self.rows.iter().filter_map(|row| row.cells.get(i));
+            let widths = cells.chain(heads.get(i)).map(|(cell, _)| text::width(cell));
+            widths.max().unwrap_or(0)
         };
         let widths: Vec<usize> = (0..heads.len()).map(width).collect();
-        let line = |cells: &[(String, Look)]| {
-            let mut line = String::new();
-            for (i, (text, look)) in cells.iter().enumerate() {
-                let gap = " ".repeat(widths[i].saturating_sub(text.chars().count()));
-                let right = self.head[i].starts_with('>');
-                let last = i + 1 == cells.len();
-                let painted = out.paint(*look, text);
-                line += &match (right, last) {
-                    (true, _) => format!("{gap}{painted}"),
-                    (false, true) => painted,
-                    (false, false) => format!("{painted}{gap}"),
-                };
-                if !last {
-                    line += "  ";
-                }
+        let mut lines = vec![self.line(&heads, &widths, out)];
+        for row in &self.rows {
+            lines.push(self.line(&row.cells, &widths, out));
+            if let Some(detail) = &row.detail {
+                let wrapped = text::wrap(&out.shortened(detail, MAX_WIDTH - 2), MAX_WIDTH - 2);
+                lines.extend(wrapped.iter().map(|line| format!("  {line}")));
             }
-            line
-        };
-        let heads: Vec<_> = heads.iter().map(|h| ((*h).to_owned(), Look::Dim)).collect();
-        let rows = self.rows.iter().map(|row| line(row));
-        std::iter::once(line(&heads)).chain(rows).collect()
+        }
+        lines
+    }
+
+    fn line(&self, cells: &[(String, Style)], widths: &[usize], out: &Out) -> String {
+        let mut line = String::new();
+        let columns = cells.iter().zip(widths).zip(&self.head);
+        for (i, (((cell, style), width), head)) in columns.enumerate() {
+            let gap = " ".repeat(width.saturating_sub(text::width(cell)));
+            let is_last = i + 1 == cells.len();
+            let painted = if is_last && self.has_flexible_end {
+                let room = MAX_WIDTH.saturating_sub(text::width(&line));
+                out.paint(*style, &out.shortened(cell, room.max(MIN_FLEXIBLE_WIDTH)))
+            } else {
+                out.paint(*style, cell)
+            };
+            line += &match (head.starts_with('>'), is_last) {
+                (true, _) => format!("{gap}{painted}"),
+                (false, true) => painted,
+                (false, false) => format!("{painted}{gap}"),
+            };
+            if !is_last {
+                line += "  ";
+            }
+        }
+        line
     }
 }
 
-/// A cell in no special look.
-pub(super) fn plain(text: impl ToString) -> (String, Look) {
-    (text.to_string(), Look::Plain)
+/// Returns an unstyled cell.
+pub(super) fn plain(text: impl ToString) -> (String, Style) {
+    (text.to_string(), Style::Plain)
 }
 
-/// A cell that may be empty.
-pub(super) fn maybe<T: ToString>(text: Option<T>) -> (String, Look) {
-    text.map_or_else(|| ("-".into(), Look::Dim), plain)
+/// Returns a cell that shows `-` for `None`.
+pub(super) fn maybe<T: ToString>(text: Option<T>) -> (String, Style) {
+    text.map_or_else(|| ("-".into(), Style::Dim), plain)
 }
 
-/// A count with its thousands apart.
+/// Formats a count with thousands separators.
 pub(super) fn count(n: u64) -> String {
     let digits = n.to_string();
     let mut out = String::new();
@@ -268,12 +324,12 @@ pub(super) fn count(n: u64) -> String {
     out
 }
 
-/// A count with its noun.
+/// Formats a count with its noun.
 pub(super) fn many(n: u64, one: &str, several: &str) -> String {
     format!("{} {}", count(n), if n == 1 { one } else { several })
 }
 
-/// A value for people: four significant digits or so.
+/// Formats a value with about 4 significant digits.
 pub(super) fn number(v: f64) -> String {
     let a = v.abs();
     match a {
@@ -289,7 +345,17 @@ pub(super) fn number(v: f64) -> String {
     }
 }
 
-/// A duration for people.
+/// Formats a size in decimal units.
+pub(super) fn size(bytes: u64) -> String {
+    match bytes as f64 {
+        b if b >= 1e9 => format!("{:.1} GB", b / 1e9),
+        b if b >= 1e6 => format!("{:.1} MB", b / 1e6),
+        b if b >= 1e3 => format!("{:.1} kB", b / 1e3),
+        _ => format!("{bytes} B"),
+    }
+}
+
+/// Formats a duration in one unit.
 pub(super) fn span(d: Duration) -> String {
     match d.as_secs() {
         0 => format!("{} ms", d.as_millis()),
@@ -300,7 +366,12 @@ pub(super) fn span(d: Duration) -> String {
     }
 }
 
-/// How long ago a time was.
+/// Formats the time since `at`.
+pub(super) fn age(at: Timestamp) -> String {
+    span(now().since(at))
+}
+
+/// Formats a past time relative to now.
 pub(super) fn ago(at: Timestamp) -> String {
     let past = now().since(at);
     if past < Duration::from_secs(1) {
@@ -310,17 +381,10 @@ pub(super) fn ago(at: Timestamp) -> String {
     }
 }
 
-/// In how long a time will be.
+/// Formats a future time relative to now.
 pub(super) fn until(at: Timestamp) -> String {
     match at.since(now()) {
         Duration::ZERO => "about now".into(),
         left => format!("in {}", span(left)),
     }
-}
-
-fn now() -> Timestamp {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    Timestamp::from_millis(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }

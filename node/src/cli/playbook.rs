@@ -1,26 +1,28 @@
-//! `hale playbook`: list, show, check and run playbooks. Checking works without a node.
+//! `hale playbook`: lists, shows, lints and runs playbooks. Linting works without a node.
 
-use super::client::part;
-use super::out::{Look, Out, Table, plain};
-use super::{CliError, Client, ok_unless, who};
+use super::client::{malformed, part};
+use super::out::{Out, Style, Table, plain};
+use super::{CliError, Client, ok_unless, operator, plan};
+use crate::demo::text;
 use clap::{Args, Subcommand};
 use hale_api::{PlaybookRow, PlaybookView, RunRequest, RunView};
 use hale_model::Route;
 use hale_model::ledger::History;
 use hale_model::{HostName, IncidentId, ServiceName};
 use reqwest::Method;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// The largest file that is checked, in bytes.
+/// The size limit of a file to lint.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PlaybookCommand {
-    /// The playbooks that the node knows
+    /// List the node's playbooks
     #[command(
         visible_alias = "list",
         after_help = "\
@@ -28,27 +30,34 @@ Examples:
   hale playbook ls
   hale playbook ls --json | jq -r '.[] | select(.unattended) | .name'
 
-UNATTENDED says whether a playbook may run without approval on this host. `partly` means that some
-of its steps need approval; `hale playbook show` names them. The guards apply in any case."
+Columns:
+  PROOF       proven: tested end to end; linted: only checked statically
+  AUTONOMY    highest automation level that the playbook allows and has earned
+  IMPACT      how much the playbook can change
+  UNATTENDED  whether it may run without approval on this host; `partly` means that some steps need
+              approval, and `hale playbook show` names them. Safety guards always apply.
+  OK, FAILED  number of runs that succeeded and failed
+
+--verbose adds each playbook's version, source and description."
     )]
     Ls,
-    /// One playbook as it is written
+    /// Print a playbook's source and history
     #[command(after_help = "\
 Examples:
   hale playbook show disk_log_cleanup
-  hale playbook show disk_log_cleanup > ours.yaml     to begin one of your own with")]
+  hale playbook show disk_log_cleanup > ours.yaml     start your own from a copy")]
     Show {
-        /// Its name
+        /// Playbook name
         name: String,
     },
-    /// What is wrong with playbooks, with line and what to write instead; needs no node
+    /// Check playbook files and suggest fixes; needs no node
     Lint(LintArgs),
-    /// The JSON Schema of the playbook language, for editors; needs no node
+    /// Print the JSON Schema of playbooks, for editors; needs no node
     #[command(after_help = "\
 Examples:
   hale playbook schema > playbook.schema.json")]
     Schema,
-    /// Start a playbook by hand, under the same lease, checks and record as always
+    /// Run a playbook manually, or preview it with --dry-run
     Run(RunArgs),
 }
 
@@ -56,11 +65,11 @@ Examples:
 #[command(after_help = "\
 Examples:
   hale playbook lint playbooks/*.yaml
-  hale playbook lint -                 from standard input
+  hale playbook lint -                 read standard input
 
-Exit code 1 if any has errors.")]
+Exits with 1 if any file has errors.")]
 pub(crate) struct LintArgs {
-    /// The files; - reads standard input
+    /// Playbook files, or - for standard input
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
 }
@@ -72,55 +81,58 @@ Examples:
   hale playbook run postgres_connection_pool_reset --service postgresql --param idle_seconds=600
   hale playbook run service_restart --incident inc_20260212_112600_a8f3b2c1
 
-A value is taken as JSON where it is JSON (600, true, [\"a\"]), as text elsewhere. Who starts
-a playbook agrees to it; its checks, its lease and the record are as always, and while the cluster
-is frozen it is refused.")]
+A parameter value is parsed as JSON if possible (600, true, [\"a\"]), and is otherwise a string.
+
+Running a playbook manually counts as approving it. Its pre-checks, lease and audit record apply as
+usual. It is refused while remediation is frozen.")]
 pub(crate) struct RunArgs {
-    /// Its name
+    /// Playbook name
     name: String,
-    /// Only settle the plan and show it
+    /// Show the plan and evaluate read-only pre-checks without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Where [default: the node's own host]
+    /// Host to run on [default: the node's own host]
     #[arg(long, value_name = "NAME")]
     host: Option<HostName>,
-    /// For which service
+    /// Service to run it for
     #[arg(long, value_name = "NAME")]
     service: Option<ServiceName>,
-    /// For which incident
+    /// Incident to run it for
     #[arg(long, value_name = "ID")]
     incident: Option<IncidentId>,
-    /// A parameter, NAME=VALUE; may be given several times
+    /// Set a parameter; repeatable
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = parameter)]
     params: Vec<(String, Value)>,
-    /// Who starts it [default: your user name]
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
 
 fn parameter(text: &str) -> Result<(String, Value), String> {
-    let (name, value) = text.split_once('=').ok_or("write it as NAME=VALUE")?;
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     if name.is_empty() {
-        return Err("the name is missing: write it as NAME=VALUE".into());
+        return Err("the name is missing; expected NAME=VALUE".into());
     }
     let value = serde_json::from_str(value).unwrap_or_else(|_| Value::String(value.to_owned()));
     Ok((name.to_owned(), value))
 }
 
 impl PlaybookCommand {
-    /// Whether it works without a node.
+    /// Returns whether the command works without a node.
     pub(super) fn is_offline(&self) -> bool {
         matches!(self, Self::Lint(_) | Self::Schema)
     }
 }
 
-/// What works without a node.
+/// Runs a command that needs no node.
 pub(super) fn offline(command: PlaybookCommand, out: &Out) -> Result<ExitCode, CliError> {
     match command {
         PlaybookCommand::Lint(args) => lint(&args, out),
         _ => {
             let schema = hale_playbooks::schema();
-            Out::new(true).value(&schema).map(|()| ExitCode::SUCCESS)
+            Out::new(true, false)
+                .value(&schema)
+                .map(|()| ExitCode::SUCCESS)
         }
     }
 }
@@ -143,19 +155,16 @@ async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
     out.value(&playbooks)?;
     let mut table = Table::new([
         "PLAYBOOK",
-        "VERSION",
         "PROOF",
-        "MAY",
+        "AUTONOMY",
         "IMPACT",
         "UNATTENDED",
         ">OK",
         ">FAILED",
-        "SOURCE",
-        "WHAT IT IS FOR",
     ]);
     for p in &playbooks {
-        // What the playbook itself allows, and what it has earned.
-        let at_most = match (p.max_route, p.idempotent, p.level.as_str()) {
+        // The lower of the level that the playbook allows and the level that it has earned.
+        let autonomy = match (p.max_route, p.idempotent, p.level.as_str()) {
             (Route::Escalate, ..) => "escalate",
             (Route::Ask, _, "auto") | (_, false, "auto") => "ask",
             (_, _, level) => level,
@@ -163,28 +172,26 @@ async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
         let failed = (
             p.history.failed.to_string(),
             if p.history.failed > 0 {
-                Look::Warn
+                Style::Warn
             } else {
-                Look::Plain
+                Style::Plain
             },
         );
-        let first = p
-            .description
-            .split(['.', ':', '\n'])
-            .next()
-            .unwrap_or_default();
         table.row([
             plain(&p.name),
-            plain(&p.version),
             plain(&p.proof),
-            plain(at_most),
+            plain(autonomy),
             plain(&p.impact),
             plain(unattended(p)),
             plain(p.history.succeeded),
             failed,
-            plain(&p.source),
-            plain(first.trim()),
         ]);
+        if out.verbose {
+            table.detail(&format!(
+                "{} from {}: {}",
+                p.version, p.source, p.description
+            ));
+        }
     }
     table.print(out)?;
     Ok(ExitCode::SUCCESS)
@@ -198,11 +205,11 @@ fn unattended(row: &PlaybookRow) -> &'static str {
     }
 }
 
-/// How it did since its text is what it is.
-fn lived(h: &History) -> String {
+/// Describes the runs since the playbook last changed.
+fn history(h: &History) -> String {
     format!(
-        "# resolved {} incidents, failed {} times, {} stopped by a check before; {} incidents went away \
-         without it; in shadow right {} times, wrong {} times",
+        "runs: {} succeeded, {} failed, {} stopped by a pre-check; {} incidents resolved without it\n\
+         shadow mode: {} correct, {} incorrect",
         h.succeeded, h.failed, h.aborted, h.went_away, h.agreed, h.disagreed
     )
 }
@@ -213,29 +220,36 @@ async fn show(name: &str, client: &Client, out: &Out) -> Result<ExitCode, CliErr
     let row = &view.row;
     for about in [
         format!(
-            "# {} {} from {}, {}",
+            "{} {} from {}\n{}",
             row.name, row.version, row.source, row.digest
         ),
-        format!("# {}; {}", row.proof, row.level_reason),
+        format!("{}; {}", row.proof, row.level_reason),
         match row.steps_needing_approval.join(", ") {
             steps if steps.is_empty() => {
-                format!("# impact: {}; unattended: {}", row.impact, unattended(row))
+                format!("impact: {}; unattended: {}", row.impact, unattended(row))
             }
             steps => format!(
-                "# impact: {}; unattended, except for the steps {steps}",
+                "impact: {}; unattended, except for the steps {steps}",
                 row.impact
             ),
         },
-        lived(&row.history),
+        history(&row.history),
     ] {
-        out.line(out.paint(Look::Dim, &about))?;
+        comment(&about, out)?;
     }
     for on in &row.levels {
         let service = on.service.as_ref().map_or("the host", ServiceName::as_str);
-        out.line(out.paint(Look::Dim, &format!("# on {service}: {}", on.reason)))?;
+        comment(&format!("on {service}: {}", on.reason), out)?;
     }
-    out.line(out.paint(Look::Plain, view.text.trim_end()))?;
+    out.line(out.paint(Style::Plain, view.text.trim_end()))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Prints text as a wrapped YAML comment.
+fn comment(about: &str, out: &Out) -> Result<(), CliError> {
+    let lines = text::wrap(&text::clean(about), text::MAX_WIDTH - 2);
+    let print = |line: &String| out.line(out.paint(Style::Dim, &format!("# {line}")));
+    lines.iter().try_for_each(print)
 }
 
 fn lint(args: &LintArgs, out: &Out) -> Result<ExitCode, CliError> {
@@ -247,29 +261,29 @@ fn lint(args: &LintArgs, out: &Out) -> Result<ExitCode, CliError> {
     let errors = findings.iter().filter(|f| f.is_error()).count();
     out.value(&json!({ "valid": errors == 0, "files": args.files.len(), "findings": findings }))?;
     for f in &findings {
-        let (look, word) = if f.is_error() {
-            (Look::Bad, "error")
+        let (style, word) = if f.is_error() {
+            (Style::Bad, "error")
         } else {
-            (Look::Warn, "warning")
+            (Style::Warn, "warning")
         };
         let place = format!("{}:{}:{}", f.file, f.line, f.column);
-        let place = out.paint(Look::Bold, &place);
+        let place = out.paint(Style::Bold, &place);
         out.line(format!(
             "{place}: {}: {}",
-            out.paint(look, word),
-            out.paint(Look::Plain, &f.message)
+            out.paint(style, word),
+            out.paint(Style::Plain, &f.message)
         ))?;
         out.line(format!(
             "  {} {}",
-            out.paint(Look::Dim, "write instead:"),
-            out.paint(Look::Plain, &f.instead)
+            out.paint(Style::Dim, "fix:"),
+            out.paint(Style::Plain, &f.instead)
         ))?;
     }
     let files = super::out::many(args.files.len() as u64, "playbook", "playbooks");
     match (errors, findings.len()) {
         (0, 0) => out.line(format!(
             "{files}, {}",
-            out.paint(Look::Good, "nothing to complain about")
+            out.paint(Style::Good, "no problems found")
         ))?,
         (errors, all) => out.line(format!(
             "{files}, {errors} errors, {} warnings",
@@ -281,7 +295,7 @@ fn lint(args: &LintArgs, out: &Out) -> Result<ExitCode, CliError> {
 
 fn read(path: &Path) -> Result<(String, String), CliError> {
     let failed = |source| CliError::File {
-        done: "read",
+        action: "read",
         path: path.to_owned(),
         source,
     };
@@ -296,7 +310,7 @@ fn read(path: &Path) -> Result<(String, String), CliError> {
         .map_err(failed)?;
     if bytes.len() as u64 > MAX_FILE_BYTES {
         return Err(failed(io::Error::other(format!(
-            "it is over the limit of {MAX_FILE_BYTES} bytes"
+            "the file is larger than {MAX_FILE_BYTES} bytes"
         ))));
     }
     let text = String::from_utf8(bytes).map_err(|e| failed(io::Error::other(e)))?;
@@ -307,10 +321,10 @@ async fn start(args: RunArgs, client: &Client, out: &Out) -> Result<ExitCode, Cl
     let mut params = BTreeMap::new();
     for (name, value) in args.params {
         if params.insert(name.clone(), value).is_some() {
-            let what = format!("the parameter `{name}` is given twice");
+            let what = format!("cannot run the playbook: parameter `{name}` is set twice");
             return Err(CliError::Usage {
                 what,
-                next: "give it once".into(),
+                next: "pass each --param once".into(),
             });
         }
     }
@@ -320,44 +334,15 @@ async fn start(args: RunArgs, client: &Client, out: &Out) -> Result<ExitCode, Cl
         incident: args.incident,
         params,
         dry_run: args.dry_run,
-        by: who(args.by),
+        by: operator(args.by),
     };
     let path = format!("/v1/playbooks/{}/run", part(&args.name));
-    let run: RunView = client.send(Method::POST, &path, &request).await?;
+    let response: Value = client.send(Method::POST, &path, &request).await?;
+    let run = RunView::deserialize(&response).map_err(|e| malformed(&path, &e))?;
+    let steps =
+        Vec::<plan::Step>::deserialize(&response["steps"]).map_err(|e| malformed(&path, &e))?;
     out.value(&run)?;
-    let p = &run.plan;
-    let title = format!("{} {} on {}", p.playbook, p.version, p.scope);
-    out.line(out.paint(Look::Bold, &title))?;
-    for (name, value) in &p.params {
-        out.fact(
-            "param",
-            &out.paint(Look::Plain, &format!("{name} = {value}")),
-        )?;
-    }
-    out.fact("plan", &run.plan_digest.to_string())?;
-    let mut table = Table::new(["  PHASE", "STEP", "TYPE", "WHAT IT DOES"]);
-    for s in &run.steps {
-        table.row([
-            plain(format!("  {}", s.phase)),
-            plain(&s.name),
-            plain(&s.kind),
-            plain(&s.does),
-        ]);
-    }
-    table.print(out)?;
-    match (&run.execution, &run.approval) {
-        _ if run.dry_run => out.line(out.paint(Look::Warn, "dry run: nothing was done"))?,
-        (_, Some(approval)) => out.line(format!(
-            "{} for approval {approval}",
-            out.paint(Look::Warn, "waits")
-        ))?,
-        (Some(execution), None) => out.line(format!(
-            "{} as {execution}",
-            out.paint(Look::Good, "started")
-        ))?,
-        (None, None) => {}
-    }
-    out.line(out.paint(Look::Dim, &run.next))?;
+    plan::print(&run, &steps, |name| request.params.contains_key(name), out)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -366,7 +351,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_parameter_is_json_where_it_is_and_text_elsewhere() {
+    fn a_parameter_is_json_if_it_parses_and_otherwise_a_string() {
         assert_eq!(parameter("n=600"), Ok(("n".into(), json!(600))));
         assert_eq!(parameter("on=true"), Ok(("on".into(), json!(true))));
         assert_eq!(parameter("list=[\"a\"]"), Ok(("list".into(), json!(["a"]))));

@@ -1,6 +1,6 @@
-//! `hale recover`: out of a lost quorum, on a stopped node's own files.
+//! `hale recover`: recovers from a lost quorum, using the files of a stopped node.
 
-use super::out::{Look, Out, Table, ago, count, many, plain};
+use super::out::{Out, Style, Table, ago, count, many, plain};
 use super::{CliError, Globals};
 use crate::cluster::address_book::Book;
 use crate::storage::data_dir::{self, DataDir};
@@ -18,36 +18,37 @@ use std::time::UNIX_EPOCH;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hale recover                             on each survivor: how far its log goes; changes nothing
-  hale recover --as-sole-voter             on the one whose log goes furthest
+  hale recover                             show where this node's Raft log ends; changes nothing
+  hale recover --as-sole-voter             recover from this node
   hale recover --as-sole-voter --yes --json
 
-For when a majority of the voters is gone for good. While they may come back, wait: a group that
-has its majority again needs nothing. Every `hale node` of the cluster that held a seat must be
-stopped. Then:
-  1  run `hale recover` on each survivor; take the one with the highest log end: term first, index
-     second
-  2  run `hale recover --as-sole-voter` there, then `hale node`
-  3  wipe the data directory of every other survivor that held a seat, and join it anew with
-     `hale token create` and `hale join`; nodes that held none follow again by themselves
+Use this only when a majority of the voters is permanently lost. If they may return, wait: a cluster
+that regains its quorum needs no recovery. Stop `hale node` on every voter and learner, then:
+  1. Run `hale recover` on each survivor. Choose the one with the highest log end: compare the term
+     first, then the index.
+  2. On that node, run `hale recover --as-sole-voter`, then `hale node`.
+  3. On every other surviving voter and learner, delete the data directory and join again with
+     `hale token create` and `hale join`. Nodes without a Raft role reconnect automatically.
 
-Exit code 1 if this node can't be recovered; the message says why.")]
+In the output, SEAT is the node's Raft role.
+
+Exits with 1 if this node cannot be recovered.")]
 pub(crate) struct RecoverArgs {
-    /// Make this node the group's only voter, with all that its log holds
+    /// Make this node the only voter and commit its entire Raft log
     #[arg(long)]
     as_sole_voter: bool,
-    /// Don't ask
+    /// Skip the confirmation prompt
     #[arg(long, requires = "as_sole_voter")]
     yes: bool,
 }
 
-/// A stopped node's directory, held.
-struct Held {
+/// The locked data directory of a stopped node.
+struct StoppedNode {
     data: DataDir,
     key: Keypair,
     cluster: u64,
     chain: SegmentChain,
-    /// When the chain was last written, before anything was opened.
+    /// When the audit log was last written, read before anything was opened.
     changed: Option<Timestamp>,
 }
 
@@ -56,23 +57,23 @@ pub(super) fn run(args: RecoverArgs, globals: &Globals, out: &Out) -> Result<Exi
         .data_dir
         .clone()
         .unwrap_or_else(data_dir::default_data_dir);
-    let held = Held::open(&dir)?;
+    let held = StoppedNode::open(&dir)?;
     let me = held.key.node_id();
     let ledger = held.data.join("ledger");
     let survey = recovery::survey(&ledger, me, held.cluster, &held.chain).map_err(failed)?;
     if !args.as_sole_voter {
         out.value(&shown(&survey, &held))?;
-        say(&survey, &held, out)?;
+        print_survey(&survey, &held, out)?;
         explain(&survey, &dir, out)?;
         return Ok(ExitCode::SUCCESS);
     }
     if survey.voters.len() == 1 {
         return Err(failed(RecoveryError::Alone));
     }
-    say(&survey, &held, out)?;
+    print_survey(&survey, &held, out)?;
     confirmed(
         &format!("{:016x}", held.cluster),
-        "make this node the group's only voter",
+        "make this node the only voter",
         args.yes,
         "hale recover --as-sole-voter --yes",
     )?;
@@ -84,24 +85,24 @@ pub(super) fn run(args: RecoverArgs, globals: &Globals, out: &Out) -> Result<Exi
 fn failed(error: RecoveryError) -> CliError {
     let next = match &error {
         RecoveryError::Store(StoreError::InUse { .. }) => {
-            "stop the node first; a node that runs and has its quorum needs no recovery (`hale voters`)"
+            "stop the node first; a cluster that has a quorum needs no recovery (`hale voters`)"
         }
-        RecoveryError::Store(_) => "take another survivor, or `hale restore` with a backup",
+        RecoveryError::Store(_) => "use another survivor, or `hale restore` with a backup",
         RecoveryError::Alone => "hale node",
-        _ => "hale recover on another node",
+        _ => "run `hale recover` on another node",
     };
     CliError::offline(error, next)
 }
 
-impl Held {
-    /// Nothing is made that is not there.
+impl StoppedNode {
+    /// Opens an existing data directory. Never creates one.
     fn open(dir: &Path) -> Result<Self, CliError> {
         if !dir.join("node.key").exists() || !dir.join("cluster.id").exists() {
             return Err(CliError::NoNode(dir.to_owned()));
         }
-        let stop = "stop the node first: `hale recover` works on the files of one that is stopped";
+        let stop = "stop the node first: `hale recover` works on the files of a stopped node";
         let data = DataDir::open(dir).map_err(|e| CliError::offline(e, stop))?;
-        let unusable = |e| CliError::offline(e, "give the node's own --data-dir");
+        let unusable = |e| CliError::offline(e, "pass the node's own --data-dir");
         let key = data.key().map_err(unusable)?;
         let cluster = data.cluster().map_err(unusable)?;
         let cluster = cluster.ok_or_else(|| CliError::NoNode(dir.to_owned()))?;
@@ -109,7 +110,7 @@ impl Held {
         let changed = last_change(&path);
         let chain =
             SegmentChain::open(&path, Options::default()).map_err(|source| CliError::File {
-                done: "read",
+                action: "read",
                 path,
                 source,
             })?;
@@ -122,7 +123,7 @@ impl Held {
         })
     }
 
-    /// Where the others were last seen.
+    /// Returns the last known addresses of the other nodes.
     fn seen(&self) -> Vec<(NodeId, String)> {
         let book = Book::open(self.data.path());
         let all = book.all().into_iter();
@@ -133,7 +134,7 @@ impl Held {
 fn last_change(dir: &Path) -> Option<Timestamp> {
     let files = std::fs::read_dir(dir).ok()?.flatten();
     let times = files.filter_map(|f| {
-        // The lock is touched by whoever looks.
+        // Every reader touches the lock file.
         let is_lock = f.file_name() == "lock";
         f.metadata().ok()?.modified().ok().filter(|_| !is_lock)
     });
@@ -148,7 +149,7 @@ fn host_of(survey: &Survey, node: &NodeId) -> Option<HostName> {
     roster.find(|(n, _)| n == node).map(|(_, h)| h.clone())
 }
 
-fn shown(survey: &Survey, held: &Held) -> Value {
+fn shown(survey: &Survey, held: &StoppedNode) -> Value {
     let peer = |p: &hale_consensus::Peer| json!({ "node": p.node, "host": host_of(survey, &p.node), "addr": p.addr });
     let peers = |all: &[hale_consensus::Peer]| all.iter().map(peer).collect::<Vec<_>>();
     let seen = held.seen().into_iter();
@@ -171,11 +172,11 @@ fn shown(survey: &Survey, held: &Held) -> Value {
     })
 }
 
-fn say(survey: &Survey, held: &Held, out: &Out) -> Result<(), CliError> {
+fn print_survey(survey: &Survey, held: &StoppedNode, out: &Out) -> Result<(), CliError> {
     let name = |node: &NodeId| host_of(survey, node).map_or("-".into(), |h| h.to_string());
     out.line(format!(
         "{}, node {} of cluster {:016x}",
-        out.paint(Look::Bold, &name(&survey.node)),
+        out.paint(Style::Bold, &name(&survey.node)),
         survey.node.short(),
         held.cluster
     ))?;
@@ -199,35 +200,35 @@ fn say(survey: &Survey, held: &Held, out: &Out) -> Result<(), CliError> {
     rows("voter", &survey.voters);
     rows("learner", &survey.learners);
     table.print(out)?;
-    let log_end = out.paint(Look::Bold, &survey.last.to_string());
+    let log_end = out.paint(Style::Bold, &survey.last.to_string());
     out.fact("log end", &log_end)?;
     out.fact(
         "committed",
         &format!(
-            "up to index {} as far as this node knew; {} beyond",
+            "up to index {}, as far as this node knows; {} after that",
             survey.committed,
             many(survey.unconfirmed, "entry", "entries")
         ),
     )?;
     let applied = survey.applied.map_or("nothing".into(), |p| p.to_string());
-    out.fact("stored", &format!("applied up to {applied}"))?;
+    out.fact("applied", &format!("up to {applied}"))?;
     let (now, then) = (survey.chain, survey.leads_to);
     out.fact(
-        "chain",
+        "audit log",
         &format!(
-            "{}, tip {}; {} once the whole log is applied",
+            "{}, head {}; {} after the whole Raft log is applied",
             many(now.entries, "entry", "entries"),
             now.hash.short(),
             count(then.entries)
         ),
     )?;
     if let Some(changed) = held.changed {
-        let told = format!("the chain's files, {} ({changed})", ago(changed));
-        out.fact("changed", &told)?;
+        let text = format!("audit log last written {} ({changed})", ago(changed));
+        out.fact("changed", &text)?;
     }
     for (node, addr) in held.seen() {
-        let told = format!("{} ({}) at {addr}", name(&node), node.short());
-        out.fact("last seen", &told)?;
+        let text = format!("{} ({}) at {addr}", name(&node), node.short());
+        out.fact("last seen", &text)?;
     }
     Ok(())
 }
@@ -235,48 +236,49 @@ fn say(survey: &Survey, held: &Held, out: &Out) -> Result<(), CliError> {
 fn explain(survey: &Survey, dir: &Path, out: &Out) -> Result<(), CliError> {
     let needed = survey.voters.len() / 2 + 1;
     let unconfirmed = match survey.unconfirmed {
-        0 => "This node's log ends with what it knew to be committed.".into(),
+        0 => "All entries in this node's Raft log are known to be committed.".into(),
         n => format!(
-            "{} at this log's end would become final: each may have been acknowledged, or not.",
+            "Recovery would commit {} at the end of this log that may not have been acknowledged.",
             many(n, "entry", "entries")
         ),
     };
     out.line(format!(
-        "
-Nothing was changed. The group needs {needed} of its {} voters; while that many may come back, wait.
-If they are gone for good:
-  1  stop the node on every survivor and type `hale recover` there; take the one whose log ends
-     highest: the higher term, and of equal terms the higher index. This one ends at {}.
-  2  type there:  hale recover --as-sole-voter --data-dir {}
-  3  wipe every other survivor that held a seat and join it anew: its log may differ, and its key
-     is shut out. Nodes that held no seat follow again by themselves.
+        "\nNothing was changed. A quorum is {needed} of {} voters. If that many may return, wait.
+If they are permanently lost:
+  1. Stop the node on every survivor and run `hale recover` there. Choose the one with the highest
+     log end (term first, then index). This node's log ends at {}.
+  2. On that node, run: hale recover --as-sole-voter --data-dir {}
+  3. On every other surviving voter and learner, delete the data directory and join again: its log
+     may differ, and its key is revoked. Nodes without a Raft role reconnect automatically.
 
-What is lost: what the lost voters acknowledged and no survivor's log holds. It can't be counted
-here. {unconfirmed}
-Leases that were granted in what is lost end by their holders' own clocks: wait a lease's time
-before the new group acts, if hosts are cut off rather than gone.
-The chain will tell of the recovery, and `hale audit verify` with it.",
+Writes that only the lost voters stored are lost, and cannot be counted from here.
+{unconfirmed}
+Leases granted in lost writes expire on their holders' clocks. If hosts are partitioned rather than
+down, wait for one lease duration before the recovered cluster runs playbooks.
+The audit log records the recovery, and `hale audit verify` shows it.",
         survey.voters.len(),
         survey.last,
         dir.display()
     ))
 }
 
-/// Asks a person to type the cluster's id; whoever is none has to have said `--yes`.
+/// Requires the operator to type the cluster ID. Without a terminal, requires `--yes`.
 pub(super) fn confirmed(cluster: &str, to: &str, yes: bool, line: &str) -> Result<(), CliError> {
     if yes {
         return Ok(());
     }
     let usage = |what: String| CliError::Usage {
         what,
-        next: format!("{line}, once you are sure"),
+        next: format!("to proceed without a prompt, run `{line}`"),
     };
     if !io::stdin().is_terminal() {
-        return Err(usage(format!("nobody is there to agree to {to}")));
+        return Err(usage(format!(
+            "cannot ask for confirmation to {to}: standard input is not a terminal"
+        )));
     }
-    // Whoever can't see the question can't answer it either.
+    // Write errors are ignored: an operator who cannot see the prompt will not confirm.
     let mut err = io::stderr().lock();
-    let _ = write!(err, "\nTo {to}, type the cluster's id ({cluster}): ");
+    let _ = write!(err, "\nTo {to}, type the cluster ID ({cluster}): ");
     let _ = err.flush();
     let mut typed = String::new();
     let read = io::stdin().lock().read_line(&mut typed);
@@ -284,7 +286,7 @@ pub(super) fn confirmed(cluster: &str, to: &str, yes: bool, line: &str) -> Resul
         return Ok(());
     }
     Err(usage(
-        "that is not the cluster's id; nothing was changed".into(),
+        "the cluster ID does not match; nothing was changed".into(),
     ))
 }
 
@@ -302,13 +304,12 @@ fn done_with(
     let lost: Vec<_> = lost.collect();
     let dir: PathBuf = dir.to_owned();
     out.line(format!(
-        "
-this node is the group's only voter, from {} on
-  final      {} that were not known to be committed
-  shut out   {}
+        "\nRecovered: this node is the only voter from {}
+  committed  {} that had not been confirmed
+  removed    {}
 
-run it:                  hale node --data-dir {}
-let others in again:     hale token create, then on each, with an empty directory: hale join",
+Start the node:   hale node --data-dir {}
+Add other hosts:  hale token create, then hale join on each, with an empty data directory",
         done.at,
         many(done.told.unconfirmed, "log entry", "log entries"),
         lost.join(", "),

@@ -1,6 +1,6 @@
-//! `hale restore`: a new node made of a backup, after all nodes were lost.
+//! `hale restore`: creates a node from a backup after all nodes were lost.
 
-use super::out::{Look, Out, many};
+use super::out::{Out, Style, many};
 use super::recover::confirmed;
 use super::{CliError, Globals, backup};
 use crate::cluster;
@@ -18,37 +18,40 @@ use std::process::ExitCode;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hale restore hale.backup --data-dir /var/lib/hale         as a new node, on this host
+  hale restore hale.backup --data-dir /var/lib/hale                  as a new node on this host
   hale restore hale.backup --data-dir new --host db-1 --bind 10.0.0.5:7118
-  hale restore hale.backup --data-dir new --key-file saved/node.key     as the member it was
+  hale restore hale.backup --data-dir new --key-file saved/node.key  as a former member
   hale restore hale.backup --data-dir new --yes --json
 
-For when all nodes that held a seat are gone. While a survivor is left, `hale recover` on it loses
-less: what came after the backup is not in it. The backup is verified whole before anything is
-made. The new node is a cluster of its own with the same id, chain, budgets, approvals and history;
-join tokens are ended, leases too. The rest of the roster is shut out and joins anew; with
---key-file only who held a seat is. Give the key of one that held a seat: the others follow no node
-alone of which they don't know that it did. The chain will tell of the restore: `hale audit verify`
-lists it, and with a new key that no member vouches for it.
+Use this when all Raft voters and learners are lost. If one survives, run `hale recover` on it
+instead: a backup lacks everything written after it was taken.
 
-Exit code 1 if the backup does not hold, or the directory is not empty.")]
+The backup is verified before anything is written. The restored node forms a one-node cluster with
+the same ID, audit log, budgets, approvals and history. Join tokens and leases are revoked. All
+other members are removed and must join again; with --key-file, only voters and learners are. Use
+the key of a former voter or learner, because the remaining members follow no other node.
+
+The audit log records the restore. `hale audit verify` lists it, and reports a new key as one that
+no member signed for.
+
+Exits with 1 if the backup fails verification or the data directory is not empty.")]
 pub(crate) struct RestoreArgs {
-    /// The backup
+    /// Backup file
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// The new node's host [default: the machine's own name]
+    /// Host name of the new node [default: this machine's name]
     #[arg(long, value_name = "NAME", env = "HALE_HOST")]
     host: Option<HostName>,
-    /// Where it will listen for the other nodes, on UDP [default: 0.0.0.0:7118]
+    /// UDP address for cluster traffic [default: 0.0.0.0:7118]
     #[arg(long, value_name = "ADDR")]
     bind: Option<SocketAddr>,
-    /// Where the other nodes will reach it, if that is not where it listens
+    /// Address that other nodes use to reach this one, if it differs from --bind
     #[arg(long, value_name = "ADDR")]
     advertise: Option<SocketAddr>,
-    /// The node.key of a member: restore as that node, not as a new one
+    /// Restore as the former member with this node.key instead of as a new node
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
-    /// Don't ask
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
 }
@@ -72,19 +75,19 @@ pub(super) fn run(args: RestoreArgs, globals: &Globals, out: &Out) -> Result<Exi
     };
     let bind = settings.bind.unwrap_or(cluster::DEFAULT_BIND);
     let advertise = daemon::advertised(&settings, bind);
-    let advertise = advertise.map_err(|e| CliError::offline(e, "take another --bind"))?;
+    let advertise = advertise.map_err(|e| CliError::offline(e, "choose another --bind address"))?;
     let host = node.host.clone();
-    backup::say(&found, &args.file, out)?;
+    backup::print_summary(&found, &args.file, out)?;
     let who = match node.member() {
-        Some(id) => format!("as node {} of host {host}", id.short()),
-        None => format!("as a new node on host {host}, which takes the whole roster's place"),
+        Some(id) => format!("as node {} on host {host}", id.short()),
+        None => format!("as a new node on host {host} that replaces all members"),
     };
     out.fact("restore", &format!("{who}, into {}", dir.display()))?;
     confirmed(
         &found.header.cluster,
-        "go on from this backup",
+        "restore this backup",
         args.yes,
-        "hale restore … --yes",
+        "hale restore FILE --yes",
     )?;
     let done = restore::restore(
         &args.file,
@@ -98,7 +101,7 @@ pub(super) fn run(args: RestoreArgs, globals: &Globals, out: &Out) -> Result<Exi
 
 fn failed(error: RestoreError) -> CliError {
     let next = match &error {
-        RestoreError::Backup { .. } => "take another copy of the backup, or an older one",
+        RestoreError::Backup { .. } => "use another copy of the backup, or an older one",
         RestoreError::NotEmpty(_) => "hale restore FILE --data-dir NEW",
         _ => "hale restore --help",
     };
@@ -107,8 +110,8 @@ fn failed(error: RestoreError) -> CliError {
 
 fn this_host() -> Result<HostName, CliError> {
     HostName::new(daemon::machine_name()).map_err(|e| CliError::Usage {
-        what: format!("the machine's name can't be the host's: {e}"),
-        next: "give it with --host".into(),
+        what: format!("cannot use the machine's name as the host name: {e}"),
+        next: "set a name with --host".into(),
     })
 }
 
@@ -116,14 +119,13 @@ fn done_with(done: &Recovered, dir: &Path, out: &Out) -> Result<ExitCode, CliErr
     out.value(done)?;
     let (told, dir) = (&done.told, dir.display());
     out.line(format!(
-        "
-{} cluster {} goes on as node {} on host {}
-  shut out   {} of the old roster
-  note       the chain will tell of it; auditors see it in `hale audit verify`
+        "\n{} cluster {} as node {} on host {}
+  removed  {} of the previous cluster
+  audit    the restore is recorded; `hale audit verify` shows it
 
-run it:              hale node --data-dir {dir} --host {}
-let others in again: hale token create, then on each, with an empty directory: hale join",
-        out.paint(Look::Good, "restored:"),
+Start the node:   hale node --data-dir {dir} --host {}
+Add other hosts:  hale token create, then hale join on each, with an empty data directory",
+        out.paint(Style::Good, "Restored"),
         told.cluster,
         told.node.short(),
         told.host,

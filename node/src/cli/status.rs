@@ -1,6 +1,6 @@
-//! `hale status`: the node at a glance.
+//! `hale status`: summarizes the node's state.
 
-use super::out::{Look, Out, ago, count, many, span};
+use super::out::{Out, Style, ago, count, many, span};
 use super::{CliError, Client, maintenance, ok_unless};
 use clap::Args;
 use hale_api::{Code, LedgerStatus, Seat, Status};
@@ -14,9 +14,9 @@ Examples:
   hale status
   hale status --json | jq .ledger.role
 
-Exit code 1 if the node is not ready or an incident is open.")]
+Exits with 1 if the node is not ready or an incident is open.")]
 pub(crate) struct StatusArgs {
-    /// What this node knows, without asking the group: works without a leader
+    /// Read this node's local state, which works without a Raft leader
     #[arg(long)]
     stale: bool,
 }
@@ -30,35 +30,32 @@ pub(super) async fn run(
     let unavailable = Code::Unavailable.status().as_u16();
     let s: Status = match args.stale {
         true => client.get(stale).await?,
-        // Without a leader it is what the node knows, and that it is not well.
+        // Without a leader, fall back to the local state, which reports that problem.
         false => match client.get("/v1/status").await {
-            Err(CliError::Said { status, .. }) if status == unavailable => {
-                client.get(stale).await?
-            }
-            answer => answer?,
+            Err(CliError::Api { status, .. }) if status == unavailable => client.get(stale).await?,
+            response => response?,
         },
     };
     let wrong = !s.ready || !s.problems.is_empty() || s.incidents_open > 0;
     out.value(&s)?;
-    let (look, word) = match () {
-        () if !s.ready || !s.problems.is_empty() => (Look::Bad, "not well"),
-        () if s.freeze.frozen => (Look::Warn, "frozen"),
-        () if s.maintenance.iter().any(|w| w.service.is_none()) => (Look::Warn, "in maintenance"),
-        () if s.incidents_open > 0 => (Look::Warn, "incidents open"),
-        () => (Look::Good, "healthy"),
+    let (style, word) = match () {
+        () if !s.ready || !s.problems.is_empty() => (Style::Bad, "unhealthy"),
+        () if s.freeze.frozen => (Style::Warn, "frozen"),
+        () if s.maintenance.iter().any(|w| w.service.is_none()) => (Style::Warn, "in maintenance"),
+        () if s.incidents_open > 0 => (Style::Warn, "incidents open"),
+        () => (Style::Good, "healthy"),
     };
     out.line(format!(
         "{} ({})  {}",
-        out.paint(Look::Bold, s.host.as_str()),
-        out.paint(Look::Plain, &s.environment),
-        out.paint(look, word)
+        out.paint(Style::Bold, s.host.as_str()),
+        out.paint(Style::Plain, &s.environment),
+        out.paint(style, word)
     ))?;
     for problem in &s.problems {
-        out.line(format!(
-            "  {} {}",
-            out.paint(Look::Bad, "!"),
-            out.paint(Look::Plain, problem)
-        ))?;
+        out.wrapped(
+            &out.paint(Style::Bad, "  ! "),
+            &out.paint(Style::Plain, problem),
+        )?;
     }
     facts(&s, out)?;
     Ok(ok_unless(wrong))
@@ -67,7 +64,7 @@ pub(super) async fn run(
 fn facts(s: &Status, out: &Out) -> Result<(), CliError> {
     let hint = |n: u64, text: &str| {
         if n > 0 {
-            out.paint(Look::Dim, text)
+            out.paint(Style::Dim, text)
         } else {
             String::new()
         }
@@ -85,11 +82,11 @@ fn facts(s: &Status, out: &Out) -> Result<(), CliError> {
     });
     out.fact(
         "mode",
-        &format!("{}  {}", s.mode, out.paint(Look::Dim, meaning)),
+        &format!("{}  {}", s.mode, out.paint(Style::Dim, meaning)),
     )?;
     let read = s.last_round_at.map_or_else(
-        || "not read yet".into(),
-        |at| format!("last read {}", ago(at)),
+        || "no collection yet".into(),
+        |at| format!("last collection {}", ago(at)),
     );
     let every = span(Duration::from_millis(s.interval_ms));
     out.fact("sensors", &format!("every {every}, {read}"))?;
@@ -98,7 +95,7 @@ fn facts(s: &Status, out: &Out) -> Result<(), CliError> {
         n => format!(", {} dropped by limits", count(n)),
     };
     out.fact(
-        "learned",
+        "baselines",
         &format!(
             "{}, {} samples{dropped}",
             many(s.series, "series", "series"),
@@ -116,7 +113,7 @@ fn facts(s: &Status, out: &Out) -> Result<(), CliError> {
     let n = s.approvals_waiting;
     out.fact(
         "approvals",
-        &format!("{} waiting  {}", count(n), hint(n, "hale approve")),
+        &format!("{} pending  {}", count(n), hint(n, "hale approve")),
     )?;
     let n = s.executions_running;
     out.fact(
@@ -127,44 +124,49 @@ fn facts(s: &Status, out: &Out) -> Result<(), CliError> {
             hint(n, "hale leases")
         ),
     )?;
-    out.fact("playbooks", &format!("{} known", count(s.playbooks)))?;
+    out.fact("playbooks", &format!("{} loaded", count(s.playbooks)))?;
     let l = &s.ledger;
     if l.members_known > 0 {
         out.fact("members", &members(l, s.node, out))?;
     }
     let leader = match &l.leader {
-        Some(leader) if *leader == s.node => "this node leads".into(),
-        Some(leader) => format!("{} leads", leader.short()),
-        None => out.paint(Look::Bad, "nobody leads"),
+        Some(leader) if *leader == s.node => "this node is the leader".into(),
+        Some(leader) => format!("leader {}", leader.short()),
+        None => out.paint(Style::Bad, "no leader"),
+    };
+    let head = if out.verbose {
+        l.tip.to_string()
+    } else {
+        l.tip.short()
     };
     let voters = many(l.voters.len() as u64, "voter", "voters");
-    out.fact("ledger", &format!("{leader}, term {}, {voters}", l.term))?;
+    out.fact("raft", &format!("{leader}, term {}, {voters}", l.term))?;
     out.fact(
-        "chain",
-        &format!("{}, tip {}", many(l.entries, "entry", "entries"), l.tip),
+        "audit log",
+        &format!("{}, head {head}", many(l.entries, "entry", "entries")),
     )?;
     for window in &s.maintenance {
         let summary = maintenance::summary(window);
-        out.fact("paused", &out.paint(Look::Warn, &summary))?;
+        out.fact("paused", &out.paint(Style::Warn, &summary))?;
     }
     if s.freeze.frozen {
-        let by = s.freeze.by.as_deref().unwrap_or("somebody");
+        let by = s.freeze.by.as_deref().unwrap_or("an operator");
         let why = s
             .freeze
             .reason
             .as_deref()
             .filter(|r| !r.is_empty())
             .map_or_else(String::new, |r| format!(": {r}"));
-        let text = out.paint(Look::Warn, &format!("frozen by {by}{why}"));
+        let text = out.paint(Style::Warn, &format!("frozen by {by}{why}"));
         out.fact(
             "execution",
-            &format!("{text}  {}", out.paint(Look::Dim, "hale thaw")),
+            &format!("{text}  {}", out.paint(Style::Dim, "hale thaw")),
         )?;
     }
     Ok(())
 }
 
-/// Those alive of those known, this node's seat, and where it stands.
+/// Describes the members' liveness and this node's Raft role and zone.
 pub(super) fn members(l: &LedgerStatus, me: NodeId, out: &Out) -> String {
     let alive = format!(
         "{} of {} alive",
@@ -172,7 +174,7 @@ pub(super) fn members(l: &LedgerStatus, me: NodeId, out: &Out) -> String {
         count(l.members_known)
     );
     let alive = match l.members_alive < l.members_known {
-        true => out.paint(Look::Warn, &alive),
+        true => out.paint(Style::Warn, &alive),
         false => alive,
     };
     let seat = match () {
@@ -182,11 +184,11 @@ pub(super) fn members(l: &LedgerStatus, me: NodeId, out: &Out) -> String {
         () => Seat::None,
     };
     let zone = l.zone.as_ref().map_or_else(String::new, |zone| {
-        format!(", zone {}", out.paint(Look::Plain, zone))
+        format!(", zone {}", out.paint(Style::Plain, zone))
     });
     let hint = match l.members_known {
         1 => String::new(),
-        _ => format!("  {}", out.paint(Look::Dim, "hale members")),
+        _ => format!("  {}", out.paint(Style::Dim, "hale members")),
     };
-    format!("{alive}, seat {seat}{zone}{hint}")
+    format!("{alive}, Raft role {seat}{zone}{hint}")
 }

@@ -1,19 +1,20 @@
-//! The command line as it is typed.
+//! Tests of the argument definitions, exit codes and tables.
 
+use super::args::Command;
 use super::*;
-use clap::CommandFactory;
+use clap::{CommandFactory, Parser};
 
 fn parsed(line: &str) -> Result<Cli, clap::Error> {
     Cli::try_parse_from(line.split_whitespace())
 }
 
 #[test]
-fn the_command_line_is_sound() {
+fn the_argument_definitions_are_consistent() {
     Cli::command().debug_assert();
 }
 
 #[test]
-fn everything_that_is_promised_can_be_typed() {
+fn documented_command_lines_parse() {
     for line in [
         "hale node --config /etc/hale.toml --listen 127.0.0.1:0 --interval 250ms --data-dir /tmp/x",
         "hale demo --keep --only shop --json",
@@ -24,6 +25,9 @@ fn everything_that_is_promised_can_be_typed() {
         "hale incidents inc_1 --addr 127.0.0.1:1 --token t",
         "hale incidents --state all --service nginx --limit 5",
         "hale why inc_1",
+        "hale why inc_1 --verbose",
+        "hale completions zsh",
+        "hale man --dir man1",
         "hale approve",
         "hale approve apr_1 --by ana --reason ok",
         "hale deny apr_1",
@@ -85,10 +89,11 @@ fn everything_that_is_promised_can_be_typed() {
 }
 
 #[test]
-fn what_makes_no_sense_is_a_usage_error() {
+fn invalid_arguments_exit_with_2() {
     for line in [
         "hale",
         "hale heal",
+        "hale completions",
         "hale why",
         "hale freeze",
         "hale maintenance start --for 2h",
@@ -124,34 +129,31 @@ fn what_makes_no_sense_is_a_usage_error() {
 }
 
 #[test]
-fn every_command_teaches_by_example_or_is_one_word() {
-    fn walk(command: &clap::Command, path: &str) {
-        for sub in command.get_subcommands().filter(|s| !s.is_hide_set()) {
-            let path = format!("{path} {}", sub.get_name());
-            assert!(
-                sub.get_about().is_some(),
-                "{path} does not say what it is for"
-            );
-            let arguments = sub.get_positionals().count()
-                + sub.get_opts().filter(|o| !o.is_global_set()).count();
-            let is_group = sub.get_subcommands().next().is_some();
-            let one_word = ["show", "thaw", "replay"].contains(&sub.get_name());
-            let teaches = sub
-                .get_after_help()
-                .is_some_and(|h| h.to_string().contains("Examples:"));
-            assert!(
-                teaches || is_group || arguments == 0 || one_word,
-                "{path} has no examples"
-            );
-            walk(sub, &path);
+fn every_command_and_argument_is_described_within_100_columns() {
+    let mut root = Cli::command().disable_help_subcommand(true);
+    root.build();
+    for command in manual::descendants(&root) {
+        let name = command.get_bin_name().unwrap();
+        assert!(command.get_about().is_some(), "{name} has no summary");
+        for arg in command.get_arguments() {
+            assert!(arg.get_help().is_some(), "{name}: {arg} is not described");
+        }
+        let notes = command.get_after_help().map(ToString::to_string);
+        let notes = notes.unwrap_or_default();
+        assert!(
+            command.has_subcommands() || notes.contains("Examples:"),
+            "{name} has no examples"
+        );
+        // Clap would wrap a longer line in the middle of an example.
+        for line in notes.lines() {
+            assert!(line.len() <= 100 && line.is_ascii(), "{name}: {line}");
         }
     }
-    walk(&Cli::command(), "hale");
 }
 
 #[test]
 fn each_way_to_fail_has_its_exit_code_and_a_next_step() {
-    let said = |status| CliError::Said {
+    let said = |status| CliError::Api {
         status,
         error: hale_api::ErrorView {
             code: "c".into(),
@@ -218,7 +220,7 @@ mod tables {
     }
 
     #[test]
-    fn members_are_told_in_a_line_each() {
+    fn members_have_one_row_each() {
         let unknown = MemberView {
             addr: None,
             zone: None,
@@ -235,17 +237,17 @@ mod tables {
         check(
             &members::table(&members),
             &[
-                "HOST          NODE      STATE    SEAT    ZONE  VERSION   CHAIN  ADDRESS",
-                "db-01 (this)  01010101  alive    leader  a     0.1.0    12,345  10.0.0.1:7118",
-                "db-02         02020202  down     voter   a     0.1.0    12,345  10.0.0.2:7118",
-                "db-03         03030303  unknown  -       -     -             -  -",
-                "db-04         04040404  removed  -       a     0.1.0    12,345  10.0.0.4:7118",
+                "HOST          NODE      STATE    SEAT    ZONE  VERSION  ENTRIES  ADDRESS",
+                "db-01 (this)  01010101  alive    leader  a     0.1.0     12,345  10.0.0.1:7118",
+                "db-02         02020202  down     voter   a     0.1.0     12,345  10.0.0.2:7118",
+                "db-03         03030303  unknown  -       -     -              -  -",
+                "db-04         04040404  removed  -       a     0.1.0     12,345  10.0.0.4:7118",
             ],
         );
     }
 
     #[test]
-    fn voters_are_told_with_what_they_lack() {
+    fn voters_show_their_lag() {
         let voter = |n: u8, seat, lag, silent| VoterView {
             node: node(n),
             host: (n != 3).then(|| host(n)),
@@ -279,21 +281,21 @@ mod tables {
         };
         assert_eq!(
             voters::numbers(&view),
-            "term 3, log 1,040 of 1,041 committed, 2 of 2 have to agree"
+            "term 3, 1,040 of 1,041 entries committed, quorum 2 of 2"
         );
         check(
             &voters::table(&view.voters),
             &[
-                "HOST   NODE      SEAT     ZONE    HAS  LACKS  SILENT  ADDRESS",
-                "db-01  01010101  leader   -     1,041      0    0 ms  10.0.0.1:7118",
-                "db-02  02020202  voter    -     1,000     41     9 s  10.0.0.2:7118",
-                "-      03030303  learner  -         -      -       -  -",
+                "HOST   NODE      SEAT     ZONE  INDEX  LAG  LAST CONTACT  ADDRESS",
+                "db-01  01010101  leader   -     1,041    0          0 ms  10.0.0.1:7118",
+                "db-02  02020202  voter    -     1,000   41           9 s  10.0.0.2:7118",
+                "-      03030303  learner  -         -    -             -  -",
             ],
         );
     }
 
     #[test]
-    fn a_node_s_status_says_who_is_alive_and_what_its_seat_is() {
+    fn status_shows_liveness_and_the_raft_role() {
         let mut ledger = LedgerStatus {
             role: "follower".into(),
             leader: Some(node(1)),
@@ -309,15 +311,15 @@ mod tables {
         };
         let said = |l: &LedgerStatus, n| status::members(l, node(n), &Out::plain());
         for (n, seat) in [(1, "leader"), (2, "voter"), (3, "learner"), (4, "none")] {
-            let wanted = format!("3 of 4 alive, seat {seat}, zone a  hale members");
+            let wanted = format!("3 of 4 alive, Raft role {seat}, zone a  hale members");
             assert_eq!(said(&ledger, n), wanted);
         }
         (ledger.members_alive, ledger.members_known, ledger.zone) = (1, 1, None);
-        assert_eq!(said(&ledger, 1), "1 of 1 alive, seat leader");
+        assert_eq!(said(&ledger, 1), "1 of 1 alive, Raft role leader");
     }
 
     #[test]
-    fn budgets_and_waits_are_told_in_a_line_each() {
+    fn budgets_and_queued_runs_have_one_row_each() {
         let budget = |name: &str, service: Option<&str>, limit, used, allowed| BudgetView {
             name: name.into(),
             service: service.map(|s| ServiceName::new(s).unwrap()),
@@ -347,15 +349,15 @@ mod tables {
         check(
             &leases::waits(&[wait]),
             &[
-                "WAITS  ON          FOR       NODE      EXECUTION",
-                "    1  host:db-01  its turn  02020202  exe_19700101_000000_00000007",
+                "QUEUED  SCOPE       NODE      EXECUTION                     WAITING FOR",
+                "     1  host:db-01  02020202  exe_19700101_000000_00000007  its turn",
             ],
         );
     }
 }
 
 #[test]
-fn what_init_was_told_is_typed_again_at_each_start() {
+fn init_prints_the_options_that_each_start_must_repeat() {
     let line = "hale init --host a --bind 127.0.0.1:1 --listen 127.0.0.1:2 --interval 1s";
     let Command::Init(args) = parsed(line).unwrap().command else {
         panic!("{line}");

@@ -1,8 +1,8 @@
-//! `hale token`: the secrets that let other hosts join.
+//! `hale token`: manages join tokens.
 
 use super::client::part;
-use super::out::{Look, Out, Table, ago, many, plain, until};
-use super::{CliError, Client, who};
+use super::out::{Out, Style, Table, ago, many, plain, until};
+use super::{CliError, Client, operator};
 use clap::{Args, Subcommand};
 use hale_api::{ByRequest, CreateTokenRequest, MAX_TOKEN_USES, NewToken, TokenState, TokenView};
 use hale_model::ConfigDuration;
@@ -12,9 +12,9 @@ use std::time::Duration;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenCommand {
-    /// Make one, and say what to type on the new host
+    /// Create a join token and print the join command
     Create(CreateArgs),
-    /// Those that were made, without their secrets
+    /// List join tokens, without their secrets
     #[command(
         visible_alias = "list",
         after_help = "\
@@ -23,27 +23,27 @@ Examples:
   hale token ls --json | jq '.[] | select(.state == \"valid\")'"
     )]
     Ls,
-    /// Take one back: it lets nobody in any more
+    /// Revoke a join token
     Revoke(RevokeArgs),
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hale token create                     one host, within the hour
-  hale token create --ttl 1d --uses 20  a rack
+  hale token create                     for 1 host, valid for 1 hour
+  hale token create --ttl 1d --uses 20  for 20 hosts, valid for 1 day
   hale token create --json | jq -r .join
 
-The secret is shown this once: the ledger keeps a hash of it. Who has it can join until it is used
-up, expires or is revoked.")]
+The secret is shown only once; the cluster stores its hash. Anyone who has the token can join until
+it is used up, expires or is revoked.")]
 pub(crate) struct CreateArgs {
-    /// For how long it lets others in: 10m, 1h, 7d; at most 30d
+    /// Time until the token expires, such as 10m, 1h or 7d; at most 30d
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = ttl)]
     ttl: ConfigDuration,
-    /// How many hosts it lets in
+    /// Number of hosts that can join with the token
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=MAX_TOKEN_USES))]
     uses: u64,
-    /// Who makes it [default: your user name]
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -51,17 +51,17 @@ pub(crate) struct CreateArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hale token revoke tok_5b1e9d20        its id stands in `hale token ls`")]
+  hale token revoke tok_5b1e9d20")]
 pub(crate) struct RevokeArgs {
-    /// Which
+    /// Token ID, from `hale token ls`
     #[arg(value_name = "ID")]
     id: String,
-    /// Who takes it back [default: your user name]
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
 
-/// Whole seconds, from one to a month.
+/// Parses a token lifetime of 1 second to 30 days.
 fn ttl(text: &str) -> Result<ConfigDuration, String> {
     let span: ConfigDuration = text.parse().map_err(|e| format!("{e}"))?;
     let most = ConfigDuration::secs(hale_api::MAX_TOKEN_SECONDS);
@@ -69,7 +69,7 @@ fn ttl(text: &str) -> Result<ConfigDuration, String> {
     if fits {
         Ok(span)
     } else {
-        Err(format!("it has to be from 1s to {most}"))
+        Err(format!("must be between 1s and {most}"))
     }
 }
 
@@ -89,21 +89,22 @@ async fn create(args: CreateArgs, client: &Client, out: &Out) -> Result<ExitCode
     let request = CreateTokenRequest {
         ttl_seconds: args.ttl.0.as_secs(),
         uses: args.uses,
-        by: who(args.by),
+        by: operator(args.by),
     };
     let new: NewToken = client.send(Method::POST, "/v1/tokens", &request).await?;
     out.value(&new)?;
     let good = Duration::from_secs(request.ttl_seconds);
     out.line(format!(
-        "{} lets {} in, for {}",
-        out.paint(Look::Bold, &new.view.id),
+        "Created token {} for {}, valid for {}",
+        out.paint(Style::Bold, &new.view.id),
         many(new.view.uses_left, "host", "hosts"),
         ConfigDuration(good)
     ))?;
-    out.fact("token", &out.paint(Look::Plain, &new.token))?;
-    let once = "shown this once; type on the new host:";
-    out.line(out.paint(Look::Dim, &format!("  {once}")))?;
-    out.line(format!("  {}", out.paint(Look::Good, &new.join)))?;
+    // Not wrapped, so that it can be copied.
+    out.line(format!("  {}", out.paint(Style::Plain, &new.token)))?;
+    let once = "The token is shown only once. On the new host, run:";
+    out.line(out.paint(Style::Dim, once))?;
+    out.line(format!("  {}", out.paint(Style::Good, &new.join)))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -111,7 +112,7 @@ async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
     let tokens: Vec<TokenView> = client.list("/v1/tokens", "tokens").await?;
     out.value(&tokens)?;
     if tokens.is_empty() {
-        out.line("There is none; `hale token create` makes one.")?;
+        out.line("No tokens. Create one with `hale token create`.")?;
         return Ok(ExitCode::SUCCESS);
     }
     table(&tokens).print(out)?;
@@ -119,12 +120,12 @@ async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
 }
 
 fn table(tokens: &[TokenView]) -> Table {
-    let mut table = Table::new(["TOKEN", "STATE", ">LEFT", ">OF", "EXPIRES", "BY"]);
+    let mut table = Table::new(["TOKEN", "STATE", ">USES LEFT", ">TOTAL", "EXPIRES", "BY"]);
     for t in tokens {
         let (state, when) = match t.state {
-            TokenState::Valid => (("valid".into(), Look::Good), until(t.expires_at)),
-            TokenState::UsedUp => (("used up".into(), Look::Dim), until(t.expires_at)),
-            TokenState::Expired => (("expired".into(), Look::Dim), ago(t.expires_at)),
+            TokenState::Valid => (("valid".into(), Style::Good), until(t.expires_at)),
+            TokenState::UsedUp => (("used up".into(), Style::Dim), until(t.expires_at)),
+            TokenState::Expired => (("expired".into(), Style::Dim), ago(t.expires_at)),
         };
         table.row([
             plain(&t.id),
@@ -139,14 +140,16 @@ fn table(tokens: &[TokenView]) -> Table {
 }
 
 async fn revoke(args: RevokeArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
-    let request = ByRequest { by: who(args.by) };
+    let request = ByRequest {
+        by: operator(args.by),
+    };
     let path = format!("/v1/tokens/{}", part(&args.id));
     let token: TokenView = client.send(Method::DELETE, &path, &request).await?;
     out.value(&token)?;
     out.line(format!(
-        "{}: {} lets nobody in any more",
-        out.paint(Look::Warn, "revoked"),
-        out.paint(Look::Plain, &token.id)
+        "{} token {}",
+        out.paint(Style::Warn, "Revoked"),
+        out.paint(Style::Plain, &token.id)
     ))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,17 +1,17 @@
-//! `hale voters`, `hale leader` and `hale transfer-leadership`: the Raft group.
+//! `hale voters`, `hale leader` and `hale transfer-leadership`: inspect and change the Raft group.
 
-use super::out::{Look, Out, Table, count, maybe, plain, span};
-use super::{CliError, Client, ok_unless, who};
+use super::out::{Out, Style, Table, count, maybe, plain, span};
+use super::{CliError, Client, ok_unless, operator};
 use clap::Args;
 use hale_api::{LeaderView, Seat, TransferRequest, VoterView, VotersView};
 use reqwest::Method;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// A voter that the leader has not heard for this long is worth a colour.
-const SILENT: Duration = Duration::from_secs(2);
-/// From this age on the answer says how old it is.
-const OLD: Duration = Duration::from_secs(5);
+/// A voter is highlighted when the leader has had no contact with it for this long.
+const CONTACT_WARNING_AGE: Duration = Duration::from_secs(2);
+/// The output states its age when it is at least this old.
+const STALE_AGE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -19,7 +19,15 @@ Examples:
   hale voters
   hale voters --json | jq '.voters[] | select(.lag > 0)'
 
-It answers without a leader too, with what this node knows. Exit code 1 if nobody leads.")]
+Columns:
+  SEAT          Raft role: leader, voter or learner
+  INDEX         last Raft log index replicated to the node
+  LAG           number of entries that it is behind the leader
+  LAST CONTACT  time since the leader last heard from it
+
+Without a leader, this node's local view is shown.
+
+Exits with 1 if there is no leader.")]
 pub(crate) struct VotersArgs {}
 
 #[derive(Debug, Args)]
@@ -28,20 +36,20 @@ Examples:
   hale leader
   hale leader --json | jq -r .host
 
-Exit code 1 if nobody leads, as far as this node knows.")]
+Exits with 1 if this node knows of no leader.")]
 pub(crate) struct LeaderArgs {}
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hale transfer-leadership              to the voter that lacks least
+  hale transfer-leadership              to the most up-to-date voter
   hale transfer-leadership db-02
-  hale transfer-leadership 1a2b3c4d     a node by the first 8 digits of its key, or more")]
+  hale transfer-leadership 1a2b3c4d     by node ID, at least 8 digits")]
 pub(crate) struct TransferArgs {
-    /// To whom [default: the voter that lacks least]
+    /// Host name or node ID of the new leader [default: the most up-to-date voter]
     #[arg(value_name = "NODE|HOST")]
     to: Option<String>,
-    /// Who says so [default: your user name]
+    /// Operator name to record [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -50,21 +58,24 @@ pub(super) async fn run(_: VotersArgs, client: &Client, out: &Out) -> Result<Exi
     let v: VotersView = client.get("/v1/voters").await?;
     out.value(&v)?;
     let leads = match v.voters.iter().find(|p| Some(p.node) == v.leader) {
-        Some(leader) => out.paint(Look::Good, &format!("{} leads", name(leader))),
-        None => out.paint(Look::Bad, "nobody leads"),
+        Some(leader) => out.paint(Style::Good, &format!("Leader {}", name(leader))),
+        None => out.paint(Style::Bad, "No leader"),
     };
     out.line(format!("{leads}, {}", numbers(&v)))?;
     table(&v.voters).print(out)?;
     let age = Duration::from_millis(v.age_ms);
-    if age >= OLD {
-        let text = format!("the group was last heard {} ago", span(age));
-        out.line(out.paint(Look::Warn, &text))?;
+    if age >= STALE_AGE {
+        let text = format!(
+            "This view may be stale: the last contact with the Raft group was {} ago.",
+            span(age)
+        );
+        out.line(out.paint(Style::Warn, &text))?;
     }
     if let Some(plan) = &v.plan {
         out.line(format!(
             "{} {}",
-            out.paint(Look::Dim, "next:"),
-            out.paint(Look::Plain, plan)
+            out.paint(Style::Dim, "Planned change:"),
+            out.paint(Style::Plain, plan)
         ))?;
     }
     Ok(ok_unless(v.leader.is_none()))
@@ -73,7 +84,7 @@ pub(super) async fn run(_: VotersArgs, client: &Client, out: &Out) -> Result<Exi
 pub(super) fn numbers(v: &VotersView) -> String {
     let votes = v.voters.iter().filter(|p| p.seat != Seat::Learner).count();
     format!(
-        "term {}, log {} of {} committed, {} of {votes} have to agree",
+        "term {}, {} of {} entries committed, quorum {} of {votes}",
         v.term,
         count(v.commit),
         count(v.last_log),
@@ -83,19 +94,26 @@ pub(super) fn numbers(v: &VotersView) -> String {
 
 pub(super) fn table(voters: &[VoterView]) -> Table {
     let mut table = Table::new([
-        "HOST", "NODE", "SEAT", "ZONE", ">HAS", ">LACKS", ">SILENT", "ADDRESS",
+        "HOST",
+        "NODE",
+        "SEAT",
+        "ZONE",
+        ">INDEX",
+        ">LAG",
+        ">LAST CONTACT",
+        "ADDRESS",
     ]);
     for v in voters {
         let silent = v.silent_ms.map(Duration::from_millis);
         let lag = match v.lag {
-            Some(0) | None => Look::Plain,
-            Some(_) => Look::Warn,
+            Some(0) | None => Style::Plain,
+            Some(_) => Style::Warn,
         };
         table.row([
             maybe(v.host.as_ref()),
             plain(v.node.short()),
             match v.seat {
-                Seat::Leader => (v.seat.to_string(), Look::Good),
+                Seat::Leader => (v.seat.to_string(), Style::Good),
                 _ => plain(v.seat),
             },
             maybe(v.zone.as_ref()),
@@ -104,7 +122,7 @@ pub(super) fn table(voters: &[VoterView]) -> Table {
                 .map_or_else(|| maybe(None::<u64>), |n| (count(n), lag)),
             match silent {
                 None => maybe(None::<u64>),
-                Some(d) if d >= SILENT => (span(d), Look::Bad),
+                Some(d) if d >= CONTACT_WARNING_AGE => (span(d), Style::Bad),
                 Some(d) => plain(span(d)),
             },
             maybe(Some(&v.addr).filter(|a| !a.is_empty())),
@@ -136,7 +154,7 @@ pub(super) async fn transfer(
 ) -> Result<ExitCode, CliError> {
     let request = TransferRequest {
         to: args.to,
-        by: who(args.by),
+        by: operator(args.by),
     };
     let path = "/v1/leader/transfer";
     let leader: LeaderView = client.send(Method::POST, path, &request).await?;
@@ -148,9 +166,9 @@ fn show(l: &LeaderView, out: &Out) -> Result<ExitCode, CliError> {
     let Some(node) = l.leader else {
         out.line(format!(
             "{}, term {}  {}",
-            out.paint(Look::Bad, "nobody leads"),
+            out.paint(Style::Bad, "No leader"),
             l.term,
-            out.paint(Look::Dim, "hale voters")
+            out.paint(Style::Dim, "hale voters")
         ))?;
         return Ok(ExitCode::FAILURE);
     };
@@ -159,13 +177,13 @@ fn show(l: &LeaderView, out: &Out) -> Result<ExitCode, CliError> {
     let http = l
         .http
         .as_ref()
-        .map_or_else(String::new, |a| format!(", answers at {a}"));
+        .map_or_else(String::new, |a| format!(", API at {a}"));
     out.line(format!(
-        "{} ({}){here} leads, term {}{}",
-        out.paint(Look::Bold, host),
+        "Leader {} ({}){here}, term {}{}",
+        out.paint(Style::Bold, host),
         node.short(),
         l.term,
-        out.paint(Look::Plain, &http)
+        out.paint(Style::Plain, &http)
     ))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,8 +1,9 @@
-//! `hale why-not`: why nothing was done about a host at a time, and the least that would have been
-//! needed for it.
+//! `hale why-not`: explains why Hale did not act on a host at a given time, and what would have
+//! changed that.
 
 use super::client::part;
-use super::out::{Look, Out, Table, number, plain};
+use super::out::{Out, Style, Table, number, plain};
+use super::why::Page;
 use super::{CliError, Client};
 use clap::Args;
 use hale_api::{IncidentRow, IncidentView, SeriesView, Why};
@@ -12,10 +13,10 @@ use serde::Serialize;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// An incident that opened so long after the time asked for is still about it.
-const SOON: Duration = Duration::from_secs(120);
-/// Series that are told where none is named.
-const TOLD: usize = 5;
+/// An incident that opened at most this long after the requested time still counts.
+const MAX_DETECTION_DELAY: Duration = Duration::from_secs(120);
+/// The number of series shown, the most anomalous first.
+const MAX_SERIES: usize = 5;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -23,17 +24,18 @@ Examples:
   hale why-not db-01                                      now
   hale why-not db-01 --series database.connections_total
   hale why-not db-01 --series system.disk_percent --at 2026-02-12T11:26:00Z
-  hale why-not db-01 --at 10m                             ten minutes ago
+  hale why-not db-01 --at 10m                             10 minutes ago
 
-Shows the gates in the order they were asked, with what was seen and what was needed, and the smallest
-change that would have let Hale act alone.")]
+If an incident was open at that time, explains it like `hale why`. Otherwise shows the most
+anomalous series and the detection gates (conditions) that the first one failed. Then lists what
+would have to change for Hale to act. --verbose adds the gates that passed.")]
 pub(crate) struct WhyNotArgs {
-    /// The host
+    /// Host name
     host: String,
-    /// A part of the series' name, or a glob with *
+    /// Substring of the series name, or a glob with *
     #[arg(long, value_name = "SERIES")]
     series: Option<String>,
-    /// When: a time, or how long ago [default: now]
+    /// Timestamp, or a duration ago such as 10m [default: now]
     #[arg(long, value_name = "TIME", value_parser = moment)]
     at: Option<Timestamp>,
 }
@@ -44,24 +46,26 @@ fn moment(text: &str) -> Result<Timestamp, String> {
         let ago = i64::try_from(ago.0.as_millis()).unwrap_or(i64::MAX);
         return Ok(Timestamp::from_millis(now.saturating_sub(ago)));
     }
-    let wrong = |_| "write 2026-02-12T11:26:00Z, or how long ago: 10m, 2h".to_owned();
+    let wrong = |_| {
+        "expected a timestamp such as 2026-02-12T11:26:00Z, or a duration such as 10m".to_owned()
+    };
     text.parse().map_err(wrong)
 }
 
-/// Why nothing was done.
+/// The JSON output.
 #[derive(Debug, Serialize)]
-struct Answer {
+struct Explanation {
     host: String,
     at: Timestamp,
-    /// The incident that was about it, if there was one.
+    /// The incident at that time, if any.
     incident: Option<Why>,
-    /// The series that were looked at, where there was none.
+    /// The series examined if there was no incident.
     series: Vec<Seen>,
     /// The smallest change that would have led to an unattended run.
     smallest_change: Vec<String>,
 }
 
-/// A series as it was then.
+/// A series at the requested time.
 #[derive(Debug, Serialize)]
 struct Seen {
     series: String,
@@ -86,35 +90,31 @@ pub(super) async fn run(
         Some(why) => why.decision.as_ref().map(changes).unwrap_or_default(),
         None => series.first().map(|s| flips(&s.gates)).unwrap_or_default(),
     };
-    let answer = Answer {
+    let explanation = Explanation {
         host: args.host,
         at,
         incident,
         series,
         smallest_change,
     };
-    out.value(&answer)?;
-    if let Some(why) = &answer.incident {
-        of_incident(why, out)?;
+    out.value(&explanation)?;
+    if let Some(why) = &explanation.incident {
+        super::why::print(why, client, out).await?;
     } else {
-        of_series(&answer, out)?;
+        print_series(&explanation, out)?;
     }
-    if !answer.smallest_change.is_empty() {
-        out.line(format!(
-            "\n{}",
-            out.paint(
-                Look::Dim,
-                "the smallest change that would have made it act alone"
-            )
-        ))?;
-        for change in &answer.smallest_change {
-            out.line(format!("  {}", out.paint(Look::Plain, change)))?;
+    if !explanation.smallest_change.is_empty() {
+        let mut page = Page::new(out);
+        page.heading("Changes needed for Hale to act without approval");
+        for change in &explanation.smallest_change {
+            page.item("  - ", Style::Plain, change);
         }
+        page.print()?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// The incident of the host that was open then, or opened soon after; the last if there were several.
+/// Returns the host's latest incident that was open at that time or opened soon after.
 async fn incident_at(
     args: &WhyNotArgs,
     at: Timestamp,
@@ -124,7 +124,7 @@ async fn incident_at(
     let rows: Vec<IncidentRow> = client.list(path, "incidents").await?;
     let is_then = |row: &&IncidentRow| {
         row.host.as_str() == args.host
-            && row.opened_at <= at.plus(SOON)
+            && row.opened_at <= at.plus(MAX_DETECTION_DELAY)
             && row.resolved_at.is_none_or(|r| r >= at)
     };
     for row in rows.iter().filter(is_then) {
@@ -143,7 +143,7 @@ async fn incident_at(
     Ok(None)
 }
 
-/// A part of a name, or a glob over it.
+/// Matches a series name against a substring or a glob.
 fn fits(wanted: &str, series: &str) -> bool {
     if wanted.contains('*') {
         glob_match::glob_match(wanted, series)
@@ -170,7 +170,7 @@ async fn series_at(
     let mut readings: Vec<Reading> = client.list(&path, "baselines").await?;
     readings.sort_by(|a, b| b.sigma.abs().total_cmp(&a.sigma.abs()));
     let mut seen = vec![];
-    for reading in readings.iter().take(TOLD) {
+    for reading in readings.iter().take(MAX_SERIES) {
         let series = part(&reading.series.to_string());
         let path = format!("/v1/hosts/{host}/series/{series}");
         let view: SeriesView = client.get(&path).await?;
@@ -180,7 +180,7 @@ async fn series_at(
     Ok(seen)
 }
 
-/// The series at the reading nearest to the time; none if there is none near it.
+/// Evaluates the detection gates at the reading nearest to the time.
 fn seen_at(view: &SeriesView, at: Timestamp) -> Option<Seen> {
     let away = |t: Timestamp| t.as_millis().abs_diff(at.as_millis());
     let point = view.points.iter().min_by_key(|p| away(p.at))?;
@@ -220,21 +220,21 @@ fn seen_at(view: &SeriesView, at: Timestamp) -> Option<Seen> {
             late_s as f64 <= 3.0 * step_s,
             format!("the nearest reading is {late_s} s away"),
             format!("within {} s", number(3.0 * step_s)),
-            "a time that is still remembered, or a sensor that answers".into(),
+            "a time within the retained history, or a sensor that responds".into(),
         ),
         gate(
             "judged",
             view.sensitivity.is_some(),
             view.sensitivity.clone().unwrap_or_else(|| "ignored".into()),
-            "a sensitivity".into(),
-            "take `ignore = true` out of `[[baseline.overrides]]`".into(),
+            "the series is not ignored".into(),
+            "remove `ignore = true` from `[[baseline.overrides]]`".into(),
         ),
         gate(
             "harmful",
             reading.harm != Harm::Neither,
             format!("{:?}", reading.harm).to_lowercase(),
-            "a side on which it hurts".into(),
-            "nothing: this series is told and never alarms".into(),
+            "a direction in which the metric is unhealthy".into(),
+            "none: this series is informational and never alerts".into(),
         ),
         gate(
             "far_enough",
@@ -245,17 +245,17 @@ fn seen_at(view: &SeriesView, at: Timestamp) -> Option<Seen> {
                 point.sigma,
                 number(point.expected)
             ),
-            format!("{needed}σ where it hurts"),
-            format!("a value of {least}, in two of three readings"),
+            format!("{needed}σ in the unhealthy direction"),
+            format!("a value of {least} in 2 of 3 readings"),
         ),
         gate(
             "persistent",
             view.anomalies
                 .iter()
-                .any(|a| a.from <= at.plus(SOON) && a.until.is_none_or(|u| u >= at)),
-            "not for long enough, or no second metric of the host was surprised".into(),
-            "two of three readings over the threshold; one of 5σ".into(),
-            "a further reading like it, or another metric that moves with it".into(),
+                .any(|a| a.from <= at.plus(MAX_DETECTION_DELAY) && a.until.is_none_or(|u| u >= at)),
+            "the deviation was too brief, or no other metric of the host deviated".into(),
+            "2 of 3 readings over the threshold, or 1 at 5σ".into(),
+            "another such reading, or another metric that deviates at the same time".into(),
         ),
     ];
     Some(Seen {
@@ -267,7 +267,7 @@ fn seen_at(view: &SeriesView, at: Timestamp) -> Option<Seen> {
     })
 }
 
-/// What has to change, gate by gate, for a decision to run unattended.
+/// Lists what must change at each failed gate for an unattended run.
 fn changes(decision: &Decision) -> Vec<String> {
     if decision.route == Route::Execute {
         return vec![];
@@ -280,47 +280,36 @@ fn flips(gates: &[Gate]) -> Vec<String> {
     failed.map(|g| format!("{}: {}", g.name, g.flip)).collect()
 }
 
-fn of_incident(why: &Why, out: &Out) -> Result<(), CliError> {
-    let acted = why
-        .decision
-        .as_ref()
-        .is_some_and(|d| d.route == Route::Execute);
-    if acted {
-        let told = why.outcome.as_ref().map(|o| o.status.as_str());
-        out.line(format!(
-            "Hale acted on {}: {}",
-            why.incident.id,
-            told.unwrap_or("it is under way")
-        ))?;
-    }
-    super::incidents::told(why, out)
-}
-
-fn of_series(answer: &Answer, out: &Out) -> Result<(), CliError> {
-    let Some(first) = answer.series.first() else {
-        out.line(format!(
-            "{} has no such series, and no incident then; `hale metrics {}` lists them",
-            answer.host, answer.host
-        ))?;
-        return Ok(());
+fn print_series(explanation: &Explanation, out: &Out) -> Result<(), CliError> {
+    let (host, at) = (&explanation.host, explanation.at);
+    let Some(first) = explanation.series.first() else {
+        out.wrapped(
+            "",
+            &format!("No incident was open on {host} at {at}, and no series matches."),
+        )?;
+        return out.hint(&format!("List the series with `hale metrics {host}`."));
     };
-    out.line(format!(
-        "No incident was open on {} at {}: no series was out of the ordinary for long enough.",
-        answer.host, answer.at
-    ))?;
-    let mut table = Table::new(["SERIES", ">VALUE", ">EXPECTED", ">σ"]);
-    for seen in &answer.series {
+    out.wrapped("", &format!("No incident was open on {host} at {at}."))?;
+    out.line("No series deviated from its baseline far enough for long enough.")?;
+    out.line("")?;
+    let mut table = Table::new([">VALUE", ">EXPECTED", ">SIGMA", "SERIES"]).with_flexible_end();
+    for seen in &explanation.series {
         table.row([
-            plain(&seen.series),
             plain(number(seen.value)),
             plain(number(seen.expected)),
             plain(format!("{:+.1}", seen.sigma)),
+            plain(&seen.series),
         ]);
     }
     table.print(out)?;
-    out.line(format!(
-        "\n{}",
-        out.paint(Look::Dim, &format!("gates of {}", first.series))
-    ))?;
-    super::incidents::gates(&first.gates, out)
+    let mut page = Page::new(out);
+    page.heading(&format!("Detection gates of {}", first.series));
+    for gate in first
+        .gates
+        .iter()
+        .filter(|gate| out.verbose || !gate.passed)
+    {
+        page.gate(gate, None);
+    }
+    page.print()
 }

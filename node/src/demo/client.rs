@@ -1,4 +1,4 @@
-//! What the demo asks of a node, as any other client does.
+//! The demo's client for a node's HTTP API.
 
 use crate::demo::DemoError;
 use hale_model::TimelineEvent;
@@ -6,22 +6,19 @@ use serde_json::Value;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// How long an answer may take.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// Timeout of one request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A client of one node.
+/// The API client for one node.
 #[derive(Clone)]
-pub(super) struct Asker {
+pub(super) struct NodeClient {
     http: reqwest::Client,
     root: String,
     token: String,
 }
 
-/// A client without a node.
-///
-/// # Errors
-/// If there can be none.
-pub(super) fn client() -> Result<reqwest::Client, DemoError> {
+/// Builds the HTTP client that all nodes share.
+pub(super) fn http() -> Result<reqwest::Client, DemoError> {
     let client = reqwest::Client::builder()
         .no_proxy()
         // Plain HTTP on loopback needs no certificate authorities, which a bare machine lacks.
@@ -36,7 +33,7 @@ fn failed(path: &str) -> impl Fn(reqwest::Error) -> DemoError + '_ {
     }
 }
 
-impl Asker {
+impl NodeClient {
     pub(super) fn new(http: reqwest::Client, addr: SocketAddr) -> Self {
         Self {
             http,
@@ -45,66 +42,66 @@ impl Asker {
         }
     }
 
-    /// The token that the node made for itself.
-    pub(super) fn know(&mut self, token: &str) {
+    /// Sets the API token that the node generated.
+    pub(super) fn set_token(&mut self, token: &str) {
         token.clone_into(&mut self.token);
     }
 
-    /// Where it answers.
+    /// Returns the base URL.
     pub(super) fn root(&self) -> &str {
         &self.root
     }
 
-    /// The page to look at, with the token in its fragment: a browser does not send it on.
+    /// Returns the URL of the web page. The token is in the fragment, which browsers do not send.
     pub(super) fn page(&self) -> String {
         format!("{}/#token={}", self.root, self.token)
     }
 
     pub(super) async fn is_ready(&self) -> bool {
-        let asked = self.http.get(format!("{}/readyz", self.root));
-        let ready = asked.timeout(PATIENCE).send().await;
+        let request = self.http.get(format!("{}/readyz", self.root));
+        let ready = request.timeout(REQUEST_TIMEOUT).send().await;
         ready.is_ok_and(|r| r.status().is_success())
     }
 
     pub(super) async fn get(&self, path: &str) -> Result<Value, DemoError> {
         let request = self.http.get(format!("{}{path}", self.root));
-        self.answer(path, request).await
+        self.send(path, request).await
     }
 
-    /// The same, again and again for a while: around a change of the leader a node may be unable.
-    pub(super) async fn get_within(&self, path: &str, bound: Duration) -> Result<Value, DemoError> {
+    /// Retries a request for up to `bound`. A node may fail requests during a leader change.
+    pub(super) async fn get_with_retry(
+        &self,
+        path: &str,
+        bound: Duration,
+    ) -> Result<Value, DemoError> {
         let began = tokio::time::Instant::now();
         loop {
             match self.get(path).await {
                 Err(_) if began.elapsed() < bound => {
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
-                answered => return answered,
+                response => return response,
             }
         }
     }
 
     pub(super) async fn post(&self, path: &str, body: &Value) -> Result<Value, DemoError> {
         let request = self.http.post(format!("{}{path}", self.root)).json(body);
-        self.answer(path, request).await
+        self.send(path, request).await
     }
 
-    async fn answer(
-        &self,
-        path: &str,
-        request: reqwest::RequestBuilder,
-    ) -> Result<Value, DemoError> {
-        let request = request.bearer_auth(&self.token).timeout(PATIENCE);
+    async fn send(&self, path: &str, request: reqwest::RequestBuilder) -> Result<Value, DemoError> {
+        let request = request.bearer_auth(&self.token).timeout(REQUEST_TIMEOUT);
         let response = request.send().await.and_then(|r| r.error_for_status());
         let response = response.map_err(failed(path))?;
         response.json().await.map_err(failed(path))
     }
 
-    /// One of its metrics, if it has a single value.
+    /// Returns the value of a metric without labels.
     pub(super) async fn metric(&self, name: &str) -> Result<Option<f64>, DemoError> {
         let path = "/metrics";
         let request = self.http.get(format!("{}{path}", self.root));
-        let request = request.bearer_auth(&self.token).timeout(PATIENCE);
+        let request = request.bearer_auth(&self.token).timeout(REQUEST_TIMEOUT);
         let response = request.send().await.and_then(|r| r.error_for_status());
         let text = response.map_err(failed(path))?.text().await;
         let text = text.map_err(failed(path))?;
@@ -113,7 +110,7 @@ impl Asker {
         Ok(found.and_then(|(_, value)| value.parse().ok()))
     }
 
-    /// Follows what happens there.
+    /// Subscribes to the node's events.
     pub(super) async fn follow(&self) -> Result<Events, DemoError> {
         let path = "/v1/events?follow=true";
         let request = self.http.get(format!("{}{path}", self.root));
@@ -133,20 +130,20 @@ pub(super) struct Events {
 }
 
 impl Events {
-    /// The next happening. Nothing is lost if it is given up.
+    /// Returns the next event. Cancellation loses no event.
     pub(super) async fn next(&mut self) -> Result<TimelineEvent, DemoError> {
         loop {
             if let Some(end) = self.buffer.iter().position(|b| *b == b'\n') {
                 let line: Vec<u8> = self.buffer.drain(..=end).collect();
-                if let Ok(happening) = serde_json::from_slice(&line) {
-                    return Ok(happening);
+                if let Ok(event) = serde_json::from_slice(&line) {
+                    return Ok(event);
                 }
                 continue;
             }
             let chunk = self.response.chunk().await;
             match chunk.map_err(failed("/v1/events"))? {
                 Some(bytes) => self.buffer.extend_from_slice(&bytes),
-                None => return Err(DemoError::Failed("the node ended its event stream".into())),
+                None => return Err(DemoError::Failed("the node closed its event stream".into())),
             }
         }
     }

@@ -1,4 +1,4 @@
-//! What the demo breaks, and how it looks from outside whether it was healed.
+//! The faults that the demo injects, and the independent checks that they are fixed.
 
 use crate::demo::DemoError;
 use crate::demo::service;
@@ -17,8 +17,7 @@ pub(super) enum Fault {
     ExhaustedPool,
 }
 
-/// In the order they are broken. The last takes longest to be sure that it is healed, which leaves
-/// time for the leader to be lost meanwhile.
+/// In order of injection. The last takes longest to verify, which leaves time to kill the leader.
 pub(super) const ALL: [Fault; 3] = [Fault::RunawayLog, Fault::ExhaustedPool, Fault::HungService];
 
 /// How large the runaway log becomes, in bytes.
@@ -27,7 +26,7 @@ const RUNAWAY_BYTES: usize = 48 << 20;
 const HEALTHY_LOG_BYTES: u64 = 16 << 20;
 
 impl Fault {
-    /// Its name.
+    /// Returns the name used by `--only` and `--json`.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::HungService => "a hung service",
@@ -36,20 +35,20 @@ impl Fault {
         }
     }
 
-    /// What is done, for people.
-    pub(super) fn story(self) -> &'static str {
+    /// Describes the fault.
+    pub(super) fn description(self) -> &'static str {
         match self {
             Self::HungService => {
-                "the `shop` process deadlocks: it keeps its port and answers no request"
+                "a hung service; `shop` keeps its port open but responds to no request"
             }
-            Self::RunawayLog => "`reports` writes 48 MB of debug lines into its log",
+            Self::RunawayLog => "a runaway log; `reports` writes 50 MB of debug lines",
             Self::ExhaustedPool => {
-                "a client of PostgreSQL leaks idle connections until new ones are refused"
+                "an exhausted connection pool; a client leaks connections until PostgreSQL refuses more"
             }
         }
     }
 
-    /// The service whose incident it becomes.
+    /// Returns the affected service.
     pub(super) fn service(self) -> &'static str {
         match self {
             Self::HungService => "shop",
@@ -58,17 +57,17 @@ impl Fault {
         }
     }
 
-    /// At which stage of its healing the leader is lost, for that to be in the middle of it.
+    /// Returns the stage at which to kill the leader, so that the playbook is still running.
     pub(super) fn moment(self) -> Stage {
         match self {
-            // It restarts, and looks for two seconds whether the service stays up.
+            // After the restart, the playbook checks for 2 s that the service stays up.
             Self::HungService => Stage::Acted,
-            // These are done within milliseconds once they act.
+            // These finish within milliseconds of their first step.
             Self::RunawayLog | Self::ExhaustedPool => Stage::Leased,
         }
     }
 
-    /// Whether it was asked for.
+    /// Returns whether `--only` selects the fault.
     pub(super) fn is_wanted(self, only: &[String]) -> bool {
         let named = |part: &String| {
             self.name().contains(part.as_str()) || self.service().contains(part.as_str())
@@ -76,12 +75,12 @@ impl Fault {
         only.is_empty() || only.iter().any(named)
     }
 
-    /// Whether this machine has what it needs.
+    /// Returns whether this machine has what the fault needs.
     pub(super) fn is_possible(self, world: &World) -> bool {
         self != Self::ExhaustedPool || world.postgres.is_some()
     }
 
-    /// Breaks it.
+    /// Injects the fault.
     pub(super) async fn break_it(self, world: &mut World) -> Result<(), DemoError> {
         match self {
             Self::HungService => service::hang(&world.dir),
@@ -113,8 +112,8 @@ impl Fault {
         }
     }
 
-    /// Looks from outside: is it healed, and by what can one tell?
-    pub(super) async fn look(self, world: &mut World) -> (bool, String) {
+    /// Checks independently of Hale whether the fault is fixed, and returns the evidence.
+    pub(super) async fn check(self, world: &mut World) -> (bool, String) {
         match self {
             Self::HungService => {
                 match service::wait_until_healthy(world.shop_port, Duration::from_secs(2)).await {

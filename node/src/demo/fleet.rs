@@ -1,8 +1,8 @@
-//! The demo's nodes: real processes with directories of their own, one that founds a cluster and
-//! others that join it. Each can be killed and started again with the same command line. Dropping
-//! them ends them all.
+//! The demo's nodes: real processes with their own directories. The first creates the cluster and
+//! the others join it. Each can be killed and restarted with the same command line. Dropping the
+//! fleet stops them all.
 
-use crate::demo::client::{self, Asker};
+use crate::demo::client::{self, NodeClient};
 use crate::demo::ports::FreePorts;
 use crate::demo::{DemoError, service};
 use serde_json::{Value, json};
@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// How long a node may take until it is ready.
-const READY: Duration = Duration::from_secs(20);
-/// How long all of them may take to end when they are asked to.
-const STOP: Duration = Duration::from_secs(5);
-/// What a user's shell may hold; the demo's nodes are nobody else's.
+/// Time for a node to become ready.
+const READY_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time for all nodes to exit after SIGTERM.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Variables of the user's shell that must not reach the demo's nodes.
 const VARIABLES: [&str; 7] = [
     "HALE_DATA_DIR",
     "HALE_CONFIG",
@@ -30,23 +30,23 @@ const VARIABLES: [&str; 7] = [
 pub(super) struct Member {
     pub(super) host: String,
     pub(super) data_dir: PathBuf,
-    pub(super) asker: Asker,
+    pub(super) api: NodeClient,
     config: PathBuf,
     log: PathBuf,
-    /// What follows the program's name, at its first start and at every later one.
+    /// The arguments, which are the same at every start.
     args: Vec<String>,
     join_token: Option<String>,
     process: Option<Child>,
 }
 
-/// All of them; the first founds.
+/// All nodes. The first creates the cluster.
 pub(super) struct Fleet {
     program: PathBuf,
     ports: Vec<Ports>,
     pub(super) members: Vec<Member>,
 }
 
-/// Where a node listens: for people, and for other nodes.
+/// The API and cluster addresses of a node.
 struct Ports {
     http: SocketAddr,
     peers: SocketAddr,
@@ -96,20 +96,24 @@ impl Member {
         Ok(command)
     }
 
-    /// Waits until it answers.
+    /// Waits until the node is ready.
     async fn ready(&mut self) -> Result<(), DemoError> {
         let began = Instant::now();
-        while began.elapsed() < READY {
-            if self.asker.is_ready().await {
+        while began.elapsed() < READY_TIMEOUT {
+            if self.api.is_ready().await {
                 return self.read_token();
             }
             if let Some(Ok(Some(status))) = self.process.as_mut().map(Child::try_wait) {
-                let text = format!("{} ended with {status}", self.host);
+                let text = format!("{} exited with {status}", self.host);
                 return Err(DemoError::Failed(text));
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        let text = format!("{} was not ready in {} s", self.host, READY.as_secs());
+        let text = format!(
+            "{} was not ready after {} s",
+            self.host,
+            READY_TIMEOUT.as_secs()
+        );
         Err(DemoError::Failed(text))
     }
 
@@ -118,11 +122,12 @@ impl Member {
         let text = std::fs::read_to_string(&path).map_err(io("read the node's token"))?;
         let known: Value = serde_json::from_str(&text)
             .map_err(|e| DemoError::Failed(format!("{} is not JSON: {e}", path.display())))?;
-        self.asker.know(known["token"].as_str().unwrap_or_default());
+        self.api
+            .set_token(known["token"].as_str().unwrap_or_default());
         Ok(())
     }
 
-    /// Ends it as a power cut does.
+    /// Kills the process with SIGKILL.
     fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             process.kill().ok();
@@ -130,7 +135,7 @@ impl Member {
         }
     }
 
-    /// What it holds of the machine's memory, in bytes.
+    /// Returns the resident memory in bytes.
     pub(super) fn resident_bytes(&self) -> Option<u64> {
         let pid = self.process.as_ref()?.id();
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
@@ -139,27 +144,27 @@ impl Member {
         Some(kib * 1024)
     }
 
-    /// How far its own copy of the chain goes: the number of entries, and the last one's hash.
+    /// Returns the length and head hash of the node's copy of the audit log.
     pub(super) async fn tip(&self) -> Result<(u64, String), DemoError> {
-        let status = self.asker.get("/v1/status?consistency=stale").await?;
+        let status = self.api.get("/v1/status?consistency=stale").await?;
         let ledger = &status["ledger"];
         let tip = ledger["tip"].as_str().unwrap_or_default().to_owned();
         Ok((ledger["entries"].as_u64().unwrap_or_default(), tip))
     }
 
-    /// The end of its log.
+    /// Returns the last lines of the node's log.
     fn log_end(&self) -> String {
         let text = std::fs::read_to_string(&self.log).unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
         let end = lines[lines.len().saturating_sub(8)..].join("\n    ");
-        format!("the end of {}'s log:\n    {end}", self.host)
+        format!("Last log lines of {}:\n    {end}", self.host)
     }
 }
 
 impl Fleet {
-    /// Hosts for so many nodes in a directory; none is started yet.
+    /// Plans `count` nodes in a directory without starting them.
     pub(super) fn plan(dir: &Path, count: usize, free: &mut FreePorts) -> Result<Self, DemoError> {
-        let http = client::client()?;
+        let http = client::http()?;
         let ports = addresses(free, count)?;
         let mut members = Vec::new();
         for (number, at) in (1..).zip(&ports) {
@@ -172,7 +177,7 @@ impl Fleet {
                 config: dir.join(format!("{host}.toml")),
                 log: dir.join(format!("{host}.log")),
                 args: vec!["node".into()],
-                asker: Asker::new(http.clone(), at.http),
+                api: NodeClient::new(http.clone(), at.http),
                 join_token: None,
                 process: None,
                 host,
@@ -185,7 +190,7 @@ impl Fleet {
         })
     }
 
-    /// What every node of the demo is told, and what only the one with the services is.
+    /// Writes each node's configuration. Only one node gets the services.
     pub(super) fn configure(&self, services_on: usize, services: &str) -> Result<(), DemoError> {
         for (number, (member, at)) in self.members.iter().zip(&self.ports).enumerate() {
             let (interval, own) = match number == services_on {
@@ -207,7 +212,7 @@ listen = "{listen}"
 [telemetry]
 interval = "{interval}"
 
-# The demo heals its own faults; the machine it runs on is watched and left alone.
+# The demo remediates only its own faults, never those of the machine that it runs on.
 [[baseline.overrides]]
 series = "system.*"
 ignore = true
@@ -229,16 +234,16 @@ learn_first = "5s"
         Ok(())
     }
 
-    /// Founds a cluster of the first node, or runs the only one.
+    /// Creates a cluster on the first node and starts it. A single node needs no `hale init`.
     pub(super) async fn found(&mut self) -> Result<(), DemoError> {
         if self.members.len() > 1 {
             let init = ["init".to_owned()];
             let mut command: tokio::process::Command =
                 self.members[0].command(&self.program, &init)?.into();
             let founded = command.kill_on_drop(true).status().await;
-            let founded = founded.map_err(io("found a cluster"))?;
+            let founded = founded.map_err(io("run `hale init`"))?;
             if !founded.success() {
-                let text = format!("`hale init` ended with {founded}");
+                let text = format!("`hale init` exited with {founded}");
                 return Err(DemoError::Failed(text));
             }
         }
@@ -246,24 +251,24 @@ learn_first = "5s"
         self.members[0].ready().await
     }
 
-    /// The line with which another host joins, the token left out.
+    /// Returns the join command without the token.
     pub(super) fn join_line(&self) -> String {
         format!("hale join {} --token …", self.ports[0].peers)
     }
 
-    /// The others join, all at once.
+    /// Joins the other nodes concurrently.
     pub(super) async fn join(&mut self) -> Result<(), DemoError> {
         let wanted = json!({
             "ttl_seconds": 300,
             "uses": self.members.len() - 1,
             "by": "hale demo",
         });
-        let made = self.members[0].asker.post("/v1/tokens", &wanted).await?;
+        let made = self.members[0].api.post("/v1/tokens", &wanted).await?;
         let seed = self.ports[0].peers.to_string();
         for number in 1..self.members.len() {
             let member = &mut self.members[number];
             member.args = vec!["join".into(), seed.clone()];
-            // Others on this machine can see an argument, and can't see a variable.
+            // Other users can see arguments, but not environment variables.
             member.join_token = made["token"].as_str().map(str::to_owned);
             self.start(number)?;
         }
@@ -273,7 +278,7 @@ learn_first = "5s"
         Ok(())
     }
 
-    /// Starts a node, with the command line that it always has.
+    /// Starts a node.
     fn start(&mut self, number: usize) -> Result<(), DemoError> {
         let member = &mut self.members[number];
         let mut command = member.command(&self.program, &member.args)?;
@@ -281,18 +286,18 @@ learn_first = "5s"
         Ok(())
     }
 
-    /// Ends a node as a power cut does.
+    /// Kills a node with SIGKILL.
     pub(super) fn kill(&mut self, number: usize) {
         self.members[number].kill();
     }
 
-    /// Starts a node that was killed, and waits until it answers.
+    /// Restarts a killed node and waits until it is ready.
     pub(super) async fn start_again(&mut self, number: usize) -> Result<(), DemoError> {
         self.start(number)?;
         self.members[number].ready().await
     }
 
-    /// All hosts but one.
+    /// Returns all host names except one.
     pub(super) fn hosts_but(&self, number: usize) -> Vec<&str> {
         let others = self
             .members
@@ -302,12 +307,12 @@ learn_first = "5s"
         others.map(|(_, m)| m.host.as_str()).collect()
     }
 
-    /// Which of them a host is.
+    /// Returns the index of a host.
     pub(super) fn number_of(&self, host: &str) -> Option<usize> {
         self.members.iter().position(|m| m.host == host)
     }
 
-    /// How this program is called by whoever copies a line.
+    /// Returns the command that runs this program from the user's shell.
     pub(super) fn called(&self) -> String {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let first = std::env::split_paths(&path).map(|d| d.join("hale"));
@@ -318,13 +323,13 @@ learn_first = "5s"
         }
     }
 
-    /// The ends of all nodes' logs.
+    /// Returns the last lines of every node's log.
     pub(super) fn logs(&self) -> String {
         let ends: Vec<String> = self.members.iter().map(Member::log_end).collect();
         ends.join("\n  ")
     }
 
-    /// Ends them all.
+    /// Stops all nodes.
     pub(super) fn stop(&mut self) {
         let mut running: Vec<Child> = self
             .members
@@ -335,9 +340,9 @@ learn_first = "5s"
             let pid = rustix::process::Pid::from_child(node);
             rustix::process::kill_process(pid, rustix::process::Signal::TERM).ok();
         }
-        // They close their stores; a node that hangs is not waited for.
+        // Give the nodes time to close their stores, but do not wait for one that hangs.
         let began = Instant::now();
-        while began.elapsed() < STOP {
+        while began.elapsed() < STOP_TIMEOUT {
             running.retain_mut(|node| matches!(node.try_wait(), Ok(None)));
             if running.is_empty() {
                 return;

@@ -1,10 +1,10 @@
-//! The loss of the leader in the middle of a playbook: who leads is killed as a power cut would,
-//! another is chosen, the playbook ends as if nothing had happened, and the killed node comes back.
+//! The failover scenario: the leader is killed during a playbook run, another is elected, the
+//! playbook finishes, and the killed node rejoins.
 
 use crate::demo::DemoError;
-use crate::demo::client::Asker;
+use crate::demo::client::NodeClient;
 use crate::demo::forming::listed;
-use crate::demo::screen::{Look, Screen};
+use crate::demo::screen::{Screen, Style};
 use crate::demo::world::World;
 use hale_model::{Stage, TimelineEvent};
 use serde_json::{Value, json};
@@ -12,14 +12,14 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// How long the others may take to choose a leader.
-const CHOOSE: Duration = Duration::from_secs(15);
-/// How long a node that comes back may take until it has what the others have.
-const CATCH_UP: Duration = Duration::from_secs(20);
-/// How long a survivor may be unable to answer once another leads.
-const SETTLE: Duration = Duration::from_secs(3);
-/// Between two looks: the times that are told are as exact as this.
-const LOOK: Duration = Duration::from_millis(10);
+/// Time for the survivors to elect a leader.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
+/// Time for the restarted node to catch up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a survivor may fail requests after the election.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(3);
+/// Also the resolution of the reported times.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A leader that was killed, while the playbook goes on.
 pub(super) struct Loss {
@@ -28,21 +28,21 @@ pub(super) struct Loss {
     led: Option<Led>,
 }
 
-/// Who leads since, and how long nobody did.
+/// The new leader and the time without one.
 #[derive(Debug, Clone)]
 pub(super) struct Led {
     host: String,
     after: Duration,
 }
 
-/// How a loss went.
+/// The result of the failover.
 #[derive(Debug, Clone)]
 pub(super) struct Survival {
     pub(super) killed: String,
     pub(super) new_leader: Option<String>,
     pub(super) new_leader_after: Option<Duration>,
     pub(super) caught_up_after: Option<Duration>,
-    /// Whether the others have the playbook's record, verified, under the fence of its lease.
+    /// Whether every survivor has the run's verified record, with its lease's fencing token.
     pub(super) is_kept: bool,
 }
 
@@ -52,7 +52,7 @@ impl Survival {
     }
 }
 
-async fn leader(of: &Asker) -> Result<Value, DemoError> {
+async fn leader(of: &NodeClient) -> Result<Value, DemoError> {
     of.get("/v1/leader").await
 }
 
@@ -60,27 +60,30 @@ fn leads_itself(view: &Value) -> bool {
     view["is_self"].as_bool() == Some(true)
 }
 
-/// The host that is healed must live, so another has to lead.
-pub(super) async fn spare_the_holder(world: &World, screen: &mut Screen) -> Result<(), DemoError> {
+/// Transfers leadership away from the node with the services, which must survive.
+pub(super) async fn move_leadership_away(
+    world: &World,
+    screen: &mut Screen,
+) -> Result<(), DemoError> {
     let holder = world.holder();
-    if !leads_itself(&leader(&holder.asker).await?) {
+    if !leads_itself(&leader(&holder.api).await?) {
         return Ok(());
     }
     let wanted = json!({"by": "hale demo"});
-    let next = holder.asker.post("/v1/leader/transfer", &wanted).await?;
+    let next = holder.api.post("/v1/leader/transfer", &wanted).await?;
     let text = format!(
-        "{} handed the lead to {}: it shall be another that is lost",
+        "Moved leadership from {} to {}, because the leader will be killed",
         holder.host,
-        next["host"].as_str().unwrap_or("another"),
+        next["host"].as_str().unwrap_or("another node"),
     );
     screen.note(&text);
     Ok(())
 }
 
 impl Loss {
-    /// Kills who leads now, unless that is the host that is healed or nobody.
+    /// Kills the leader, unless there is none or it hosts the services.
     pub(super) async fn strike(world: &mut World) -> Result<Option<Self>, DemoError> {
-        let view = leader(&world.holder().asker).await?;
+        let view = leader(&world.holder().api).await?;
         let host = view["host"].as_str().unwrap_or_default();
         let victim = world.fleet.number_of(host);
         let Some(victim) = victim.filter(|v| *v != world.affected) else {
@@ -90,7 +93,7 @@ impl Loss {
         let killed = Instant::now();
         let others = world.fleet.members.iter().enumerate();
         let others = others.filter(|(n, _)| *n != victim);
-        let others = others.map(|(_, m)| (m.host.clone(), m.asker.clone()));
+        let others = others.map(|(_, m)| (m.host.clone(), m.api.clone()));
         Ok(Some(Self {
             victim,
             watch: Some(tokio::spawn(watch(others.collect(), killed))),
@@ -98,7 +101,7 @@ impl Loss {
         }))
     }
 
-    /// Who leads now, once that is known; it is told once.
+    /// Waits for the new leader. Resolves only once.
     pub(super) async fn led(&mut self) -> Option<Led> {
         let Some(watch) = &mut self.watch else {
             return std::future::pending().await;
@@ -110,47 +113,47 @@ impl Loss {
     }
 }
 
-async fn watch(others: Vec<(String, Asker)>, killed: Instant) -> Option<Led> {
-    while killed.elapsed() < CHOOSE {
-        for (host, asker) in &others {
+async fn watch(others: Vec<(String, NodeClient)>, killed: Instant) -> Option<Led> {
+    while killed.elapsed() < ELECTION_TIMEOUT {
+        for (host, api) in &others {
             let after = killed.elapsed();
-            if leader(asker).await.is_ok_and(|view| leads_itself(&view)) {
+            if leader(api).await.is_ok_and(|view| leads_itself(&view)) {
                 let host = host.clone();
                 return Some(Led { host, after });
             }
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     None
 }
 
-/// Tells that the leader was killed.
-pub(super) fn tell_killed(world: &World, loss: &Loss, screen: &mut Screen, broken: Instant) {
+/// Reports that the leader was killed.
+pub(super) fn report_kill(world: &World, loss: &Loss, screen: &mut Screen, broken: Instant) {
     let text = format!(
-        "{}, the leader: SIGKILL in the middle of the playbook, as a power cut would end it",
+        "the leader, {}, with SIGKILL while the playbook runs",
         world.fleet.members[loss.victim].host
     );
-    screen.step(broken.elapsed(), "KILLED", Look::Bad, &text);
+    screen.step(broken.elapsed(), "killed", Style::Bad, &text);
 }
 
-/// Tells who leads now.
-pub(super) fn tell_led(led: Option<&Led>, screen: &mut Screen, broken: Instant) {
+/// Reports the result of the election.
+pub(super) fn report_election(led: Option<&Led>, screen: &mut Screen, broken: Instant) {
     match led {
         Some(Led { host, after }) => {
             let text = format!(
-                "{host} is the leader now: those that are left chose it within {} ms of the kill",
+                "{host} is the new leader, {} ms after the kill",
                 after.as_millis()
             );
-            screen.step(broken.elapsed(), "leads", Look::Good, &text);
+            screen.step(broken.elapsed(), "elected", Style::Good, &text);
         }
         None => {
-            let text = format!("nobody leads after {} s", CHOOSE.as_secs());
-            screen.step(broken.elapsed(), "leads", Look::Bad, &text);
+            let text = format!("no leader after {} s", ELECTION_TIMEOUT.as_secs());
+            screen.step(broken.elapsed(), "elected", Style::Bad, &text);
         }
     }
 }
 
-/// Looks whether the others have the record, and has the killed node come back.
+/// Checks that the survivors have the record, then restarts the killed node.
 pub(super) async fn come_back(
     world: &mut World,
     mut loss: Loss,
@@ -160,37 +163,39 @@ pub(super) async fn come_back(
 ) -> Result<Survival, DemoError> {
     if loss.watch.is_some() {
         let led = loss.led().await;
-        tell_led(led.as_ref(), screen, broken);
+        report_election(led.as_ref(), screen, broken);
     }
-    let kept = keepers(world, loss.victim, story).await;
+    let kept = replicated_record(world, loss.victim, story).await;
     let others = world.fleet.hosts_but(loss.victim);
     let others = listed(&others);
     match &kept {
         Ok((index, fence)) => {
-            let text = format!(
-                "entry {index} is on {others}, verified, under fence {fence} as it was leased"
-            );
-            screen.step(broken.elapsed(), "kept", Look::Good, &text);
+            let text =
+                format!("audit entry {index} (fencing token {fence}) is verified on {others}");
+            screen.step(broken.elapsed(), "replicated", Style::Good, &text);
         }
-        Err(why) => screen.step(broken.elapsed(), "kept", Look::Bad, why),
+        Err(why) => screen.step(broken.elapsed(), "replicated", Style::Bad, why),
     }
     let host = world.fleet.members[loss.victim].host.clone();
-    let text = format!("{host} is started again, with the command line that it always has");
-    screen.step(broken.elapsed(), "returned", Look::Plain, &text);
+    let text = format!("{host}, with its usual command line");
+    screen.step(broken.elapsed(), "restarted", Style::Plain, &text);
     let started = Instant::now();
     world.fleet.start_again(loss.victim).await?;
     let caught_up = caught_up(world, loss.victim, started).await?;
     match caught_up {
         Some((entries, took)) => {
             let text = format!(
-                "{host} has the same {entries} entries as the others, {:.1} s after its start",
+                "{host} has all {entries} audit entries, {:.1} s after its restart",
                 took.as_secs_f64()
             );
-            screen.step(broken.elapsed(), "caught up", Look::Good, &text);
+            screen.step(broken.elapsed(), "caught up", Style::Good, &text);
         }
         None => {
-            let text = format!("{host} lacks entries after {} s", CATCH_UP.as_secs());
-            screen.step(broken.elapsed(), "caught up", Look::Bad, &text);
+            let text = format!(
+                "{host} is still behind after {} s",
+                CATCH_UP_TIMEOUT.as_secs()
+            );
+            screen.step(broken.elapsed(), "caught up", Style::Bad, &text);
         }
     }
     Ok(Survival {
@@ -202,47 +207,47 @@ pub(super) async fn come_back(
     })
 }
 
-/// The playbook's record as every survivor has it: its entry and its fence, or what is wrong.
-async fn keepers(
+/// Checks the run's record on every survivor. Returns its index and fencing token.
+async fn replicated_record(
     world: &World,
     victim: usize,
     story: &[(TimelineEvent, f64)],
 ) -> Result<(u64, u64), String> {
-    let last = |stage| story.iter().rev().find(|(h, _)| h.stage == stage);
-    let number = |stage, name: &str| last(stage).and_then(|(h, _)| h.detail[name].as_u64());
+    let last = |stage| story.iter().rev().find(|(event, _)| event.stage == stage);
+    let number = |stage, name: &str| last(stage).and_then(|(event, _)| event.detail[name].as_u64());
     let fence = number(Stage::Leased, "fence").ok_or("the playbook held no lease")?;
     let index = number(Stage::Recorded, "index").ok_or("there is no record of the playbook")?;
-    let hash = last(Stage::Recorded).map(|(h, _)| h.detail["hash"].clone());
+    let hash = last(Stage::Recorded).map(|(event, _)| event.detail["hash"].clone());
     let survivors = world.fleet.members.iter().enumerate();
     for (_, member) in survivors.filter(|(n, _)| *n != victim) {
         let host = &member.host;
         let ask = |path: String| async move {
-            let answer = member.asker.get_within(&path, SETTLE).await;
-            answer.map_err(|e| format!("{host} does not tell: {e}"))
+            let answer = member.api.get_with_retry(&path, RETRY_TIMEOUT).await;
+            answer.map_err(|e| format!("cannot query {host}: {e}"))
         };
         if ask("/v1/audit/verify".into()).await?["valid"].as_bool() != Some(true) {
-            return Err(format!("the chain on {host} does not verify"));
+            return Err(format!("the audit log on {host} fails verification"));
         }
         let entry = ask(format!("/v1/audit/entries/{index}")).await?;
         if Some(&entry["hash"]) != hash.as_ref() {
-            return Err(format!("entry {index} on {host} is another"));
+            return Err(format!("entry {index} on {host} has a different hash"));
         }
         if entry["fence"].as_u64() != Some(fence) {
             return Err(format!(
-                "entry {index} on {host} is not under fence {fence}"
+                "entry {index} on {host} does not have fencing token {fence}"
             ));
         }
     }
     Ok((index, fence))
 }
 
-/// Waits until a node that came back has what the one with the services has.
+/// Waits until the restarted node's audit log equals that of the node with the services.
 async fn caught_up(
     world: &World,
     victim: usize,
     started: Instant,
 ) -> Result<Option<(u64, Duration)>, DemoError> {
-    while started.elapsed() < CATCH_UP {
+    while started.elapsed() < CATCH_UP_TIMEOUT {
         let (wanted, has) = (
             world.holder().tip().await?,
             world.fleet.members[victim].tip().await?,
@@ -250,7 +255,7 @@ async fn caught_up(
         if wanted == has {
             return Ok(Some((has.0, started.elapsed())));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(None)
 }

@@ -1,6 +1,5 @@
-//! `hale demo`: real nodes on this machine form a cluster, one of them learns what is normal, three
-//! real things break on it, and each stage of their healing is told live with its numbers. While
-//! the last is healed the cluster's leader is killed. Nothing is left behind.
+//! `hale demo`: starts a cluster of real nodes on this machine, injects 3 real faults and shows
+//! their remediation. The leader is killed during the last one. Nothing is left behind.
 
 mod client;
 mod faults;
@@ -13,6 +12,8 @@ mod postgres;
 mod screen;
 pub(crate) mod service;
 mod story;
+pub(crate) mod summary;
+pub(crate) mod text;
 mod world;
 
 use faults::Fault;
@@ -23,53 +24,55 @@ use tokio::signal::unix::SignalKind;
 use tokio::time::Instant;
 use world::World;
 
-/// From so many nodes on one can be lost.
-const CAN_LOSE_ONE: usize = 3;
+/// The smallest cluster that survives the loss of a node.
+const MIN_FAILOVER_NODES: usize = 3;
 
-/// What `hale demo` was asked for.
+/// The options of `hale demo`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DemoOptions {
-    /// Say what happened as one JSON object, and nothing else.
+    /// Print only the result, as one JSON object.
     pub(crate) json: bool,
+    /// Print every event instead of a summary.
+    pub(crate) verbose: bool,
     /// Keep the nodes running afterwards until Ctrl-C.
     pub(crate) keep: bool,
-    /// How many nodes there are, at least one.
+    /// The number of nodes, at least 1.
     pub(crate) nodes: usize,
-    /// Only faults whose name or service holds one of these; all if empty.
+    /// Selects the faults whose name or service contains one of these. Empty selects all.
     pub(crate) only: Vec<String>,
 }
 
-/// Why the demo could not go on.
+/// An error that stops the demo.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DemoError {
-    /// A file, process or socket did not work.
-    #[error("can't {what}")]
+    /// An operation on a file, process or socket failed.
+    #[error("cannot {what}")]
     Io {
-        /// What was tried.
+        /// The operation.
         what: String,
-        /// Why not.
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
-    /// The node did not answer as it should.
-    #[error("the demo's node did not answer {path}")]
+    /// An API request failed.
+    #[error("request {path} to a demo node failed")]
     Node {
-        /// What was asked.
+        /// The request path.
         path: String,
-        /// Why not.
+        /// The cause.
         #[source]
         source: reqwest::Error,
     },
-    /// Something else.
+    /// Any other failure.
     #[error("{0}")]
     Failed(String),
-    /// The user has seen enough.
+    /// A signal stopped the demo.
     #[error("interrupted; everything was cleaned up")]
     Interrupted,
 }
 
-/// Runs the demo. Success only if everything that was broken was healed, the loss of the leader was
-/// survived, and the chain verifies and is the same on every node.
+/// Runs the demo. Succeeds only if every fault was fixed, the cluster survived the loss of its
+/// leader, and the audit log verifies and is identical on every node.
 ///
 /// # Errors
 /// If the demo's own parts could not be started.
@@ -78,42 +81,42 @@ pub(crate) async fn run(options: DemoOptions) -> Result<ExitCode, DemoError> {
     if !faults::ALL.iter().any(|f| f.is_wanted(&options.only)) {
         let names: Vec<&str> = faults::ALL.iter().map(|f| f.service()).collect();
         return Err(DemoError::Failed(format!(
-            "--only names no fault; there are {}",
+            "--only matches no fault; choose from {}",
             names.join(", ")
         )));
     }
-    let mut screen = Screen::new(options.json);
+    let mut screen = Screen::new(options.json, options.verbose);
     let nodes = options.nodes.max(1);
     screen.title(nodes);
     let work = async {
         let mut world = World::build(&mut screen, nodes).await?;
         let outcome = show(&mut world, &mut screen, began, options).await;
         if !matches!(outcome, Ok(ExitCode::SUCCESS)) {
-            screen.note(&world.fleet.logs());
+            screen.logs(&world.fleet.logs());
         }
         outcome
     };
-    // Whatever ends it drops the world, and with it everything it started.
+    // Every exit drops the world, which stops everything that the demo started.
     tokio::select! {
         biased;
-        // First, since the end of `--keep` is told by the same signal and is no interruption.
+        // Polled first: the same signal ends `--keep`, which is not an interruption.
         outcome = work => outcome,
-        () = told_to_end() => Err(DemoError::Interrupted),
+        () = shutdown_signal() => Err(DemoError::Interrupted),
     }
 }
 
-/// Ctrl-C, a supervisor that ends it, a terminal that is closed.
-async fn told_to_end() {
-    let heard = |kind| async move {
+/// Waits for SIGINT, SIGTERM or SIGHUP.
+async fn shutdown_signal() {
+    let received = |kind| async move {
         match tokio::signal::unix::signal(kind) {
             Ok(mut signal) => drop(signal.recv().await),
             Err(_) => std::future::pending().await,
         }
     };
     tokio::select! {
-        () = heard(SignalKind::interrupt()) => {}
-        () = heard(SignalKind::terminate()) => {}
-        () = heard(SignalKind::hangup()) => {}
+        () = received(SignalKind::interrupt()) => {}
+        () = received(SignalKind::terminate()) => {}
+        () = received(SignalKind::hangup()) => {}
     }
 }
 
@@ -124,7 +127,7 @@ async fn show(
     options: DemoOptions,
 ) -> Result<ExitCode, DemoError> {
     let formed = forming::form(world, screen).await?;
-    let mut events = world.holder().asker.follow().await?;
+    let mut events = world.holder().api.follow().await?;
     let mut faults = Vec::new();
     for fault in faults::ALL
         .into_iter()
@@ -132,27 +135,24 @@ async fn show(
     {
         match fault.is_possible(world) {
             true => faults.push(fault),
-            false => screen.skipped(
-                fault.name(),
-                "no PostgreSQL could be started on this machine",
-            ),
+            false => screen.skipped(fault.name(), "PostgreSQL cannot be started on this machine"),
         }
     }
     let mut outcome = Outcome::new(formed);
-    let can_lose_one = world.fleet.members.len() >= CAN_LOSE_ONE;
+    let has_failover = world.fleet.members.len() >= MIN_FAILOVER_NODES;
     for (left, fault) in (0..faults.len()).rev().zip(faults) {
-        let with_loss = can_lose_one && left == 0;
-        heal(world, screen, &mut events, fault, with_loss, &mut outcome).await?;
+        let with_loss = has_failover && left == 0;
+        run_fault(world, screen, &mut events, fault, with_loss, &mut outcome).await?;
     }
-    outcome.chain = world.holder().asker.get("/v1/audit/verify").await?;
+    outcome.chain = world.holder().api.get("/v1/audit/verify").await?;
     outcome.chains = Chains::compare(&world.fleet).await?;
     screen.chain(&outcome.chain, &outcome.chains);
-    let is_good = outcome.is_good(can_lose_one);
+    let is_good = outcome.is_good(has_failover);
     let summary = outcome.summary(world, began.elapsed(), is_good);
     screen.summary(is_good, &summary, options.keep);
     if options.keep {
         screen.keep(&world.fleet);
-        told_to_end().await;
+        shutdown_signal().await;
     }
     Ok(match is_good {
         true => ExitCode::SUCCESS,
@@ -160,8 +160,8 @@ async fn show(
     })
 }
 
-/// Breaks one thing and tells how it is healed; with the loss of the leader, if that is wanted.
-async fn heal(
+/// Injects a fault and follows its remediation. Kills the leader meanwhile if `with_loss` is set.
+async fn run_fault(
     world: &mut World,
     screen: &mut Screen,
     events: &mut client::Events,
@@ -169,19 +169,14 @@ async fn heal(
     with_loss: bool,
     outcome: &mut Outcome,
 ) -> Result<(), DemoError> {
+    screen.fault(fault.description());
     if with_loss {
-        loss::spare_the_holder(world, screen).await?;
-        screen.fault(
-            &format!("{}, and the leader is lost", fault.name()),
-            fault.story(),
-        );
-    } else {
-        screen.fault(fault.name(), fault.story());
+        loss::move_leadership_away(world, screen).await?;
     }
     let broken = Instant::now();
     let began_at = crate::support::now();
     fault.break_it(world).await?;
-    let mut told = story::Telling {
+    let mut follower = story::Follower {
         world,
         screen,
         events,
@@ -190,19 +185,19 @@ async fn heal(
         began_at,
         lose_leader_at: with_loss.then(|| fault.moment()),
     };
-    let told = told.until_recorded().await?;
-    let (fine, proof) = fault.look(world).await;
-    let healed = fine && told.ended_well();
+    let timeline = follower.until_recorded().await?;
+    let (fine, proof) = fault.check(world).await;
+    let healed = fine && timeline.ended_well();
     screen.proof(healed, &proof);
-    if let Some(loss) = told.loss {
-        let survival = loss::come_back(world, loss, &told.story, screen, broken).await?;
+    if let Some(loss) = timeline.loss {
+        let survival = loss::come_back(world, loss, &timeline.story, screen, broken).await?;
         screen.survived(&survival);
         outcome.survival = Some(survival);
     }
     outcome.healings.push(Healing {
         fault: fault.name(),
         healed,
-        story: told.story,
+        story: timeline.story,
         proof,
     });
     Ok(())

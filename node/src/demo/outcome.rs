@@ -1,4 +1,4 @@
-//! What the demo showed, and whether all of it was as it should be.
+//! The demo's results and its JSON output.
 
 use crate::demo::DemoError;
 use crate::demo::fleet::Fleet;
@@ -10,45 +10,48 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long the chains may take to be the same once nothing happens any more.
-const SETTLE: Duration = Duration::from_secs(5);
+/// Time for the copies of the audit log to become identical after the last write.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How one fault went.
+/// The result of one fault.
 #[derive(Debug, Clone)]
 pub(super) struct Healing {
     pub(super) fault: &'static str,
     pub(super) healed: bool,
-    /// What was told of it, each with the seconds since it was broken.
+    /// Its events, each with the seconds since the injection.
     pub(super) story: Vec<(TimelineEvent, f64)>,
-    /// What the demo itself saw from outside afterwards.
+    /// The result of the demo's independent check.
     pub(super) proof: String,
 }
 
-/// The chain as each node has it.
+/// The comparison of the nodes' audit logs.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Chains {
-    /// Copies of the chain: nodes without a seat ask those that have one.
+    /// The number of copies. Nodes without a Raft role keep none.
     pub(super) copies: usize,
-    /// Whether every node's verifies, and all are the same.
+    /// Whether all copies verify and are identical.
     pub(super) are_equal: bool,
 }
 
 impl Chains {
-    /// Has every node verify its chain, until all are the same or for as long as that may take.
+    /// Verifies every node's audit log, retrying until all are identical or the timeout expires.
     pub(super) async fn compare(fleet: &Fleet) -> Result<Self, DemoError> {
-        let (voters, stand_by) = seats(fleet.members.len());
+        let (voters, learners) = seats(fleet.members.len());
         let began = Instant::now();
         loop {
             let mut found = Vec::new();
             for member in &fleet.members {
-                let verified = member.asker.get_within("/v1/audit/verify", SETTLE).await?;
+                let verified = member
+                    .api
+                    .get_with_retry("/v1/audit/verify", CONVERGENCE_TIMEOUT)
+                    .await?;
                 let tip = (verified["entries"].clone(), verified["tip"].clone());
                 found.push((verified["valid"].as_bool() == Some(true), tip));
             }
             let are_equal = found.iter().all(|f| f.0) && found.windows(2).all(|w| w[0] == w[1]);
-            if are_equal || began.elapsed() > SETTLE {
+            if are_equal || began.elapsed() > CONVERGENCE_TIMEOUT {
                 return Ok(Self {
-                    copies: voters + stand_by,
+                    copies: voters + learners,
                     are_equal,
                 });
             }
@@ -56,9 +59,9 @@ impl Chains {
     }
 }
 
-/// All of it.
+/// The results of the whole demo.
 pub(super) struct Outcome {
-    /// How long the cluster took; none if there is one node.
+    /// The time to form the cluster, or `None` for a single node.
     formed: Option<Duration>,
     pub(super) healings: Vec<Healing>,
     pub(super) survival: Option<Survival>,
@@ -77,15 +80,15 @@ impl Outcome {
         }
     }
 
-    /// Whether everything was healed, and the leader's loss survived if there had to be one.
+    /// Returns whether every fault was fixed, any failover succeeded and the audit log verifies.
     pub(super) fn is_good(&self, with_loss: bool) -> bool {
         let survived = self.survival.as_ref().map_or(!with_loss, Survival::is_good);
-        let healed = !self.healings.is_empty() && self.healings.iter().all(|h| h.healed);
+        let healed = !self.healings.is_empty() && self.healings.iter().all(|event| event.healed);
         let proven = self.chain["valid"].as_bool() == Some(true) && self.chains.are_equal;
         healed && survived && proven
     }
 
-    /// As one object for programs.
+    /// Returns the JSON output.
     pub(super) fn summary(&self, world: &World, took: Duration, is_good: bool) -> Value {
         let faults: Vec<Value> = self.healings.iter().map(Healing::summary).collect();
         json!({
@@ -93,7 +96,7 @@ impl Outcome {
             "seconds": took.as_secs_f64(),
             "faults": faults,
             "chain": self.chain,
-            "page": world.holder().asker.page(),
+            "page": world.holder().api.page(),
             "cluster": self.cluster(&world.fleet),
         })
     }
@@ -104,7 +107,7 @@ impl Outcome {
         let members = fleet.members.iter().map(|m| {
             json!({
                 "host": m.host,
-                "page": m.asker.page(),
+                "page": m.api.page(),
                 "data_dir": m.data_dir,
                 "resident_bytes": m.resident_bytes(),
             })
@@ -126,10 +129,10 @@ impl Outcome {
 impl Healing {
     fn summary(&self) -> Value {
         let at = |stage| {
-            let found = self.story.iter().find(|(h, _)| h.stage == stage);
+            let found = self.story.iter().find(|(event, _)| event.stage == stage);
             found.map(|(_, seconds)| *seconds)
         };
-        let story: Vec<&TimelineEvent> = self.story.iter().map(|(h, _)| h).collect();
+        let story: Vec<&TimelineEvent> = self.story.iter().map(|(event, _)| event).collect();
         json!({
             "fault": self.fault,
             "healed": self.healed,

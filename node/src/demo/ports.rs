@@ -1,12 +1,10 @@
-//! Ports for what the demo starts: free on loopback, and below those that the system gives to
-//! clients. A service that is down for a moment finds such a port free when it is back; of the
-//! others any connection may have taken it meanwhile, even the one of whoever asks whether the
-//! service is back.
+//! Allocates free loopback ports below the ephemeral range. While a service restarts, any outgoing
+//! connection, even its own health check, could take a port from that range.
 
 use std::io;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
-/// What the system gives to clients, where it does not say so.
+/// The start of the ephemeral range if the kernel does not report it.
 const USUAL_CLIENTS_FROM: u16 = 32_768;
 /// Below this, services have their well-known ports.
 const FROM: u16 = 10_000;
@@ -22,8 +20,8 @@ pub(super) struct FreePorts {
 impl FreePorts {
     /// From somewhere below the clients' ports, another place each time.
     pub(super) fn new() -> Self {
-        let told = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range");
-        let end = told.ok().and_then(|t| clients_from(&t));
+        let range = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range");
+        let end = range.ok().and_then(|t| clients_from(&t));
         let end = end.unwrap_or(USUAL_CLIENTS_FROM);
         let stretches = end.saturating_sub(FROM) / STRETCH;
         let mut seed = [0; 2];

@@ -49,7 +49,7 @@ impl Cluster {
         }
         let data = dir.join("pgdata");
         std::fs::create_dir_all(&data).map_err(|source| DemoError::Io {
-            what: "make PostgreSQL's directory".into(),
+            what: "create PostgreSQL's directory".into(),
             source,
         })?;
         let cluster = Self {
@@ -108,7 +108,7 @@ impl Cluster {
         match status {
             Ok(s) if s.success() => Ok(()),
             _ => Err(DemoError::Failed(format!(
-                "{} can't be given to {user}",
+                "cannot change the owner of {} to {user}",
                 self.data.display()
             ))),
         }
@@ -137,7 +137,7 @@ impl Cluster {
         match out {
             Ok(s) if s.success() => Ok(()),
             Ok(s) => Err(DemoError::Failed(format!(
-                "PostgreSQL's {program} ended with {s}"
+                "PostgreSQL's {program} exited with {s}"
             ))),
             Err(source) => Err(DemoError::Io {
                 what: format!("run PostgreSQL's {program}"),
@@ -149,7 +149,9 @@ impl Cluster {
     /// The application's own role, with no more rights than an application has.
     async fn make_role(&self) -> Result<(), DemoError> {
         let refused = |e: tokio_postgres::Error| {
-            DemoError::Failed(format!("the demo's PostgreSQL takes no role: {e}"))
+            DemoError::Failed(format!(
+                "cannot create a role in the demo's PostgreSQL: {e}"
+            ))
         };
         let (client, connection) = tokio_postgres::connect(&self.url(), NoTls)
             .await
@@ -186,7 +188,7 @@ impl Cluster {
             }
         }
         Err(DemoError::Failed(
-            "PostgreSQL took more connections than it may".into(),
+            "PostgreSQL accepted more connections than its limit".into(),
         ))
     }
 

@@ -1,30 +1,48 @@
-//! What the demo shows: one line a stage, in colour on a terminal, plain elsewhere.
+//! The demo's output: coloured on a terminal, plain elsewhere.
+//!
+//! Without `--verbose`, each message is one line of at most 100 columns, and a run that succeeds
+//! prints at most 60 lines:
+//!
+//! | part | lines |
+//! | --- | --- |
+//! | title, services and cluster start | 12 |
+//! | each of 3 faults: 2 for the heading, 7 rows (see `summary`), 1 for the result | 30 |
+//! | loss of the leader | 7 |
+//! | audit log and closing summary | 6 |
+//!
+//! A run that fails adds the ends of the nodes' logs.
 
 use crate::demo::fleet::Fleet;
 use crate::demo::loss::Survival;
 use crate::demo::outcome::Chains;
+use crate::demo::summary::Summary;
+use crate::demo::text::{self, MAX_WIDTH};
 use hale_model::{Stage, TimelineEvent};
 use serde_json::Value;
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
 
-/// Where the demo is told.
+/// The demo's standard output.
 pub(super) struct Screen {
     json: bool,
+    verbose: bool,
     terminal: bool,
     colour: bool,
-    /// Whether the last line is a bar, whose place the next line takes.
+    /// Whether the last line is a progress bar, which the next line replaces.
     has_bar: bool,
+    /// The account of the current fault.
+    fault: Summary,
 }
 
-/// How a step of the cluster is meant.
+/// Whether a row is neutral, good or bad.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Look {
+pub(super) enum Style {
     Plain,
     Good,
     Bad,
 }
 
+const NORMAL: &str = "0";
 const BOLD: &str = "1";
 const DIM: &str = "2";
 const RED: &str = "31";
@@ -33,17 +51,19 @@ const YELLOW: &str = "33";
 const CYAN: &str = "36";
 
 impl Screen {
-    pub(super) fn new(json: bool) -> Self {
+    pub(super) fn new(json: bool, verbose: bool) -> Self {
         let terminal = std::io::stdout().is_terminal();
         Self {
             json,
+            verbose,
             terminal,
             colour: terminal && std::env::var_os("NO_COLOR").is_none(),
             has_bar: false,
+            fault: Summary::default(),
         }
     }
 
-    /// A closed pipe is no reason to stop healing: write errors are let go.
+    /// Prints a line unchanged. Ignores write errors, so that a closed pipe does not stop the demo.
     fn line(&mut self, text: &str) {
         if !self.json {
             let clear = match std::mem::take(&mut self.has_bar) {
@@ -57,6 +77,20 @@ impl Screen {
         }
     }
 
+    /// Prints a message after a prefix: shortened to one line, or wrapped with `--verbose`.
+    fn message(&mut self, prefix: &str, colour: &str, message: &str) {
+        let indent = " ".repeat(text::width(prefix));
+        let columns = MAX_WIDTH.saturating_sub(indent.len());
+        let lines = match self.verbose {
+            true => text::wrap(&text::clean(message), columns),
+            false => vec![text::shorten(&text::hide_expressions(message), columns)],
+        };
+        for (n, line) in lines.iter().enumerate() {
+            let prefix = if n == 0 { prefix } else { &indent };
+            self.line(&format!("{prefix}{}", self.paint(colour, line)));
+        }
+    }
+
     fn paint(&self, code: &str, text: &str) -> String {
         if self.colour {
             format!("\x1b[{code}m{text}\x1b[0m")
@@ -65,31 +99,28 @@ impl Screen {
         }
     }
 
-    /// A mark, and what it is about.
-    fn heading(&mut self, colour: &str, mark: &str, text: &str) {
-        let mark = self.paint(colour, mark);
-        let text = self.paint(BOLD, text);
-        self.line("");
-        self.line(&format!("{mark} {text}"));
+    fn marked(&mut self, colour: &str, mark: &str, message: &str) {
+        self.message(&format!("{} ", self.paint(colour, mark)), NORMAL, message);
     }
 
     pub(super) fn title(&mut self, nodes: usize) {
-        let (title, what) = match nodes {
-            1 => ("", "a real node".to_owned()),
-            2 => ("", "2 real nodes on this machine".to_owned()),
-            n => (
-                ", also when one of its own is lost",
-                format!("{n} real nodes on this machine"),
-            ),
+        let nodes = match nodes {
+            1 => "1 node".to_owned(),
+            n => format!("{n} nodes"),
         };
-        let title = format!("Hale heals this machine's faults while you watch{title}");
-        let promise = format!("{what}, real faults, nothing left behind; under a minute");
-        self.line(&self.paint(BOLD, &title));
-        self.line(&self.paint(DIM, &promise));
+        let title = format!("Hale demo: real faults, remediated by {nodes} on this machine");
+        self.message("", BOLD, &title);
+        self.note("Takes under a minute and leaves nothing behind");
     }
 
     pub(super) fn note(&mut self, text: &str) {
-        self.line(&format!("  {}", self.paint(DIM, text)));
+        self.message("  ", DIM, text);
+    }
+
+    /// Prints the nodes' logs after a failure, unshortened, because the files are about to be
+    /// removed.
+    pub(super) fn logs(&mut self, logs: &str) {
+        self.line(&format!("  {}", self.paint(DIM, &text::clean(logs))));
     }
 
     pub(super) fn learning(&mut self, status: &Value, past: Duration, of: Duration) {
@@ -107,109 +138,92 @@ impl Screen {
         let mut out = std::io::stdout().lock();
         write!(
             out,
-            "\r  learning what is normal {bar} {} series, {} samples ",
+            "\r  Learning baselines {bar} {} series, {} samples ",
             status["series"], status["samples"]
         )
         .and_then(|()| out.flush())
         .ok();
     }
 
-    /// Something begins that has steps.
-    pub(super) fn act(&mut self, mark: &str, name: &str, story: &str) {
-        self.heading(CYAN, mark, name);
-        self.note(story);
+    /// Starts the section on the cluster.
+    pub(super) fn cluster(&mut self, text: &str) {
+        self.line("");
+        self.marked(CYAN, "● Cluster:", text);
     }
 
-    /// A step of the cluster, in the same columns as a stage of an incident.
-    pub(super) fn step(&mut self, since: Duration, what: &str, look: Look, text: &str) {
-        let colour = match look {
-            Look::Plain => CYAN,
-            Look::Good => GREEN,
-            Look::Bad => RED,
+    /// Prints one row of a section.
+    pub(super) fn step(&mut self, since: Duration, label: &str, style: Style, text: &str) {
+        let colour = match style {
+            Style::Plain => CYAN,
+            Style::Good => GREEN,
+            Style::Bad => RED,
         };
-        self.row(since.as_secs_f64(), what, colour, text);
+        let label = self.paint(colour, &format!("{label:<10}"));
+        let prefix = format!("  {:>4.1} s  {label} ", since.as_secs_f64());
+        self.message(&prefix, NORMAL, text);
     }
 
-    pub(super) fn fault(&mut self, name: &str, story: &str) {
-        self.heading(RED, "✗ broken:", name);
-        self.note(story);
+    /// Starts the section on a fault.
+    pub(super) fn fault(&mut self, description: &str) {
+        self.fault = Summary::default();
+        self.line("");
+        self.marked(RED, "✗ Fault:", description);
     }
 
     pub(super) fn skipped(&mut self, name: &str, why: &str) {
         self.line("");
-        self.line(&format!(
-            "{} {name}: {why}",
-            self.paint(YELLOW, "- skipped:")
-        ));
+        self.marked(YELLOW, "- Not shown:", &format!("{name}, because {why}"));
     }
 
-    pub(super) fn happening(&mut self, h: &TimelineEvent, seconds: f64) {
-        let colour = match h.stage {
-            Stage::Escalated | Stage::Undone => RED,
-            Stage::Asked => YELLOW,
-            Stage::Recorded | Stage::Resolved => GREEN,
-            _ => CYAN,
-        };
-        self.row(seconds, h.stage.as_str(), colour, &h.text);
-    }
-
-    fn row(&mut self, seconds: f64, what: &str, colour: &str, text: &str) {
-        let mut lines = text.lines();
-        let first = lines.next().unwrap_or_default();
-        let what = self.paint(colour, &format!("{what:<10}"));
-        self.line(&format!("  {seconds:>5.2} s  {what} {first}"));
-        for more in lines {
-            self.line(&format!("           {:10} {}", "", self.paint(DIM, more)));
+    /// Prints an incident's event with `--verbose`, and otherwise the rows that it completes.
+    pub(super) fn event(&mut self, event: &TimelineEvent, since: Duration) {
+        if !self.verbose {
+            for row in self.fault.on(event) {
+                self.step(since, row.label, row.style, &row.text);
+            }
+            return;
         }
+        let style = match event.stage {
+            Stage::Escalated | Stage::Undone | Stage::Asked => Style::Bad,
+            Stage::Recorded | Stage::Resolved => Style::Good,
+            _ => Style::Plain,
+        };
+        self.step(since, event.stage.as_str(), style, &event.text);
     }
 
-    pub(super) fn proof(&mut self, healed: bool, proof: &str) {
-        let mark = if healed {
-            self.paint(GREEN, "✓ healed:")
-        } else {
-            self.paint(RED, "✗ not healed:")
-        };
-        self.line(&format!("{mark} {proof}"));
+    pub(super) fn proof(&mut self, is_fixed: bool, proof: &str) {
+        match is_fixed {
+            true => self.marked(GREEN, "✓ Fixed:", proof),
+            false => self.marked(RED, "✗ Not fixed:", proof),
+        }
     }
 
     pub(super) fn survived(&mut self, survival: &Survival) {
         let killed = &survival.killed;
-        let text = match survival.is_good() {
-            true => format!(
-                "{} the playbook ran on, its record is on every host, and {killed} is back",
-                self.paint(GREEN, "✓ survived:"),
-            ),
-            false => format!(
-                "{} the loss of {killed} did not go by without a trace",
-                self.paint(RED, "✗ not survived:"),
-            ),
-        };
-        self.line(&text);
+        if survival.is_good() {
+            let text = format!("the playbook finished, no record was lost, and {killed} is back");
+            self.marked(GREEN, "✓ Failover:", &text);
+        } else {
+            let text = format!("the cluster did not fully recover from the loss of {killed}");
+            self.marked(RED, "✗ Failover:", &text);
+        }
     }
 
     pub(super) fn chain(&mut self, chain: &Value, chains: &Chains) {
-        let word = match chain["valid"].as_bool() {
-            Some(true) => self.paint(GREEN, "verified"),
-            _ => self.paint(RED, "BROKEN"),
+        let copies = match chains.copies {
+            1 => String::new(),
+            n if chains.are_equal => format!(", identical on {n} nodes"),
+            _ => "; the nodes' copies differ or fail verification".to_owned(),
         };
+        let (entries, signatures) = (&chain["entries"], &chain["signatures"]);
+        let text = format!("{entries} entries, {signatures} valid signatures{copies}");
         self.line("");
-        self.line(&format!(
-            "chain {word}: {} entries, {} signatures, tip {}",
-            chain["entries"],
-            chain["signatures"],
-            chain["tip"].as_str().unwrap_or("-"),
-        ));
-        match chains.copies {
-            1 => {}
-            n if chains.are_equal => {
-                self.note(&format!(
-                    "verified on each of the {n} hosts that keep it: all are the same"
-                ));
-            }
-            _ => {
-                let text = "the hosts' chains differ, or do not verify";
-                self.line(&self.paint(RED, text));
-            }
+        match chain["valid"] == true && chains.are_equal {
+            true => self.marked(GREEN, "✓ Audit log verified:", &text),
+            false => self.marked(RED, "✗ Audit log not verified:", &text),
+        }
+        if self.verbose {
+            self.note(&format!("Head {}", chain["tip"].as_str().unwrap_or("-")));
         }
     }
 
@@ -221,68 +235,60 @@ impl Screen {
         }
         let seconds = summary["seconds"].as_f64().unwrap_or_default();
         let count = summary["faults"].as_array().map_or(0, Vec::len);
-        let lost = match summary["cluster"]["killed"].as_str() {
-            Some(_) => ", one leader lost and back,",
-            None => "",
-        };
-        let text = match is_good {
-            true => self.paint(
-                GREEN,
-                &format!("{count} of {count} faults healed without a human{lost}"),
-            ),
-            false => self.paint(RED, "not everything went well"),
-        };
-        self.line(&format!("{text} in {seconds:.0} s"));
+        if is_good {
+            let text =
+                format!("Fixed {count} of {count} faults without an operator in {seconds:.0} s");
+            self.message("", GREEN, &text);
+        } else {
+            self.message("", RED, &format!("The demo failed after {seconds:.0} s"));
+        }
         if let Some(text) = memory(&summary["cluster"]["members"]) {
             self.note(&text);
         }
         if !keep {
-            self.note("`hale demo --keep` leaves everything running to look around: the page, and");
-            self.note("hale members, hale incidents, hale audit verify in another terminal");
+            self.note("Add --verbose to see every step, or --keep to explore the running nodes");
         }
     }
 
-    /// What there is to look at while the nodes are kept.
+    /// Prints the URLs and commands for `--keep`, unshortened, so that they can be copied.
     pub(super) fn keep(&mut self, fleet: &Fleet) {
         let width = fleet.members.iter().map(|m| m.host.len()).max();
         let (width, several) = (width.unwrap_or_default(), fleet.members.len() > 1);
         self.line("");
-        self.line(&self.paint(BOLD, "look around; Ctrl-C ends and removes everything"));
+        let text = "The nodes are still running. Press Ctrl-C to stop and remove everything.";
+        self.message("", BOLD, text);
         for member in &fleet.members {
-            let (host, page) = (&member.host, self.paint(BOLD, &member.asker.page()));
+            let (host, page) = (&member.host, self.paint(BOLD, &member.api.page()));
             self.line(&format!("  {host:<width$}  {page}"));
         }
         let Some(last) = fleet.members.last() else {
             return;
         };
-        self.note("and in another terminal, with the directory of any of them:");
+        self.note("In another terminal, with the data directory of any node:");
         let (hale, dir) = (fleet.called(), last.data_dir.display());
         let cluster: &[&str] = if several { &["members", "voters"] } else { &[] };
-        for command in cluster
-            .iter()
-            .chain(&["incidents", "audit tail", "audit verify"])
-        {
+        let always = ["incidents --state all", "audit tail", "audit verify"];
+        for command in cluster.iter().chain(&always) {
             self.line(&format!("  {hale} {command} --data-dir {dir}"));
         }
     }
 }
 
-/// What the nodes hold of the machine's memory.
+/// Describes the nodes' resident memory.
 fn memory(members: &Value) -> Option<String> {
     let bytes = members.as_array()?.iter();
     let mb: Vec<u64> = bytes
         .filter_map(|m| Some(m["resident_bytes"].as_u64()? / 1_000_000))
         .collect();
-    let (least, most) = (mb.iter().min()?, mb.iter().max()?);
+    let (min, max) = (mb.iter().min()?, mb.iter().max()?);
     // An unoptimised build is several times as large.
     let build = if cfg!(debug_assertions) {
-        " (a debug build)"
+        " (debug build)"
     } else {
         ""
     };
-    Some(match mb.len() {
-        1 => format!("the node holds {most} MB of memory{build}"),
-        _ if least == most => format!("each node holds {most} MB of memory{build}"),
-        _ => format!("each node holds {least} to {most} MB of memory{build}"),
+    Some(match min == max {
+        true => format!("Memory per node: {max} MB{build}"),
+        false => format!("Memory per node: {min} to {max} MB{build}"),
     })
 }

@@ -1,4 +1,4 @@
-//! A small real service for the demo to break and heal: one process, one port, one health check.
+//! A small real service for the demo to break and fix: one process, one port, one health check.
 
 use crate::demo::DemoError;
 use std::fs;
@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 
-/// Where the service's process id stands.
+/// Returns the path of the service's PID file.
 pub(super) fn pid_file(dir: &Path) -> PathBuf {
     dir.join("shop.pid")
 }

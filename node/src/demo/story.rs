@@ -1,5 +1,5 @@
-//! One fault's story: what the node tells of it, from its event stream, until its record is on the
-//! chain; and the leader's end in the middle of it.
+//! Follows one fault in the node's event stream until its audit record is written, and kills the
+//! leader on the way if the scenario calls for it.
 
 use crate::demo::DemoError;
 use crate::demo::client::Events;
@@ -10,98 +10,100 @@ use hale_model::{IncidentId, Stage, TimelineEvent, Timestamp};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long one fault may take from breaking to its record.
-const HEAL: Duration = Duration::from_secs(25);
-/// How much longer, if nobody leads for a while.
-const LEADERLESS: Duration = Duration::from_secs(10);
+/// Time from the injection of a fault to its audit record.
+const REMEDIATION_TIMEOUT: Duration = Duration::from_secs(25);
+/// Extra time when the leader is killed.
+const FAILOVER_DELAY: Duration = Duration::from_secs(10);
 
-/// Whose story is told, and how.
-pub(super) struct Telling<'a> {
+/// Follows the events of one fault.
+pub(super) struct Follower<'a> {
     pub(super) world: &'a mut World,
     pub(super) screen: &'a mut Screen,
     pub(super) events: &'a mut Events,
-    /// Whose incident it is.
+    /// The affected service.
     pub(super) service: &'static str,
-    /// When it was broken.
+    /// When the fault was injected.
     pub(super) broken: Instant,
-    /// The same, as the node's clock says.
+    /// The same moment on the node's clock.
     pub(super) began_at: Timestamp,
-    /// As soon as this is told the leader is killed.
+    /// The leader is killed at the first event of this stage.
     pub(super) lose_leader_at: Option<Stage>,
 }
 
-/// What was told.
-pub(super) struct Told {
-    /// Each with the seconds since it was broken.
+/// The events of one fault.
+pub(super) struct Timeline {
+    /// Each event with the seconds since the injection.
     pub(super) story: Vec<(TimelineEvent, f64)>,
     /// The leader that was killed.
     pub(super) loss: Option<Loss>,
 }
 
-impl Told {
-    /// Whether the playbook ended, and well.
+impl Timeline {
+    /// Returns whether a playbook succeeded.
     pub(super) fn ended_well(&self) -> bool {
-        self.story.iter().any(|(h, _)| {
-            h.stage == Stage::Recorded && h.detail["status"].as_str() == Some("success")
+        self.story.iter().any(|(event, _)| {
+            event.stage == Stage::Recorded && event.detail["status"].as_str() == Some("success")
         })
     }
 }
 
-impl Telling<'_> {
-    /// Tells until the record is on the chain, or for as long as it may take.
-    pub(super) async fn until_recorded(&mut self) -> Result<Told, DemoError> {
-        let mut deadline = self.broken + HEAL;
-        // What is told of an incident that was open before is not this fault's story.
+impl Follower<'_> {
+    /// Prints events until the audit record is written or the timeout expires.
+    pub(super) async fn until_recorded(&mut self) -> Result<Timeline, DemoError> {
+        let mut deadline = self.broken + REMEDIATION_TIMEOUT;
+        // Incidents that were already open do not belong to this fault.
         let mut ours: Vec<IncidentId> = Vec::new();
-        let mut told = Told {
+        let mut timeline = Timeline {
             story: Vec::new(),
             loss: None,
         };
         loop {
             let next = tokio::select! {
                 next = tokio::time::timeout_at(deadline, self.events.next()) => next,
-                led = next_leader(&mut told.loss) => {
-                    loss::tell_led(led.as_ref(), self.screen, self.broken);
+                led = next_leader(&mut timeline.loss) => {
+                    loss::report_election(led.as_ref(), self.screen, self.broken);
                     continue;
                 }
             };
             let Ok(next) = next else {
-                self.screen.note("nothing more happened in time");
-                return Ok(told);
+                self.screen.note("Timed out waiting for the remediation");
+                return Ok(timeline);
             };
-            let happening = next?;
-            if !self.belongs(&happening, &mut ours) {
+            let event = next?;
+            if !self.belongs(&event, &mut ours) {
                 continue;
             }
-            let stage = happening.stage;
-            let status = happening.detail["status"].as_str().unwrap_or_default();
+            let stage = event.stage;
+            let status = event.detail["status"].as_str().unwrap_or_default();
             let status = status.to_owned();
-            let seconds = self.broken.elapsed().as_secs_f64();
-            self.screen.happening(&happening, seconds);
-            told.story.push((happening, seconds));
-            // A playbook that its own checks turned away gives way to another.
+            let since = self.broken.elapsed();
+            self.screen.event(&event, since);
+            timeline.story.push((event, since.as_secs_f64()));
+            // When its pre-checks abort a playbook, Hale tries another.
             if stage == Stage::Recorded && status != "aborted" {
-                return Ok(told);
+                return Ok(timeline);
             }
             if self.lose_leader_at == Some(stage) {
                 self.lose_leader_at = None;
-                deadline += LEADERLESS;
-                told.loss = Loss::strike(self.world).await?;
-                match &told.loss {
-                    Some(loss) => loss::tell_killed(self.world, loss, self.screen, self.broken),
-                    None => self.screen.note("nobody else leads now, so none is killed"),
+                deadline += FAILOVER_DELAY;
+                timeline.loss = Loss::strike(self.world).await?;
+                match &timeline.loss {
+                    Some(loss) => loss::report_kill(self.world, loss, self.screen, self.broken),
+                    None => self
+                        .screen
+                        .note("No other node is the leader, so none is killed"),
                 }
             }
         }
     }
 
-    fn belongs(&self, happening: &TimelineEvent, ours: &mut Vec<IncidentId>) -> bool {
-        let service = happening.service.as_ref().map(|s| s.as_str());
+    fn belongs(&self, event: &TimelineEvent, ours: &mut Vec<IncidentId>) -> bool {
+        let service = event.service.as_ref().map(|s| s.as_str());
         if service != Some(self.service) {
             return false;
         }
-        match &happening.incident {
-            Some(id) if happening.stage == Stage::Detected && happening.at >= self.began_at => {
+        match &event.incident {
+            Some(id) if event.stage == Stage::Detected && event.at >= self.began_at => {
                 ours.push(id.clone());
                 true
             }

@@ -1,5 +1,5 @@
-//! What the demo runs in: a scratch directory with a service, a log, a PostgreSQL where there is
-//! one, and the nodes, one of which watches them. Dropping it ends and removes everything.
+//! The demo's environment: a scratch directory with a service, a log, PostgreSQL if it is
+//! installed, and the nodes, one of which monitors them. Dropping it stops and removes everything.
 
 use crate::demo::fleet::{Fleet, Member};
 use crate::demo::ports::FreePorts;
@@ -9,19 +9,19 @@ use crate::demo::{DemoError, service};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The demo's world.
+/// Everything that the demo starts.
 pub(super) struct World {
     /// The scratch directory.
     pub(super) dir: PathBuf,
     /// The shop's port.
     pub(super) shop_port: u16,
-    /// PostgreSQL, where its programs are.
+    /// PostgreSQL, if it is installed.
     pub(super) postgres: Option<Cluster>,
     busy: Option<tokio::task::JoinHandle<bool>>,
     writer: Option<tokio::task::JoinHandle<()>>,
     /// The nodes.
     pub(super) fleet: Fleet,
-    /// Which of them the services run on.
+    /// The index of the node that hosts the services.
     pub(super) affected: usize,
 }
 
@@ -33,14 +33,14 @@ fn io(what: &str) -> impl Fn(std::io::Error) -> DemoError + '_ {
 }
 
 impl World {
-    /// Builds it. Its nodes are configured, and none is started yet.
+    /// Starts the services and configures the nodes, but does not start them.
     pub(super) async fn build(screen: &mut Screen, nodes: usize) -> Result<Self, DemoError> {
         let dir = std::env::temp_dir().join(format!("hale-demo-{}", std::process::id()));
         let mut ports = FreePorts::new();
         let mut world = Self {
             shop_port: ports.take().map_err(io("find a free port"))?,
             fleet: Fleet::plan(&dir, nodes, &mut ports)?,
-            // Not the one that founds, since that one leads at first.
+            // Not the first node, because that is the initial leader.
             affected: usize::from(nodes > 1),
             dir,
             postgres: None,
@@ -48,28 +48,28 @@ impl World {
             writer: None,
         };
         std::fs::create_dir_all(world.dir.join("reports"))
-            .map_err(io("make a scratch directory"))?;
+            .map_err(io("create a scratch directory"))?;
         service::start(&world.dir, world.shop_port)?;
         service::wait_until_healthy(world.shop_port, Duration::from_secs(5)).await?;
         world.write_a_log()?;
-        screen
-            .note("started `shop` (a service with a health check) and `reports` (it writes a log)");
-        // PostgreSQL's own user has to reach its directory.
+        screen.note("Started `shop` (a service with a health check) and `reports` (a log writer)");
+        // The `postgres` user must be able to reach its directory.
         let open = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-        std::fs::set_permissions(&world.dir, open).map_err(io("open the scratch directory"))?;
-        // A machine whose PostgreSQL does not start can still show the rest.
+        std::fs::set_permissions(&world.dir, open)
+            .map_err(io("set the permissions of the scratch directory"))?;
+        // The other faults can still be shown if PostgreSQL does not start.
         let port = ports.take().map_err(io("find a free port"))?;
         world.postgres = match Cluster::start(&world.dir, port).await {
             Ok(cluster) => cluster,
             Err(e) => {
-                screen.note(&format!("no PostgreSQL: {e}"));
+                screen.note(&format!("PostgreSQL is not available: {e}"));
                 None
             }
         };
         if let Some(cluster) = &world.postgres {
             postgres::wait_until_up(cluster.port, Duration::from_secs(5)).await;
             screen.note(&format!(
-                "started PostgreSQL with {} connections",
+                "Started PostgreSQL with a limit of {} connections",
                 postgres::MAX_CONNECTIONS
             ));
         }
@@ -78,17 +78,17 @@ impl World {
         Ok(world)
     }
 
-    /// The node that watches the services, and heals them.
+    /// Returns the node that monitors and remediates the services.
     pub(super) fn holder(&self) -> &Member {
         &self.fleet.members[self.affected]
     }
 
-    /// The log that `reports` writes.
+    /// Returns the path of the log that `reports` writes.
     pub(super) fn log_file(&self) -> PathBuf {
         self.dir.join("reports/reports.log")
     }
 
-    /// Ten short lines a second.
+    /// Appends 10 short lines per second.
     fn write_a_log(&mut self) -> Result<(), DemoError> {
         let path = self.log_file();
         std::fs::write(&path, "INFO reports: started\n").map_err(io("write the demo's log"))?;
@@ -109,13 +109,13 @@ impl World {
         Ok(())
     }
 
-    /// A session that works the whole time: it must survive.
+    /// Opens a session that stays active. Remediation must not terminate it.
     async fn keep_a_session_busy(&mut self) -> Result<(), DemoError> {
         let Some(cluster) = &self.postgres else {
             return Ok(());
         };
         let client = cluster.connect("checkout-busy").await.map_err(|e| {
-            DemoError::Failed(format!("the demo's PostgreSQL refuses a session: {e}"))
+            DemoError::Failed(format!("cannot connect to the demo's PostgreSQL: {e}"))
         })?;
         self.busy = Some(tokio::spawn(async move {
             client.simple_query("SELECT pg_sleep(120)").await.is_ok()
@@ -123,12 +123,12 @@ impl World {
         Ok(())
     }
 
-    /// Whether the busy session is still at work.
+    /// Returns whether the active session is still running.
     pub(super) async fn busy_sessions_left(&self) -> bool {
         self.busy.as_ref().is_some_and(|task| !task.is_finished())
     }
 
-    /// What an operator of these services would write into the node's configuration.
+    /// Returns the configuration that an operator would write for these services.
     fn services(&self) -> Result<String, DemoError> {
         let program = std::env::current_exe().map_err(io("find this program"))?;
         let quoted = |p: &Path| format!("{:?}", p.to_string_lossy());

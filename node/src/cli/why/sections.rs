@@ -1,0 +1,287 @@
+//! Lays out `hale why`: the lead, then evidence, candidates, gates, timeline and result.
+
+use super::{Context, gates, lead, matched};
+use crate::cli::CliError;
+use crate::cli::out::{Out, Style, ago, number, span};
+use crate::demo::summary::step_status;
+use crate::demo::text::{self, MAX_WIDTH};
+use hale_api::Why;
+use hale_model::{Decision, Gate, IncidentState, Match, Stage, StepStatus, TimelineEvent};
+use std::time::Duration;
+
+/// The limits below apply only without `--verbose`.
+const MAX_EVIDENCE: usize = 6;
+const MAX_CANDIDATES: usize = 3;
+const MAX_LINES_PER_ITEM: usize = 3;
+
+/// Lines that fit the terminal.
+pub(in crate::cli) struct Page<'a> {
+    out: &'a Out,
+    pub(super) lines: Vec<String>,
+}
+
+impl<'a> Page<'a> {
+    pub(in crate::cli) fn new(out: &'a Out) -> Self {
+        Self {
+            out,
+            lines: Vec::new(),
+        }
+    }
+
+    pub(in crate::cli) fn print(&self) -> Result<(), CliError> {
+        self.lines.iter().try_for_each(|line| self.out.line(line))
+    }
+
+    pub(in crate::cli) fn heading(&mut self, heading: &str) {
+        self.lines.push(String::new());
+        let heading = text::shorten(heading, MAX_WIDTH);
+        self.lines.push(self.out.paint(Style::Bold, &heading));
+    }
+
+    /// Adds wrapped text after a short prefix. Hides CEL and cuts it short unless `--verbose`.
+    pub(in crate::cli) fn item(&mut self, prefix: &str, style: Style, item: &str) {
+        let indent = " ".repeat(text::width(prefix));
+        let columns = MAX_WIDTH.saturating_sub(indent.len());
+        let mut lines = match self.out.verbose {
+            true => text::wrap(&text::clean(item), columns),
+            false => text::wrap(&text::one_line(&text::hide_expressions(item)), columns),
+        };
+        if !self.out.verbose && lines.len() > MAX_LINES_PER_ITEM {
+            let rest = lines.split_off(MAX_LINES_PER_ITEM - 1).join(" ");
+            lines.push(text::shorten(&rest, columns));
+        }
+        for (n, line) in lines.iter().enumerate() {
+            let prefix = if n == 0 { prefix } else { &indent };
+            let line = self.out.paint(style, line);
+            self.lines.push(format!("{prefix}{line}"));
+        }
+    }
+
+    /// Adds a gate with its value and requirement. With `--verbose`, adds what would change it.
+    pub(in crate::cli) fn gate(&mut self, gate: &Gate, meaning: Option<&str>) {
+        let mark = match gate.passed {
+            true => self.out.paint(Style::Good, "  ✓ "),
+            false => self.out.paint(Style::Bad, "  ✗ "),
+        };
+        let title = format!("{}: {}", gate.name, meaning.unwrap_or(&gate.value));
+        self.item(&mark, Style::Plain, &title);
+        let comparison = match meaning {
+            Some(meaning) if meaning != gate.value => {
+                format!("found: {}; required: {}", gate.value, gate.needed)
+            }
+            _ => format!("required: {}", gate.needed),
+        };
+        self.item("    ", Style::Dim, &comparison);
+        if self.out.verbose {
+            self.item(
+                "    ",
+                Style::Dim,
+                &format!("would change with: {}", gate.flip),
+            );
+        }
+    }
+}
+
+pub(super) fn render<'a>(why: &Why, context: &Context, out: &'a Out) -> Page<'a> {
+    let mut page = Page::new(out);
+    for (label, line) in lead::lines(why, context) {
+        let label = format!("{label:<10}");
+        let line = text::shorten(&text::hide_expressions(&line), MAX_WIDTH - label.len());
+        page.lines.push(out.paint(Style::Bold, &label) + &line);
+    }
+    evidence(&mut page, why, context);
+    if let Some(decision) = &why.decision {
+        candidates(&mut page, decision);
+        gate_list(&mut page, decision);
+    }
+    timeline(&mut page, why);
+    result(&mut page, why, context);
+    if !out.verbose {
+        page.lines.push(String::new());
+        let hint = "Add --verbose for scores, probe output, all gates and all steps.";
+        page.item("", Style::Dim, hint);
+    }
+    page
+}
+
+fn evidence(page: &mut Page<'_>, why: &Why, context: &Context) {
+    let row = &why.incident;
+    page.heading("Evidence");
+    let service = row.service.as_ref().map(|s| format!(", service {s}"));
+    let (severity, service) = (row.severity.as_str(), service.unwrap_or_default());
+    let opened = ago(row.opened_at);
+    let place = format!("{severity} on {}{service}, opened {opened}", row.host);
+    page.item("  ", Style::Plain, &place);
+    if page.out.verbose {
+        page.item("  - ", Style::Plain, &row.title);
+    }
+    let limit = if page.out.verbose {
+        usize::MAX
+    } else {
+        MAX_EVIDENCE
+    };
+    for item in context.evidence.iter().take(limit) {
+        page.item("  - ", Style::Plain, item);
+    }
+    if context.evidence.len() > limit {
+        let more = context.evidence.len() - limit;
+        page.item("  ", Style::Dim, &format!("and {more} more"));
+    }
+}
+
+fn candidates(page: &mut Page<'_>, decision: &Decision) {
+    let verbose = page.out.verbose;
+    page.heading(match matched(decision) {
+        Some(_) => "Candidate playbooks",
+        None => "Candidate playbooks (none matches well enough)",
+    });
+    let limit = if verbose { usize::MAX } else { MAX_CANDIDATES };
+    for candidate in decision.matches.iter().take(limit) {
+        let score = format!("  {}  ", lead::floor(candidate.similarity));
+        page.item(&score, Style::Plain, candidate.playbook.as_str());
+        candidate_details(page, candidate);
+    }
+    if verbose {
+        let c = &decision.confidence;
+        page.heading("Ranking");
+        let confidence = format!(
+            "confidence {:.4} = similarity {:.4} {:+.4} history {:+.4} recurrence",
+            c.total, c.similarity, c.history, c.recurrence
+        );
+        let took = decision.took_us as f64 / 1000.0;
+        for item in [
+            format!("query: {}", decision.text),
+            format!("model: {}", decision.read_by),
+            confidence,
+            format!(
+                "route: {}, decided in {took:.1} ms",
+                decision.route.as_str()
+            ),
+            format!("rationale: {}", decision.rationale),
+        ] {
+            page.item("  - ", Style::Plain, &item);
+        }
+    }
+}
+
+fn candidate_details(page: &mut Page<'_>, candidate: &Match) {
+    const INDENT: &str = "        ";
+    for finding in &candidate.findings {
+        let (verdict, style) = match finding.found {
+            Some(true) => ("supports it", Style::Good),
+            Some(false) => ("contradicts it", Style::Dim),
+            None => ("is inconclusive", Style::Dim),
+        };
+        let line = format!("probe {} {verdict}", finding.probe);
+        if page.out.verbose {
+            let weak = if finding.is_strong { "" } else { " (weak)" };
+            page.item(INDENT, style, &format!("{line}{weak}: {}", finding.saw));
+        } else if finding.is_strong && finding.found.is_some() {
+            page.item(INDENT, style, &line);
+        }
+    }
+    if page.out.verbose && !candidate.features.is_empty() {
+        let features = candidate.features.iter();
+        let features: Vec<_> = features
+            .map(|(k, v)| format!("{k}={}", number(*v)))
+            .collect();
+        page.item(
+            INDENT,
+            Style::Dim,
+            &format!("features: {}", features.join(" ")),
+        );
+    }
+}
+
+fn gate_list(page: &mut Page<'_>, decision: &Decision) {
+    let failed: Vec<&Gate> = gates::failed(decision).collect();
+    if !failed.is_empty() {
+        page.heading("Failed gates");
+        for gate in failed {
+            page.gate(gate, Some(gates::meaning(gate)));
+        }
+    }
+    if page.out.verbose {
+        page.heading("Passed gates");
+        for gate in decision.gates.iter().filter(|gate| gate.passed) {
+            page.gate(gate, None);
+        }
+    }
+}
+
+fn timeline(page: &mut Page<'_>, why: &Why) {
+    let verbose = page.out.verbose;
+    let row = |event: &TimelineEvent| match verbose {
+        true => Some((event.stage.as_str(), event.text.clone())),
+        false => short_row(event),
+    };
+    let rows = why.story.iter().filter_map(|e| Some((e.at, row(e)?)));
+    for (n, (at, (label, line))) in rows.enumerate() {
+        if n == 0 {
+            page.heading("Timeline");
+        }
+        let since = span(at.since(why.incident.opened_at));
+        let prefix = format!("  {:>8}  {label:<10} ", format!("+{since}"));
+        page.item(&page.out.paint(Style::Dim, &prefix), Style::Plain, &line);
+    }
+}
+
+/// Returns an event's label and text, or `None` if the event is shown only with `--verbose`.
+fn short_row(event: &TimelineEvent) -> Option<(&'static str, String)> {
+    let label = match event.stage {
+        Stage::Checked => "pre-check",
+        Stage::Acted => "step",
+        Stage::Verified => "verify",
+        Stage::Undone => "rollback",
+        Stage::Asked | Stage::Answered => "approval",
+        Stage::Leased if event.detail["lost"] == true => "lease",
+        Stage::Escalated | Stage::Frozen | Stage::Resolved | Stage::Recorded => {
+            event.stage.as_str()
+        }
+        _ => return None,
+    };
+    let field = |name: &str| event.detail[name].as_str().unwrap_or("-");
+    let line = match (event.stage, step_status(event)) {
+        (_, Some(StepStatus::Skipped)) | (Stage::Checked, Some(StepStatus::Success)) => {
+            return None;
+        }
+        (_, Some(StepStatus::Success)) => {
+            let took = Duration::from_millis(event.detail["duration_ms"].as_u64().unwrap_or(0));
+            format!("{} succeeded ({})", field("step"), span(took))
+        }
+        (Stage::Recorded, _) => {
+            format!("audit entry {}: {}", event.detail["index"], field("status"))
+        }
+        (Stage::Resolved, _) => "the incident's signals are back to normal".into(),
+        _ => event.text.lines().next().unwrap_or_default().to_owned(),
+    };
+    Some((label, line))
+}
+
+fn result(page: &mut Page<'_>, why: &Why, context: &Context) {
+    page.heading("Result");
+    if let Some(outcome) = &why.outcome {
+        let took = Duration::try_from_secs_f64(outcome.resolution_time_seconds);
+        let (status, took) = (outcome.status.as_str(), span(took.unwrap_or_default()));
+        let line = format!("{status} after {took}: {}", outcome.reason);
+        page.item("  ", Style::Plain, &line);
+    }
+    let entry = why.entry.as_ref().map(|entry| match page.out.verbose {
+        true => format!(
+            " It is recorded in audit entry {}, {}.",
+            entry.index, entry.hash
+        ),
+        false => format!(" It is recorded in audit entry {}.", entry.index),
+    });
+    let state = match why.incident.state {
+        IncidentState::Open => "still open",
+        IncidentState::Resolved => "resolved",
+    };
+    let line = format!("The incident is {state}.{}", entry.unwrap_or_default());
+    page.item("  ", Style::Plain, &line);
+    if let Some(approval) = context.pending_approval() {
+        page.item("  ", Style::Plain, &approval.rationale);
+        let next = format!("Next: hale approve {0}  or  hale deny {0}", approval.id);
+        page.item("  ", Style::Warn, &next);
+    }
+}
