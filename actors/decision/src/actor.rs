@@ -1,22 +1,21 @@
 //! The decision actor: takes a round of observations, answers at once, and decides beside the
 //! mailbox, so that neither the rounds nor a question wait for the model.
 
-mod aftermath;
-mod deciding;
 mod endpoint;
-mod holding;
-mod known;
-mod passing;
-mod ripening;
+mod evaluation;
+mod incident_store;
+mod maintenance;
+mod post_check;
+mod recheck;
+mod transient;
 
 use crate::catalogue::Entry;
 use crate::confidence::{self, Policy};
 use crate::embed::Embedder;
 use crate::incident::{Change, Correlator, Saved, Settings};
 use crate::rank::Ranker;
-use aftermath::Aftermath;
-use deciding::Deciding;
 pub use endpoint::{Answer, BATCH, Endpoint};
+use evaluation::Deciding;
 use hale_model::ledger::{History, Window};
 use hale_model::port::Port;
 use hale_model::{
@@ -24,18 +23,19 @@ use hale_model::{
     Route, SeriesKey, ServiceName, Timestamp,
 };
 use hale_playbooks::Playbook;
-pub use holding::is_held;
-pub use known::Why;
-use known::{Known, KnownIncidents};
-use passing::{is_filling, may_pass};
+pub use incident_store::Why;
+use incident_store::{Known, KnownIncidents};
+pub use maintenance::is_held;
+use post_check::Aftermath;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
-pub use ripening::Ripeness;
-use ripening::Ripening;
+pub use recheck::Ripeness;
+use recheck::Ripening;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use transient::{is_filling, may_pass};
 
 /// The actor.
 #[derive(Debug, Default, Clone, Copy)]
@@ -584,7 +584,7 @@ impl State {
         }
         let only_deviates = may_pass(&decided.incident);
         let may_pass = only_deviates && confidence::is_a_guess(&decided.decision)
-            || ripeness.is_contradicted && passing::is_only_logged(&decided.incident);
+            || ripeness.is_contradicted && transient::is_only_logged(&decided.incident);
         let is_another_mended = self.is_another_mended(&decided);
         let fills = only_deviates || is_filling(&decided.incident);
         let is_declined = self.known.is_declined(&id);

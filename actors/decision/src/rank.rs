@@ -5,6 +5,7 @@ use crate::catalogue::Entry;
 use crate::coefficients::{Coefficients, Support};
 use crate::confidence;
 use crate::embed::{Embedder, Embedding, Mends};
+use crate::equivalence;
 use crate::evidence::{self, Evidence};
 use crate::external::Cosines;
 use crate::features::{self, Asked, Features, Similar};
@@ -13,7 +14,6 @@ use crate::lexical::Lexical;
 use crate::products::{self, Product, Products};
 use crate::profiles::Profiles;
 use crate::query::Query;
-use crate::restarts;
 use crate::words;
 use hale_model::Finding;
 use serde::Serialize;
@@ -360,7 +360,7 @@ impl Ranker {
         let playbooks = candidates.partition_point(|k| !self.profiles.get(k.entry).is_person);
         let persons = likeliest_first(&mut candidates[playbooks..]);
         let mut playbooks = likeliest_first(&mut candidates[..playbooks]);
-        restarts::join(&self.entries, &mut playbooks);
+        equivalence::join(&self.entries, &mut playbooks);
         let is_other_product = playbooks
             .first()
             .is_some_and(|k| features::is_for_another_product(asked, self.profiles.get(k.entry)));

@@ -12,8 +12,8 @@ use common::{
 use hale_decision::catalogue::Entry;
 use hale_decision::confidence::{self, Grounds, Looked, Policy};
 use hale_decision::describe;
+use hale_decision::early_stop::enough;
 use hale_decision::embed::Embedder;
-use hale_decision::enough::enough;
 use hale_decision::incident::{Change, Correlator, Settings};
 use hale_decision::rank::{Ranker, Ranking, Stage};
 use hale_model::ledger::History;

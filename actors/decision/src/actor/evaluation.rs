@@ -2,12 +2,12 @@
 //! library is searched, history and policy are asked, the gates are passed.
 
 use super::endpoint;
-use super::known::Spent;
+use super::incident_store::Spent;
 use super::{ConsumersAsked, Decided, DiagnosisAsked, PolicyAsked, Ports, Ripeness};
 use crate::catalogue::Entry;
 use crate::confidence::{self, Grounds, Looked, Policy};
 use crate::describe;
-use crate::enough::enough;
+use crate::early_stop::enough;
 use crate::query::Query;
 use crate::rank::{Ranker, Ranking, Stage};
 use hale_model::ledger::History;
