@@ -68,12 +68,12 @@ pub(crate) fn playbook(file: &str, root: &Node) -> Checked {
         readings: vec![],
     };
     if root.is_map() {
-        checked.object(root, "a playbook", shape::PLAYBOOK.iter());
+        checked.object(root, "the playbook", shape::PLAYBOOK.iter());
     } else {
-        let instead = "write `metadata:`, `steps:`, `verification:` and `rollback:` at the top";
+        let instead = "start with `metadata:`, `steps:`, `verification:` and `rollback:`";
         checked.findings.error(
             root.at,
-            format!("a playbook is a map, not {}", root.describe()),
+            format!("a playbook must be a map, found {}", root.describe()),
             instead,
         );
     }
@@ -85,10 +85,10 @@ impl Checked {
         let fields: Vec<_> = fields.collect();
         let Kind::Map(entries) = &node.kind else {
             let names: Vec<_> = fields.iter().map(|f| f.name).collect();
-            let instead = format!("write a map with {}", names.join(", "));
+            let instead = format!("use a map with the fields {}", names.join(", "));
             self.findings.error(
                 node.at,
-                format!("{what} is a map, not {}", node.describe()),
+                format!("{what} must be a map, found {}", node.describe()),
                 instead,
             );
             return;
@@ -99,7 +99,7 @@ impl Checked {
                 Some((field, in_seconds)) => {
                     if given.contains(&field.name) {
                         let message = format!("`{}` is given twice", field.name);
-                        self.findings.error(key.at, message, "keep one of the two");
+                        self.findings.error(key.at, message, "remove one of them");
                     }
                     given.push(field.name);
                     self.value(
@@ -120,8 +120,11 @@ impl Checked {
             .filter(|f| f.needed && !given.contains(&f.name))
         {
             let instead = format!("add `{}:`. {}", field.name, field.about);
-            self.findings
-                .error(node.at, format!("{what} has no `{}`", field.name), instead);
+            self.findings.error(
+                node.at,
+                format!("{what} is missing the required field `{}`", field.name),
+                instead,
+            );
         }
     }
 
@@ -130,13 +133,16 @@ impl Checked {
         let here = names.join(", ");
         let near = nearest(&key.name, names.iter().copied());
         let instead = match (other_home(&key.name), near) {
-            (Some(home), _) => format!("`{}` belongs to {home}; {what} has {here}", key.name),
-            (None, Some(near)) => format!("write `{near}`"),
-            (None, None) => format!("{what} has {here}"),
+            (Some(home), _) => format!(
+                "`{}` belongs to {home}; valid fields here: {here}",
+                key.name
+            ),
+            (None, Some(near)) => format!("did you mean `{near}`?"),
+            (None, None) => format!("valid fields: {here}"),
         };
         self.findings.error(
             key.at,
-            format!("{what} has no field `{}`", key.name),
+            format!("unknown field `{}` in {what}", key.name),
             instead,
         );
     }
@@ -160,12 +166,9 @@ impl Checked {
 
     fn list(&mut self, name: &str, each: Want, node: &Node) {
         if !matches!(node.kind, Kind::List(_)) {
-            let message = format!("`{name}` is a list, not {}", node.describe());
-            self.findings.error(
-                node.at,
-                message,
-                format!("write `{name}:` and below it `- …`"),
-            );
+            let message = format!("`{name}` must be a list, found {}", node.describe());
+            self.findings
+                .error(node.at, message, format!("put `- …` items under `{name}:`"));
         }
         for item in node.items() {
             self.value(name, each, item);
@@ -174,11 +177,11 @@ impl Checked {
 
     fn map(&mut self, name: &str, each: Want, node: &Node) {
         if !matches!(node.kind, Kind::Map(_)) {
-            let message = format!("`{name}` is a map, not {}", node.describe());
+            let message = format!("`{name}` must be a map, found {}", node.describe());
             self.findings.error(
                 node.at,
                 message,
-                format!("write `{name}:` and below it `NAME: …`"),
+                format!("put `NAME: …` entries under `{name}:`"),
             );
         }
         for (key, value) in node.entries() {
@@ -188,14 +191,14 @@ impl Checked {
 
     fn steps(&mut self, name: &str, node: &Node) {
         if !matches!(node.kind, Kind::List(_)) {
-            let message = format!("`{name}` is a list, not {}", node.describe());
-            let instead = format!("write `{name}:` and below it `- name: …` and `  type: …`");
+            let message = format!("`{name}` must be a list, found {}", node.describe());
+            let instead = format!("put items with `name:` and `type:` under `{name}:`");
             self.findings.error(node.at, message, instead);
         }
         for step in node.items() {
             let kind = step.get("type").and_then(Node::text);
             let what = match kind {
-                Some(kind) if shape::TYPES.contains(&kind) => format!("a `{kind}`"),
+                Some(kind) if shape::TYPES.contains(&kind) => format!("a step of type `{kind}`"),
                 _ => "a step".into(),
             };
             if kind.is_some_and(|k| !shape::TYPES.contains(&k)) {
@@ -220,15 +223,15 @@ impl Checked {
                     name,
                     node,
                     "an expression",
-                    "write a CEL expression as a text",
+                    "use a string that contains a CEL expression",
                 );
             }
         };
         if text.contains("${") {
-            let instead = "write the expression itself, without `${` and `}`";
+            let instead = "remove `${` and `}`";
             return self.findings.error(
                 node.at,
-                format!("`{name}` is an expression already"),
+                format!("`{name}` is an expression, not a template"),
                 instead,
             );
         }
@@ -243,19 +246,24 @@ impl Checked {
             Kind::Text(text) => text,
             Kind::Number(_) | Kind::Bool(_) => {
                 if let Some(written) = &node.written {
-                    let why = format!("`{written}` is read as {}", node.describe());
+                    let why = format!("YAML parses `{written}` as {}", node.describe());
                     self.findings
-                        .error(node.at, why, format!("write \"{written}\""));
+                        .error(node.at, why, format!("quote it: \"{written}\""));
                 }
                 return;
             }
             _ => {
-                let instead = "write a text; in quotes if it holds `: ` or begins with a sign";
-                return self.mistyped(name, node, "a text", instead);
+                let instead = "use a string, quoted if it contains `: ` or starts with a symbol";
+                return self.mistyped(name, node, "a string", instead);
             }
         };
         if matches!(want, Want::Template) && text.contains('\0') {
-            return self.mistyped(name, node, "a text without a zero byte", "leave it out");
+            return self.mistyped(
+                name,
+                node,
+                "a string without NUL bytes",
+                "remove the NUL byte",
+            );
         }
         match Template::parse(text) {
             Ok(template) => {
@@ -270,7 +278,8 @@ impl Checked {
     }
 
     fn bad_expression(&mut self, at: Place, error: &EvalError) {
-        let instead = "write CEL: `incident.sigma >= 3.0`, `has(service.unit)`, `steps.count.rows[0].idle > 0`";
+        let instead = "use CEL, for example `incident.sigma >= 3.0`, `has(service.unit)` or \
+         `steps.count.rows[0].idle > 0`";
         self.findings.error(at, error.to_string(), instead);
     }
 
@@ -284,21 +293,21 @@ impl Checked {
             if !known().any(|n| n == path[0]) && !is_type_name(&path[0]) {
                 let all: Vec<_> = known().collect();
                 let instead = match nearest(&path[0], known()) {
-                    Some(near) => format!("write `{near}`"),
-                    None => format!("it sees {}", all.join(", ")),
+                    Some(near) => format!("did you mean `{near}`?"),
+                    None => format!("available variables: {}", all.join(", ")),
                 };
                 self.findings
-                    .error(at, format!("nothing is called `{}` here", path[0]), instead);
+                    .error(at, format!("unknown variable `{}`", path[0]), instead);
             }
             if let ("incident", Some(member)) = (path[0].as_str(), path.get(1))
                 && !INCIDENT_FIELDS.contains(&member.as_str())
             {
                 let instead = match nearest(member, INCIDENT_FIELDS) {
-                    Some(near) => format!("write `incident.{near}`"),
-                    None => format!("it has {}", INCIDENT_FIELDS.join(", ")),
+                    Some(near) => format!("did you mean `incident.{near}`?"),
+                    None => format!("available fields: {}", INCIDENT_FIELDS.join(", ")),
                 };
                 self.findings
-                    .error(at, format!("an incident has no `{member}`"), instead);
+                    .error(at, format!("unknown field `incident.{member}`"), instead);
             }
         }
         self.readings.push(Reading { at, paths });
@@ -306,12 +315,7 @@ impl Checked {
 
     fn regex(&mut self, name: &str, node: &Node) {
         let Some(text) = node.text() else {
-            return self.mistyped(
-                name,
-                node,
-                "a regular expression",
-                "write it as a text in quotes",
-            );
+            return self.mistyped(name, node, "a regular expression", "use a quoted string");
         };
         self.compiles(&format!("`{name}`"), node.at, text);
     }
@@ -328,11 +332,10 @@ impl Checked {
                 .last()
                 .unwrap_or_default()
                 .trim_start_matches("error: ");
-            let instead =
-                "write RE2 syntax: no look-around, no back references; `\\(` for a bracket";
+            let instead = "use RE2 syntax, without lookaround or backreferences; escape a parenthesis as `\\(`";
             self.findings.error(
                 at,
-                format!("{what} is not a regular expression: {why}"),
+                format!("{what} is not a valid regular expression: {why}"),
                 instead,
             );
         }
@@ -343,48 +346,48 @@ impl Checked {
             Want::Text(max) => (
                 node.text()
                     .is_some_and(|t| t.len() <= max && !t.trim().is_empty()),
-                format!("a text of 1 to {max} bytes"),
-                "write a text, in quotes if it looks like a number".to_owned(),
+                format!("a string of 1 to {max} bytes"),
+                "use a string, quoted if it looks like a number".to_owned(),
             ),
             Want::Bool => (
                 matches!(node.kind, Kind::Bool(_)),
-                "true or false".to_owned(),
-                "write `true` or `false`".to_owned(),
+                "a boolean".to_owned(),
+                "use `true` or `false`".to_owned(),
             ),
             Want::Whole(min, max) => (
                 matches!(&node.kind, Kind::Number(n) if n.as_i64().is_some_and(|n| (min..=max).contains(&n))),
-                format!("a whole number from {min} to {max}"),
-                format!("write a number from {min} to {max}"),
+                format!("an integer from {min} to {max}"),
+                format!("use an integer from {min} to {max}"),
             ),
             Want::Decimal(min, max) => (
                 matches!(&node.kind, Kind::Number(n) if n.as_f64().is_some_and(|n| (min..=max).contains(&n))),
                 "a number".to_owned(),
-                "write a number".to_owned(),
+                "use an unquoted number".to_owned(),
             ),
             Want::Bytes => (
                 bytes_of(node).is_some(),
                 "a size in bytes".to_owned(),
-                "write a number, or `64KiB`, `10MiB`".to_owned(),
+                "use a number of bytes, or a size such as `64KiB` or `10MiB`".to_owned(),
             ),
             Want::Duration(max) => (
                 node.text()
                     .and_then(hale_model::duration::parse)
                     .is_some_and(|d| d.as_secs() <= max),
                 format!("a duration of at most {max} s"),
-                format!("write `90s` or `5m`, or `{name}_seconds: 90`; at most {max} s"),
+                format!("use a duration such as `90s` or `5m`, or `{name}_seconds: 90`"),
             ),
             Want::Scalar => (
                 matches!(node.kind, Kind::Bool(_) | Kind::Number(_) | Kind::Text(_)),
-                "a text, a number or a boolean".to_owned(),
-                "write a single value".to_owned(),
+                "a string, number or boolean".to_owned(),
+                "use a single value".to_owned(),
             ),
             Want::OneOf(known) => {
                 let near = node.text().and_then(|t| nearest(t, known.iter().copied()));
-                let all = format!("write one of {}", known.join(", "));
+                let all = format!("use one of {}", known.join(", "));
                 (
                     node.text().is_some_and(|t| known.contains(&t)),
                     format!("one of {}", known.join(", ")),
-                    near.map_or(all, |near| format!("write `{near}`")),
+                    near.map_or(all, |near| format!("did you mean `{near}`?")),
                 )
             }
             Want::Scope => (
@@ -393,7 +396,7 @@ impl Checked {
                         || t.strip_prefix("custom:").is_some_and(is_name)
                 }),
                 "a scope".to_owned(),
-                "write `host`, `service` or `custom:NAME`".to_owned(),
+                "use `host`, `service` or `custom:NAME`".to_owned(),
             ),
             _ => (true, String::new(), String::new()),
         };
@@ -403,7 +406,7 @@ impl Checked {
     }
 
     fn mistyped(&mut self, name: &str, node: &Node, wanted: &str, instead: &str) {
-        let message = format!("`{name}` should be {wanted} and is {}", node.describe());
+        let message = format!("`{name}` must be {wanted}, found {}", node.describe());
         self.findings.error(node.at, message, instead);
     }
 }
@@ -458,7 +461,7 @@ fn other_home(name: &str) -> Option<String> {
         return Some("a check or step".into());
     }
     shape::PLAYBOOK.iter().find_map(|f| match f.want {
-        _ if f.name == name => Some("the top of the playbook".into()),
+        _ if f.name == name => Some("the top level".into()),
         Want::Object(fields) if has(fields) => Some(format!("`{}`", f.name)),
         _ => None,
     })

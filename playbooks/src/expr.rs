@@ -52,7 +52,7 @@ pub enum EvalError {
         why: String,
     },
     /// It has no value here.
-    #[error("`{text}` has no value here: {why}")]
+    #[error("failed to evaluate `{text}`: {why}")]
     NoValue {
         /// The expression.
         text: String,
@@ -60,7 +60,7 @@ pub enum EvalError {
         why: String,
     },
     /// It is a value of another type than the one wanted.
-    #[error("`{text}` should be {wanted} and is {found}")]
+    #[error("`{text}` must be {wanted}, found {found}")]
     Type {
         /// The expression.
         text: String,
@@ -91,11 +91,11 @@ impl Expr {
         let tree = tree(text)?;
         let unnamed_secret = |p: &Vec<String>| p.len() == 1 && p[0] == "secret";
         if names::paths(&tree).iter().any(unnamed_secret) {
-            return Err(syntax(text, "a secret is read by its name: secret.NAME"));
+            return Err(syntax(text, "secrets must be read by name: secret.NAME"));
         }
         if cost::patterns(&tree) > cost::MAX_PATTERNS {
             let most = cost::MAX_PATTERNS;
-            let why = format!("it calls `matches` more than {most} times; join patterns with `|`");
+            let why = format!("`matches` is called more than {most} times; join patterns with `|`");
             return Err(syntax(text, &why));
         }
         Ok(Self(text.to_owned()))
@@ -151,7 +151,7 @@ impl Expr {
             .and_then(|()| context.add_function("lowerAscii", lower))
             .map_err(|e| no_value(&self.0, &e.to_string()))?;
         catch_unwind(AssertUnwindSafe(|| context.resolve(&tree)))
-            .map_err(|_| no_value(&self.0, "the interpreter gave up on it"))?
+            .map_err(|_| no_value(&self.0, "the interpreter panicked"))?
             .map_err(|e| no_value(&self.0, &explain(&e)))
             .and_then(|v| to_json(&v).map_err(|why| no_value(&self.0, &why)))
     }
@@ -165,7 +165,7 @@ impl Expr {
             Value::Bool(b) => Ok(b),
             other => Err(EvalError::Type {
                 text: cut(&self.0),
-                wanted: "true or false",
+                wanted: "a boolean",
                 found: type_name(&other).into(),
             }),
         }
@@ -177,7 +177,7 @@ static STDLIB: LazyLock<Arc<cel::Env>> = LazyLock::new(|| Arc::new(cel::Env::std
 /// The syntax tree of a text, if it keeps within every bound.
 fn tree(text: &str) -> Result<IdedExpr, EvalError> {
     if text.len() > MAX_EXPR_BYTES {
-        let why = format!("it is longer than {MAX_EXPR_BYTES} bytes");
+        let why = format!("the expression is longer than {MAX_EXPR_BYTES} bytes");
         return Err(syntax(text, &why));
     }
     nesting::check(text).map_err(|why| syntax(text, &why))?;
@@ -189,7 +189,7 @@ fn tree(text: &str) -> Result<IdedExpr, EvalError> {
     // Parser and interpreter are foreign code on operators' texts: should one ever panic, it is
     // an error of that text and not the end of an actor.
     let parsed = catch_unwind(AssertUnwindSafe(|| parser.parse(text)))
-        .map_err(|_| syntax(text, "the parser gave up on it"))?;
+        .map_err(|_| syntax(text, "the parser panicked"))?;
     let tree = parsed.map_err(|e| syntax(text, &first_complaint(&e)))?;
     names::check(&tree).map_err(|why| syntax(text, why))?;
     functions::check(&tree).map_err(|why| syntax(text, &why))?;
@@ -199,15 +199,15 @@ fn tree(text: &str) -> Result<IdedExpr, EvalError> {
 /// The parser's first complaint, in one line.
 fn first_complaint(errors: &cel::ParseErrors) -> String {
     errors.errors.first().map_or_else(
-        || "it can't be parsed".into(),
+        || "syntax error".into(),
         |e| format!("at character {}: {}", e.pos.1.max(0), cut(&e.msg)),
     )
 }
 
 fn explain(error: &cel::ExecutionError) -> String {
     match error {
-        cel::ExecutionError::NoSuchKey(key) => format!("there is no `{key}`"),
-        cel::ExecutionError::UndeclaredReference(name) => format!("nothing is called `{name}`"),
+        cel::ExecutionError::NoSuchKey(key) => format!("field `{key}` does not exist"),
+        cel::ExecutionError::UndeclaredReference(name) => format!("unknown variable `{name}`"),
         other => cut(&other.to_string()),
     }
 }
@@ -265,7 +265,7 @@ fn to_json(value: &Cel) -> Result<Value, String> {
         Cel::UInt(u) => (*u).into(),
         Cel::Float(f) => Number::from_f64(*f)
             .map(Value::Number)
-            .ok_or_else(|| format!("the number is {f}"))?,
+            .ok_or_else(|| format!("the result {f} is not a finite number"))?,
         Cel::String(s) => Value::String(s.to_string()),
         Cel::List(items) => Value::Array(items.iter().map(to_json).collect::<Result<_, _>>()?),
         Cel::Map(map) => Value::Object(
@@ -276,18 +276,18 @@ fn to_json(value: &Cel) -> Result<Value, String> {
         ),
         Cel::Opaque(opaque) => match opaque.downcast_ref::<OptionalValue>() {
             Some(optional) => optional.value().map_or(Ok(Value::Null), to_json)?,
-            None => return Err("it is no plain value".into()),
+            None => return Err("the result is not a JSON value".into()),
         },
-        _ => return Err("it is no plain value".into()),
+        _ => return Err("the result is not a JSON value".into()),
     })
 }
 
 fn type_name(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
-        Value::Bool(_) => "true or false",
+        Value::Bool(_) => "a boolean",
         Value::Number(_) => "a number",
-        Value::String(_) => "a text",
+        Value::String(_) => "a string",
         Value::Array(_) => "a list",
         Value::Object(_) => "a map",
     }

@@ -78,12 +78,8 @@ where
         match files.insert(playbook.name.to_string(), file.as_ref().to_owned()) {
             Some(first) => {
                 let mut twice = Findings::of(file.as_ref());
-                let message = format!("{first} has a playbook `{}` already", playbook.name);
-                twice.error(
-                    Place::START,
-                    message,
-                    "name it differently, or remove one of the two",
-                );
+                let message = format!("playbook `{}` is already defined in {first}", playbook.name);
+                twice.error(Place::START, message, "rename or remove one of them");
                 findings.extend(twice.sorted());
             }
             None => playbooks.push(playbook),
@@ -100,8 +96,9 @@ fn look(file: &str, text: &str) -> (Option<Playbook>, Vec<Finding>) {
         Ok(root) => root,
         Err((at, why)) => {
             let mut findings = Findings::of(file);
-            let instead = "write plain YAML: two spaces for each level, `key: value`, no anchors, texts with `: ` or `#` in quotes";
-            findings.error(at, format!("it is not a playbook's YAML: {why}"), instead);
+            let instead = "use plain YAML: indent by 2 spaces, write `key: value`, avoid anchors, and quote \
+             strings that contain `: ` or `#`";
+            findings.error(at, format!("failed to parse YAML: {why}"), instead);
             return (None, findings.sorted());
         }
     };
@@ -119,7 +116,7 @@ fn look(file: &str, text: &str) -> (Option<Playbook>, Vec<Finding>) {
             Some(playbook)
         }
         Err(why) => {
-            findings.error(root.at, why, "correct it");
+            findings.error(root.at, why, "correct the playbook");
             None
         }
     };

@@ -53,7 +53,7 @@ pub(crate) struct Key {
 pub(crate) fn read(text: &str) -> Result<Node, (Place, String)> {
     if text.len() > MAX_PLAYBOOK_BYTES {
         let why = format!(
-            "it has {} bytes, the most is {MAX_PLAYBOOK_BYTES}",
+            "the file has {} bytes; the limit is {MAX_PLAYBOOK_BYTES}",
             text.len()
         );
         return Err((Place::START, why));
@@ -102,10 +102,10 @@ fn in_words(why: &str) -> String {
         .unwrap_or_default();
     match first {
         w if w.contains("breached: Anchors") || w.contains("breached: Aliases") => {
-            "anchors and aliases are no part of the language".into()
+            "anchors and aliases are not supported".into()
         }
         w if w.contains("budget breached") => {
-            "it is larger or nests deeper than any playbook".into()
+            "the document is too large or too deeply nested".into()
         }
         w => w.chars().take(300).collect(),
     }
@@ -217,10 +217,10 @@ impl Node {
     /// What it is, for a message.
     pub(crate) fn describe(&self) -> String {
         match &self.kind {
-            Kind::Null => "nothing".into(),
+            Kind::Null => "no value".into(),
             Kind::Bool(b) => format!("`{b}`"),
             Kind::Number(n) => format!("the number {n}"),
-            Kind::Text(t) => format!("the text `{}`", t.chars().take(60).collect::<String>()),
+            Kind::Text(t) => format!("the string `{}`", t.chars().take(60).collect::<String>()),
             Kind::List(_) => "a list".into(),
             Kind::Map(_) => "a map".into(),
         }

@@ -72,13 +72,17 @@ fn metadata(root: &Node, findings: &mut Findings) {
         && !(is_name(name) && name == name.to_lowercase() && name.len() >= 3 && !name.contains('-'))
     {
         let instead =
-            "write lower-case words joined by `_`, the product first: `redis_memory_purge`";
-        findings.error(at, format!("`{name}` is no name of a playbook"), instead);
+            "use lowercase words joined by `_`, starting with the product: `redis_memory_purge`";
+        findings.error(
+            at,
+            format!("`{name}` is not a valid playbook name"),
+            instead,
+        );
     }
     if let Some((at, version)) = text("version")
         && !is_semantic(version)
     {
-        let instead = "write MAJOR.MINOR.PATCH in quotes: \"1.0.0\"";
+        let instead = "use MAJOR.MINOR.PATCH in quotes: \"1.0.0\"";
         findings.error(
             at,
             format!("`{version}` is not a semantic version"),
@@ -88,30 +92,36 @@ fn metadata(root: &Node, findings: &mut Findings) {
     if let Some((at, description)) = text("description") {
         let length = description.trim().chars().count();
         if length < MIN_DESCRIPTION {
-            let instead = "name the symptoms in the words of alerts and logs, then what is done";
+            let instead =
+                "describe the symptoms as alerts and logs word them, then the remediation";
             let message =
-                format!("the description has {length} characters, too few to be found by");
+                format!("the description is too short for matching ({length} characters)");
             findings.error(at, message, instead);
         } else if length > MAX_DESCRIPTION {
             let instead = format!(
-                "keep it below {MAX_DESCRIPTION}: symptoms first, details in `reason` of the steps"
+                "keep it below {MAX_DESCRIPTION} characters: symptoms first, details in each \
+                 step's `reason`"
             );
-            findings.warning(at, format!("the description has {length} characters; a long one matches everything a little"), instead);
+            findings.warning(at, format!("the description is long ({length} characters) and will weakly match unrelated incidents"), instead);
         }
     }
     if meta.get("signature").is_none_or(|s| s.entries().is_empty()) {
         let instead = "add `signature:` with `series:` (metric, direction) and `logs:`";
         findings.warning(
             meta.at,
-            "without a signature it is found by its words alone",
+            "the playbook has no signature, so it is matched by text only",
             instead,
         );
     }
     let flag = |name| meta.get(name).map(|n| n.json());
     if flag("idempotent") == Some(false.into()) && flag("max_route") == Some("execute".into()) {
         let at = meta.get("max_route").map_or(meta.at, |n| n.at);
-        let instead = "write `max_route: ask`, or make every step safe to repeat";
-        findings.warning(at, "it is not idempotent, so it always asks", instead);
+        let instead = "set `max_route: ask`, or make every step safe to repeat";
+        findings.warning(
+            at,
+            "the playbook is not idempotent, so it always needs approval",
+            instead,
+        );
     }
 }
 
@@ -142,7 +152,7 @@ fn sections(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
     let has = |section| steps.iter().any(|s| s.section == section);
     if steps.len() > MAX_STEPS {
         let message = format!(
-            "it has {} checks and steps, the most is {MAX_STEPS}",
+            "the playbook has {} checks and steps; the limit is {MAX_STEPS}",
             steps.len()
         );
         findings.error(root.at, message, "split it into several playbooks");
@@ -153,13 +163,14 @@ fn sections(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
     for (section, message, instead) in [
         (
             "steps",
-            "it does nothing",
-            "add `steps:`, or `max_route: escalate` if a person has to act",
+            "the playbook has no steps",
+            "add `steps:`, or set `max_route: escalate` if an operator must act",
         ),
         (
             "verification",
-            "nothing verifies that it helped",
-            "add `verification:` with checks of what users see: a new connection, a write, a health check",
+            "the playbook has no verification",
+            "add `verification:` with checks of user-visible behaviour: a new connection, a \
+             write, a health check",
         ),
     ] {
         if !has(section) {
@@ -169,13 +180,13 @@ fn sections(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
     match (has("rollback"), root.get("no_rollback_reason")) {
         (false, None) => findings.error(
             root.at,
-            "nothing undoes it",
-            "add `rollback:`, or `no_rollback_reason:` that says why there is nothing to undo",
+            "the playbook has no rollback",
+            "add `rollback:`, or explain in `no_rollback_reason:` why none is needed",
         ),
         (true, Some(reason)) => findings.warning(
             reason.at,
-            "it has a rollback and a reason for none",
-            "remove one of the two",
+            "both `rollback` and `no_rollback_reason` are set",
+            "remove one of them",
         ),
         _ => {}
     }
@@ -190,11 +201,19 @@ fn sections(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
         n.get("tag").and_then(Node::text) == Some("maintenance_mode")
     }) {
         let instead = "add to `pre_execution_checks`: `{name: not_in_maintenance, type: tag_check, tag: maintenance_mode, expect_value: false}`";
-        findings.warning(root.at, "it would run in maintenance", instead);
+        findings.warning(
+            root.at,
+            "the playbook does not check for maintenance mode",
+            instead,
+        );
     }
     if !guarded("concurrency_check", &|_| true) {
         let instead = "add to `pre_execution_checks`: `{name: nothing_else_runs, type: concurrency_check, scope: host, fail_action: wait, max_wait: 60s}`";
-        findings.warning(root.at, "it would run beside another playbook", instead);
+        findings.warning(
+            root.at,
+            "the playbook does not check for concurrent runs",
+            instead,
+        );
     }
 }
 
@@ -210,7 +229,7 @@ fn probes(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
         }
         if let Some(weight) = step.node.get("weight") {
             let instead = "move it to `diagnose`, or remove `weight`";
-            findings.error(weight.at, "only a probe has a weight", instead);
+            findings.error(weight.at, "`weight` applies only in `diagnose`", instead);
         }
     }
     for (field, section) in [
@@ -226,14 +245,21 @@ fn probes(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
     }
     let all = root.get(DIAGNOSE).map_or(&[][..], Node::items);
     if all.len() > MAX_PROBES {
-        let message = format!("it has {} probes, the most is {MAX_PROBES}", all.len());
-        findings.error(all[MAX_PROBES].at, message, "keep those that tell most");
+        let message = format!(
+            "the playbook has {} probes; the limit is {MAX_PROBES}",
+            all.len()
+        );
+        findings.error(
+            all[MAX_PROBES].at,
+            message,
+            "keep the most informative probes",
+        );
     }
     for probe in all {
         for name in ["fail_action", "retries", "retry_delay", "undoes"] {
             if let Some(node) = probe.get(name) {
-                let message = format!("`{name}` means nothing for a probe");
-                let instead = "remove it: what can't be found out speaks neither for nor against";
+                let message = format!("`{name}` does not apply to a probe");
+                let instead = "remove it; a probe without a result counts neither for nor against the playbook";
                 findings.error(node.at, message, instead);
             }
         }
@@ -242,12 +268,17 @@ fn probes(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
             kind,
             "wait" | "concurrency_check" | "tag_check" | "log_check"
         ) {
-            let instead = "write it under `pre_execution_checks`; log lines that tell belong in `signature.logs`";
-            findings.error(probe.at, format!("a `{kind}` finds out nothing"), instead);
+            let instead =
+                "move it to `pre_execution_checks`; put identifying log lines in `signature.logs`";
+            findings.error(
+                probe.at,
+                format!("a `{kind}` step cannot be a probe"),
+                instead,
+            );
         }
         if matches!(kind, "sql_query" | "file" | "process") && probe.get("expect").is_none() {
-            let instead = "add `expect:` with a condition over `result`";
-            findings.error(probe.at, "nothing says what it finds", instead);
+            let instead = "add `expect:` with a condition on `result`";
+            findings.error(probe.at, "the probe has no expected result", instead);
         }
         let slow = ["timeout", "timeout_seconds"]
             .iter()
@@ -258,8 +289,8 @@ fn probes(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
         });
         if let (Some(node), Some(true)) = (slow, seconds.map(|s| s > MAX_PROBE_SECONDS)) {
             let instead =
-                format!("write at most `{MAX_PROBE_SECONDS}s`: the decision waits for it");
-            findings.error(node.at, "a probe that takes long", instead);
+                format!("use at most `{MAX_PROBE_SECONDS}s`; the decision waits for the probe");
+            findings.error(node.at, "the probe's time limit is too long", instead);
         }
     }
 }
@@ -269,16 +300,17 @@ fn names_are_unique(steps: &[Placed<'_>], findings: &mut Findings) {
     for step in steps.iter().filter(|s| !s.name.is_empty()) {
         let at = step.node.get("name").map_or(step.node.at, |n| n.at);
         if !is_name(step.name) || step.name.contains('-') {
-            let instead = "write letters, digits and `_`, so that `steps.NAME` can be read";
-            findings.error(at, format!("`{}` is no name of a step", step.name), instead);
-        }
-        if let Some(first) = seen.insert(step.name, at) {
-            let instead = format!("name it differently; the first is on line {}", first.line);
+            let instead =
+                "use only letters, digits and `_`, so that expressions can read `steps.NAME`";
             findings.error(
                 at,
-                format!("two checks or steps are called `{}`", step.name),
+                format!("`{}` is not a valid step name", step.name),
                 instead,
             );
+        }
+        if let Some(first) = seen.insert(step.name, at) {
+            let instead = format!("rename one of them; the first is on line {}", first.line);
+            findings.error(at, format!("duplicate step name `{}`", step.name), instead);
         }
     }
 }
@@ -302,23 +334,22 @@ fn parameters(root: &Node, readings: &[Reading], findings: &mut Findings) {
         {
             if !names.contains(&name.as_str()) {
                 let instead = match nearest(name, names.iter().copied()) {
-                    Some(near) => format!("write `params.{near}`"),
-                    None => format!("add it to `parameters:`; there is {}", list(&names)),
+                    Some(near) => format!("did you mean `params.{near}`?"),
+                    None => format!(
+                        "add it to `parameters:`; defined parameters: {}",
+                        list(&names)
+                    ),
                 };
-                findings.error(
-                    reading.at,
-                    format!("there is no parameter `{name}`"),
-                    instead,
-                );
+                findings.error(reading.at, format!("unknown parameter `{name}`"), instead);
             }
         }
     }
     for (key, node) in given {
         if !is_name(&key.name) || key.name.contains('-') {
-            let instead = "write letters, digits and `_`";
+            let instead = "use only letters, digits and `_`";
             findings.error(
                 key.at,
-                format!("`{}` is no name of a parameter", key.name),
+                format!("`{}` is not a valid parameter name", key.name),
                 instead,
             );
         }
@@ -326,7 +357,7 @@ fn parameters(root: &Node, readings: &[Reading], findings: &mut Findings) {
             let instead = format!("read it as `params.{}`, or remove it", key.name);
             findings.warning(
                 key.at,
-                format!("nothing reads the parameter `{}`", key.name),
+                format!("parameter `{}` is unused", key.name),
                 instead,
             );
         }
@@ -335,7 +366,7 @@ fn parameters(root: &Node, readings: &[Reading], findings: &mut Findings) {
             findings.warning(
                 key.at,
                 format!(
-                    "`{}` must be given by hand, so it can't run alone",
+                    "parameter `{}` has no default, so the playbook cannot run unattended",
                     key.name
                 ),
                 instead,
@@ -347,7 +378,7 @@ fn parameters(root: &Node, readings: &[Reading], findings: &mut Findings) {
             findings.error(
                 default.at,
                 format!("the default of `{}` {why}", key.name),
-                "write one that fits",
+                "use a valid default",
             );
         }
     }
@@ -374,37 +405,38 @@ fn belongs(step: &Placed<'_>, root: &Node, all: &[Placed<'_>], findings: &mut Fi
         Some((at, "wait")) if waits.is_none() => {
             findings.error(
                 at,
-                "it would wait without a bound",
+                "`fail_action: wait` has no time limit",
                 "add `max_wait_seconds: 60`",
             );
         }
         Some((at, "wait")) if section != "pre_execution_checks" => {
-            let instead = "write `retries: 5` and `retry_delay: 2s` with `fail_action: rollback` or `escalate`";
+            let instead =
+                "use `retries: 5` and `retry_delay: 2s` with `fail_action: rollback` or `escalate`";
             findings.warning(
                 at,
-                "`wait` ends in `abort`, which leaves things half done",
+                "`wait` aborts on timeout, which leaves the remediation incomplete",
                 instead,
             );
         }
         Some((at, "rollback")) if section == "pre_execution_checks" => {
             findings.error(
                 at,
-                "nothing has been done yet that could be undone",
-                "write `abort` or `escalate`",
+                "a pre-execution check has nothing to roll back",
+                "use `abort` or `escalate`",
             );
         }
         Some((at, "rollback")) if section == "rollback" => {
             findings.error(
                 at,
-                "a rollback can't roll back",
-                "write `escalate` or `warn`",
+                "a rollback step cannot use `fail_action: rollback`",
+                "use `escalate` or `warn`",
             );
         }
         Some((at, "rollback")) if root.get("rollback").is_none_or(|r| r.items().is_empty()) => {
             findings.warning(
                 at,
-                "there is no rollback",
-                "write `escalate`, or add `rollback:`",
+                "`fail_action` is `rollback`, but the playbook has no rollback",
+                "use `escalate`, or add `rollback:`",
             );
         }
         _ => {}
@@ -414,7 +446,7 @@ fn belongs(step: &Placed<'_>, root: &Node, all: &[Placed<'_>], findings: &mut Fi
     {
         findings.warning(
             node.at,
-            "nothing waits",
+            "`max_wait` has no effect without `fail_action: wait`",
             "add `fail_action: wait`, or remove it",
         );
     }
@@ -424,7 +456,7 @@ fn belongs(step: &Placed<'_>, root: &Node, all: &[Placed<'_>], findings: &mut Fi
     {
         findings.error(
             hold.at,
-            "only a verification can hold",
+            "`hold` applies only in `verification`",
             "move it to `verification`, or add a `type: wait` step",
         );
     }
@@ -432,15 +464,19 @@ fn belongs(step: &Placed<'_>, root: &Node, all: &[Placed<'_>], findings: &mut Fi
         let name = undoes.text().unwrap_or_default();
         let names = all.iter().filter(|s| s.section == "steps").map(|s| s.name);
         if section != "rollback" {
-            findings.error(undoes.at, "only a rollback undoes", "move it to `rollback`");
+            findings.error(
+                undoes.at,
+                "`undoes` applies only in `rollback`",
+                "move it to `rollback`",
+            );
         } else if !names.clone().any(|n| n == name) {
             let instead = match nearest(name, names.clone()) {
-                Some(near) => format!("write `{near}`"),
-                None => format!("the steps are {}", names.collect::<Vec<_>>().join(", ")),
+                Some(near) => format!("did you mean `{near}`?"),
+                None => format!("defined steps: {}", names.collect::<Vec<_>>().join(", ")),
             };
             findings.error(
                 undoes.at,
-                format!("it undoes `{name}`, which is no step"),
+                format!("`undoes` refers to unknown step `{name}`"),
                 instead,
             );
         }
@@ -468,12 +504,15 @@ fn steps_are_read_after_they_ran(
             match (place, reader) {
                 (None, _) => {
                     let instead = match nearest(name, names()) {
-                        Some(near) => format!("write `steps.{near}`"),
-                        None => format!("there is {}", list(&names().collect::<Vec<_>>())),
+                        Some(near) => format!("did you mean `steps.{near}`?"),
+                        None => format!(
+                            "defined checks and steps: {}",
+                            list(&names().collect::<Vec<_>>())
+                        ),
                     };
                     findings.error(
                         reading.at,
-                        format!("there is no check or step `{name}`"),
+                        format!("unknown check or step `{name}`"),
                         instead,
                     );
                 }
@@ -481,12 +520,16 @@ fn steps_are_read_after_they_ran(
                     findings.error(
                         reading.at,
                         format!("`{name}` reads its own result"),
-                        "write `result`, in `expect`",
+                        "use `result` in `expect`",
                     );
                 }
                 (Some(read), Some(reader)) if read > reader => {
-                    let instead = format!("move `{name}` before it");
-                    findings.error(reading.at, format!("`{name}` runs only later"), instead);
+                    let instead = format!("move `{name}` before this step");
+                    findings.error(
+                        reading.at,
+                        format!("the result of `{name}` is read before that step runs"),
+                        instead,
+                    );
                 }
                 _ => {}
             }
@@ -513,10 +556,10 @@ fn secrets_stay_hidden(steps: &[Placed<'_>], findings: &mut Findings) {
                     | "stdin"
             );
             if open && let Some(at) = names_a_secret(value) {
-                let instead = "pass it under `env:` of a command or `bind:` of a query";
+                let instead = "pass it in a command's `env:` or a query's `bind:`";
                 findings.error(
                     at,
-                    format!("a secret in `{}` can be seen", key.name),
+                    format!("a secret in `{}` would be exposed", key.name),
                     instead,
                 );
             }

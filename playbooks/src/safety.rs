@@ -36,7 +36,7 @@ pub(crate) fn check(playbook: &Playbook, root: &Node, findings: &mut Findings) {
     if let Some(signature) = signature.filter(|_| rests_on_log_text(playbook)) {
         findings.warning(
             signature.at,
-            "it rests on log text alone, which any client of the service can influence",
+            "the playbook relies on log text alone, which any client of the service can influence",
             "add a measured series to `signature.series`, or a `diagnose` probe of the system",
         );
     }

@@ -10,7 +10,7 @@ pub fn schema() -> Value {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "$id": "https://hale.invalid/playbook.schema.json",
         "title": "Hale playbook",
-        "description": "What is checked, done, verified and undone when an incident fits.",
+        "description": "Defines how Hale diagnoses, remediates, verifies and rolls back one kind of incident.",
     });
     if let (Value::Object(whole), Value::Object(about)) = (&mut whole, about) {
         whole.extend(about);

@@ -25,7 +25,7 @@ pub enum SettleError {
         hint: String,
     },
     /// There is no value.
-    #[error("{playbook} needs `{name}` ({about}); give it with `--param {name}=VALUE`")]
+    #[error("{playbook} requires parameter `{name}` ({about}); set it with `--param {name}=VALUE`")]
     Missing {
         /// The playbook.
         playbook: String,
@@ -35,7 +35,7 @@ pub enum SettleError {
         about: String,
     },
     /// The value does not fit.
-    #[error("`{name}` {why}; give another with `--param {name}=VALUE`")]
+    #[error("`{name}` {why}; set another value with `--param {name}=VALUE`")]
     Unfit {
         /// The parameter.
         name: String,
@@ -43,7 +43,7 @@ pub enum SettleError {
         why: String,
     },
     /// Where it comes from can't be evaluated.
-    #[error("`{name}` can't be taken from the incident")]
+    #[error("failed to derive parameter `{name}` from the incident")]
     From {
         /// The parameter.
         name: String,
@@ -67,8 +67,11 @@ pub fn settle(
     let names = || playbook.parameters.iter().map(|p| p.name.as_str());
     if let Some(name) = given.keys().find(|g| !names().any(|n| n == *g)) {
         let hint = match nearest(name, names()) {
-            Some(near) => format!("write `{near}`"),
-            None => format!("it has {}", names().collect::<Vec<_>>().join(", ")),
+            Some(near) => format!("did you mean `{near}`?"),
+            None => format!(
+                "defined parameters: {}",
+                names().collect::<Vec<_>>().join(", ")
+            ),
         };
         let playbook = playbook.name.to_string();
         return Err(SettleError::Unknown {
@@ -146,19 +149,19 @@ pub(crate) fn admit(parameter: &Parameter, value: &Value) -> Result<Value, Strin
     let value = typed(parameter.kind, value)?;
     if let Some(number) = value.as_f64() {
         if let Some(min) = parameter.min.filter(|min| number < *min) {
-            return Err(format!("is {number} and must be at least {min}"));
+            return Err(format!("must be at least {min}, found {number}"));
         }
         if let Some(max) = parameter.max.filter(|max| number > *max) {
-            return Err(format!("is {number} and must be at most {max}"));
+            return Err(format!("must be at most {max}, found {number}"));
         }
     }
     if !parameter.one_of.is_empty() && !parameter.one_of.contains(&value) {
         let all: Vec<_> = parameter.one_of.iter().map(Value::to_string).collect();
-        return Err(format!("is {value} and must be one of {}", all.join(", ")));
+        return Err(format!("must be one of {}, found {value}", all.join(", ")));
     }
     if let Some(pattern) = &parameter.pattern {
         let whole = regex::Regex::new(&format!("^(?:{pattern})$"))
-            .map_err(|_| "has a pattern that is no regular expression".to_owned())?;
+            .map_err(|_| "has a `pattern` that is not a valid regular expression".to_owned())?;
         let texts = match &value {
             Value::Array(items) => items.iter().filter_map(Value::as_str).collect(),
             Value::String(text) => vec![text.as_str()],
@@ -166,7 +169,7 @@ pub(crate) fn admit(parameter: &Parameter, value: &Value) -> Result<Value, Strin
         };
         if let Some(bad) = texts.iter().find(|t| !whole.is_match(t)) {
             return Err(format!(
-                "is `{}` and must match `{pattern}`",
+                "must match `{pattern}`, found `{}`",
                 bad.chars().take(80).collect::<String>()
             ));
         }
@@ -181,34 +184,34 @@ fn typed(kind: ParameterType, value: &Value) -> Result<Value, String> {
         }
         (ParameterType::Integer, Value::Number(n)) => match n.as_f64() {
             Some(f) if f.fract() == 0.0 && f.abs() < 2f64.powi(53) => return Ok((f as i64).into()),
-            _ => "a whole number",
+            _ => "an integer",
         },
-        (ParameterType::Integer, _) => "a whole number",
+        (ParameterType::Integer, _) => "an integer",
         (ParameterType::Number, Value::Number(_)) | (ParameterType::Boolean, Value::Bool(_)) => {
             return Ok(value.clone());
         }
         (ParameterType::Number, _) => "a number",
-        (ParameterType::Boolean, _) => "true or false",
+        (ParameterType::Boolean, _) => "a boolean",
         (ParameterType::Text, Value::String(text)) if is_clean(text) => return Ok(value.clone()),
-        (ParameterType::Text, _) => "a text of at most 4096 bytes without control characters",
+        (ParameterType::Text, _) => "a string of at most 4096 bytes without control characters",
         (ParameterType::Duration, Value::Number(n)) if n.as_f64().is_some_and(|s| s >= 0.0) => {
             return Ok(value.clone());
         }
         (ParameterType::Duration, Value::String(text)) => match hale_model::duration::parse(text) {
             Some(d) => return Ok(quantity::seconds(d)),
-            None => "a duration like `90s` or a number of seconds",
+            None => "a duration such as `90s`, or a number of seconds",
         },
-        (ParameterType::Duration, _) => "a duration like `90s` or a number of seconds",
+        (ParameterType::Duration, _) => "a duration such as `90s`, or a number of seconds",
         (ParameterType::TextList, Value::Array(items))
             if items.len() <= MAX_ITEMS
                 && items.iter().all(|i| i.as_str().is_some_and(is_clean)) =>
         {
             return Ok(value.clone());
         }
-        (ParameterType::TextList, _) => "a list of at most 256 texts without control characters",
+        (ParameterType::TextList, _) => "a list of at most 256 strings without control characters",
     };
     let shown: String = value.to_string().chars().take(80).collect();
-    Err(format!("should be {wanted} and is {shown}"))
+    Err(format!("must be {wanted}, found {shown}"))
 }
 
 fn is_clean(text: &str) -> bool {

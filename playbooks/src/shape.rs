@@ -86,34 +86,38 @@ pub(crate) const PLAYBOOK: &[Field] = &[
     must(
         "metadata",
         Want::Object(METADATA),
-        "What it is and when it applies.",
+        "The playbook's identity and the incidents it applies to.",
     ),
     may(
         "parameters",
         Want::Map(&Want::Object(PARAMETER)),
-        "Its parameters, by name.",
+        "The parameters, by name.",
     ),
     may(
         "diagnose",
         Want::Steps,
-        "What is looked at on the host to tell whether it fits: each finds what is expected, or speaks against it.",
+        "Read-only probes that confirm or contradict that the playbook applies.",
     ),
     may(
         "pre_execution_checks",
         Want::Steps,
-        "What must hold before anything is touched.",
+        "Checks that must pass before the first step.",
     ),
-    may("steps", Want::Steps, "What is done, in order."),
-    may("verification", Want::Steps, "What must hold afterwards."),
+    may("steps", Want::Steps, "The remediation steps, in order."),
+    may(
+        "verification",
+        Want::Steps,
+        "Checks that must pass after the steps.",
+    ),
     may(
         "rollback",
         Want::Steps,
-        "What undoes the steps, run in reverse order of what was done.",
+        "Steps that undo the remediation. They run in reverse order of the steps they undo.",
     ),
     may(
         "no_rollback_reason",
         LINE,
-        "Why nothing has to be undone, instead of `rollback`.",
+        "The reason why no rollback is needed. Use instead of `rollback`.",
     ),
 ];
 
@@ -121,78 +125,78 @@ const METADATA: &[Field] = &[
     must(
         "name",
         NAME,
-        "Its name: lower-case words joined by `_`, the product first.",
+        "The name: lowercase words joined by `_`, starting with the product.",
     ),
     must(
         "version",
         NAME,
-        "Its semantic version, as a text: \"1.4.2\".",
+        "The semantic version, as a string: \"1.4.2\".",
     ),
     must(
         "description",
         Want::Text(2000),
-        "The trouble in the words of alerts and logs, and what is done about it. Incidents are matched with this text.",
+        "The symptoms, as alerts and logs word them, and the remediation. Incidents are \
+         matched against this text.",
     ),
     must(
         "idempotent",
         Want::Bool,
-        "Whether it may run again without harm. If not, it always asks.",
+        "Whether the playbook is safe to run again. If not, it always needs approval.",
     ),
-    may("tags", NAMES, "For people and for filters."),
+    may("tags", NAMES, "Labels for search and filtering."),
     may(
         "services",
         NAMES,
-        "The services it is for. None: the host itself, or any service.",
+        "The services that the playbook applies to. Empty means the host or any service.",
     ),
     may(
         "aliases",
         NAMES,
-        "Other products it may fit: found for them, but then it asks.",
+        "Compatible products. The playbook is matched for them but needs approval.",
     ),
     may(
         "not_when",
         Want::List(&LINE),
-        "Words of trouble that looks alike and must not be treated with it.",
+        "Phrases that identify similar incidents for which the playbook must not run.",
     ),
     may(
         "signature",
         Want::Object(SIGNATURE),
-        "What an incident that it fits looks like.",
+        "The series and log lines of a matching incident.",
     ),
     may(
         "max_route",
         Want::OneOf(&["execute", "ask", "escalate"]),
-        "The most it may do unattended. `execute` if idempotent, else `ask`; `escalate` hands it to a person.",
+        "The highest automation level: run (`execute`), request approval (`ask`) or notify \
+         only (`escalate`). Default `execute` if idempotent, otherwise `ask`.",
     ),
     may(
         "scope",
         Want::Scope,
-        "What is leased while it runs. Default `host`.",
+        "The scope that is leased during a run. Default `host`.",
     ),
     may(
         "max_duration",
         Want::Duration(MAX_RUN_SECONDS),
-        "The longest a whole run may take. Default 10m.",
+        "The timeout of the whole run. Default 10m.",
     ),
     may(
         "proof",
         Want::OneOf(&["linted", "proven"]),
-        "How far it is proven. `linted`, the default, asks until it has earned more; `proven`: a test caused the real fault and saw it resolved.",
+        "`proven` if a test caused the real fault and saw it resolved. `linted`, the default, \
+         needs approval until it has earned autonomy.",
     ),
     may(
         "impact",
         Want::OneOf(&["routine", "change"]),
-        "How much its steps can change. In `safe` mode a `change`, the default, needs approval until it has earned autonomy.",
+        "How much the steps can change. In `safe` mode a `change`, the default, needs approval \
+         until it has earned autonomy.",
     ),
-    may(
-        "references",
-        Want::List(&LINE),
-        "Where the procedure comes from.",
-    ),
+    may("references", Want::List(&LINE), "Sources of the procedure."),
     may(
         "compliance",
         NAMES,
-        "Controls it touches: `soc2_cc6.1`. Kept as tags `compliance:…`.",
+        "Related compliance controls, such as `soc2_cc6.1`. Stored as `compliance:…` tags.",
     ),
 ];
 
@@ -200,12 +204,12 @@ const SIGNATURE: &[Field] = &[
     may(
         "series",
         Want::List(&Want::Object(SERIES)),
-        "Series that move.",
+        "The series that are anomalous in a matching incident.",
     ),
     may(
         "logs",
         Want::List(&Want::Regex),
-        "Regular expressions, case-insensitive, over log lines.",
+        "Case-insensitive regular expressions that match log lines.",
     ),
 ];
 
@@ -213,12 +217,12 @@ const SERIES: &[Field] = &[
     must(
         "metric",
         Want::Text(256),
-        "A metric path or a glob over it: `database.connections_*`.",
+        "A metric path or glob, such as `database.connections_*`.",
     ),
     may(
         "direction",
         Want::OneOf(&["above", "below"]),
-        "Which way it moves. Either if left out.",
+        "The direction of the anomaly. Default: either.",
     ),
 ];
 
@@ -235,38 +239,35 @@ const PARAMETER: &[Field] = &[
     must(
         "type",
         Want::OneOf(PARAMETER_TYPES),
-        "Its type. A duration's value is in seconds.",
+        "The parameter's type. A duration evaluates to seconds.",
     ),
-    must("description", LINE, "What it is for."),
+    must("description", LINE, "The parameter's purpose."),
     may(
         "default",
         Want::OneOrMore(&Want::Scalar),
-        "Its value unless something else is given.",
+        "The value used if no other is given.",
     ),
     may(
         "from",
         Want::Condition(&[]),
-        "Where its value comes from, tried before the default: `service.log_path`.",
+        "An expression that supplies the value, such as `service.log_path`. Takes precedence \
+         over `default`.",
     ),
     may(
         "min",
         Want::Decimal(f64::MIN, f64::MAX),
-        "The least it may be; for durations in seconds.",
+        "The minimum value; in seconds for a duration.",
     ),
     may(
         "max",
         Want::Decimal(f64::MIN, f64::MAX),
-        "The most it may be; for durations in seconds.",
+        "The maximum value; in seconds for a duration.",
     ),
-    may(
-        "one_of",
-        Want::List(&Want::Scalar),
-        "The values it may have.",
-    ),
+    may("one_of", Want::List(&Want::Scalar), "The allowed values."),
     may(
         "pattern",
         Want::Regex,
-        "A regular expression that a text must match as a whole.",
+        "A regular expression that the whole string must match.",
     ),
 ];
 
@@ -277,55 +278,63 @@ pub(crate) const COMMON: &[Field] = &[
     must(
         "name",
         NAME,
-        "Its name, unique in the playbook. Its result is `steps.NAME` for all that comes later.",
+        "The name, unique within the playbook. Later steps read the result as `steps.NAME`.",
     ),
-    must("type", Want::OneOf(TYPES), "What it does or checks."),
-    may("reason", LINE, "Why it is there."),
-    may("when", Want::Condition(&[]), "Skipped unless this holds."),
+    must("type", Want::OneOf(TYPES), "The type of action or check."),
+    may("reason", LINE, "The purpose of the step."),
+    may(
+        "when",
+        Want::Condition(&[]),
+        "A condition. The step is skipped unless it is true.",
+    ),
     may(
         "expect",
         Want::Condition(&["result"]),
-        "What must hold of its `result`, beyond what its type demands.",
+        "An additional condition on `result`. A probe that reads `result.inconclusive` \
+         (formerly `result.can_not_be_told`) has no result yet.",
     ),
     may(
         "timeout",
         Want::Duration(MAX_STEP_SECONDS),
-        "The longest one attempt may take. Default 30s.",
+        "The timeout of one attempt. Default 30s.",
     ),
     may(
         "fail_action",
         Want::OneOf(FAIL_ACTIONS),
-        "What happens when it fails. Default: checks abort; steps and verification roll back where there is a rollback, else escalate; rollback escalates.",
+        "The action on failure. Default: `abort` in checks; `rollback` in steps and \
+         verification, or `escalate` if there is no rollback; `escalate` in rollback.",
     ),
     may(
         "max_wait",
         Want::Duration(MAX_STEP_SECONDS),
-        "How long `fail_action: wait` tries at most.",
+        "The time limit for `fail_action: wait`.",
     ),
     may(
         "retries",
         Want::Whole(0, 60),
-        "How often it is tried again after a failure. Default 0.",
+        "The number of retries after a failure. Default 0.",
     ),
     may(
         "retry_delay",
         Want::Duration(300),
-        "The time between attempts; verifications are tried sooner and more often at first, as long in all. Default 1s.",
+        "The delay between attempts. Verification retries faster at first, within the same \
+         total time. Default 1s.",
     ),
     may(
         "hold",
         Want::Duration(MAX_STEP_SECONDS),
-        "In verification: it must hold this long without a break.",
+        "In verification: how long the check must pass continuously.",
     ),
     may(
         "weight",
         Want::OneOf(&["weak", "strong", "decisive"]),
-        "In diagnose: how much its finding says. Default `strong`.",
+        "In diagnose: the strength of the probe's evidence. Default `strong`.",
     ),
     may(
         "ripens",
         Want::Bool,
-        "In diagnose: time alone may bring about what it looks for, so it looks again while the incident lasts.",
+        "In diagnose: re-run the probe while the incident is open, because its condition can \
+         become true over time.",
     ),
     may(
         "measures",
@@ -340,12 +349,13 @@ pub(crate) const COMMON: &[Field] = &[
     may(
         "reverses",
         LINE,
-        "In steps: the state that it reverses, if that arises only on request: `replay is paused`. It then needs approval in every mode.",
+        "In steps: the deliberately set state that the step reverses, such as `replay is \
+         paused`. The step then needs approval in every mode.",
     ),
     may(
         "undoes",
         NAME,
-        "In rollback: the step it undoes. It runs only if that step was begun.",
+        "In rollback: the step to undo. Runs only if that step was started.",
     ),
 ];
 

@@ -304,7 +304,7 @@ fn action(node: &Node) -> Result<Action, String> {
             condition: needed(expr(node, "condition"), "condition")?,
             max_age: span(node, "max_age").unwrap_or(Duration::from_secs(120)),
         },
-        other => return Err(format!("there is no type `{other}`")),
+        other => return Err(format!("unknown step type `{other}`")),
     })
 }
 

@@ -121,14 +121,14 @@ fn what_is_missing_or_unknown_says_what_to_type() {
     let missing = settle(&p, &Env::new(), &BTreeMap::new()).unwrap_err();
     assert_eq!(
         missing.to_string(),
-        "example_settle needs `p` (It.); give it with `--param p=VALUE`"
+        "example_settle requires parameter `p` (It.); set it with `--param p=VALUE`"
     );
     let given = [("q".to_owned(), json!(1))].into();
     let unknown = settle(&p, &Env::new(), &given).unwrap_err();
     assert!(matches!(unknown, SettleError::Unknown { .. }));
     assert_eq!(
         unknown.to_string(),
-        "example_settle has no parameter `q`; write `p`"
+        "example_settle has no parameter `q`; did you mean `p`?"
     );
 }
 

@@ -115,7 +115,7 @@ pub fn ruled(rules: &[Rule], place: &Place<'_>) -> Rule {
 pub fn level(autonomy: &Autonomy, origin: Origin, history: History) -> (Level, String) {
     match by_evidence(autonomy, origin, history) {
         (Level::Ask | Level::Auto, _) if origin == Origin::Linted => {
-            let why = "no test has proven it; a rule under `[[decision.rules]]` can allow more";
+            let why = "the playbook is not proven by a test; a rule under `[[decision.rules]]` can allow more";
             (Level::Ask, why.into())
         }
         earned => earned,
@@ -128,7 +128,7 @@ fn by_evidence(autonomy: &Autonomy, origin: Origin, history: History) -> (Level,
     let share = right as f64 / (right + wrong).max(1) as f64;
     if wrong >= 2 && share < autonomy.demote_below {
         let least = autonomy.new.min(Level::Ask);
-        return (least, format!("lost: {told}"));
+        return (least, format!("demoted: {told}"));
     }
     let needed = u64::from(autonomy.promote_after);
     if origin == Origin::Proven {
@@ -142,18 +142,18 @@ fn by_evidence(autonomy: &Autonomy, origin: Origin, history: History) -> (Level,
     let (agreed, disagreed) = (history.agreed, history.disagreed);
     let was_right = agreed as f64 / (agreed + disagreed).max(1) as f64;
     if autonomy.new == Level::Shadow && needed > 0 && agreed >= needed {
-        let told = format!("in shadow right {agreed} times, wrong {disagreed} times");
+        let told = format!("{agreed} correct and {disagreed} incorrect decisions in shadow mode");
         if was_right >= autonomy.demote_below {
             return (Level::Ask, format!("earned: {told}"));
         }
-        return (Level::Shadow, format!("new here: {told}"));
+        return (Level::Shadow, format!("not yet promoted: {told}"));
     }
     let of = if needed > 0 {
-        format!("{told}; {needed} successes in a row would earn more")
+        format!("{told}; promotion needs {needed} consecutive successes")
     } else {
         told
     };
-    (autonomy.new, format!("new here: {of}"))
+    (autonomy.new, format!("not yet promoted: {of}"))
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
-//! How sure, and who may start it: the calibrated similarity, plus history, plus recurrence, and the
-//! gates that a decision has to pass. Every part is visible, and every gate says what would have
-//! flipped it.
+//! Computes the confidence in a match (calibrated similarity, history and recurrence) and applies
+//! the gates that determine its route. The decision records every part.
 
 mod gates;
 
@@ -13,53 +12,53 @@ use hale_model::{Confidence, Decision, Incident, Match, Route, Share};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A playbook for another product than the incident's is at most this likely: it asks.
+/// Confidence cap for a playbook written for another product. It needs approval.
 const OTHER_PRODUCT_AT_MOST: f64 = 0.85;
-/// If neither the text's nearest sentence nor a log line speaks for it, a human is not asked either: what
-/// probes find on any host is no reason.
+/// The same cap if neither the closest description nor a log line supports the playbook. It
+/// escalates, because generic probe results are not enough to request approval.
 const UNNAMED_PRODUCT_AT_MOST: f64 = 0.65;
-/// Where acting could make harm worse, a match is at most this likely: it asks.
+/// Cap for an incident that a run could make worse. It needs approval.
 const DANGER_AT_MOST: f64 = 0.80;
-/// With too few kinds of evidence a real incident's match is at most this likely: it asks.
+/// Cap for a live incident with too few kinds of evidence. It needs approval.
 const THIN_EVIDENCE_AT_MOST: f64 = 0.89;
-/// Where another playbook has a sentence that is nearer to the text, and nothing but the text speaks of
-/// it, a match on a host is at most this likely: it asks. So is what was only glanced at.
+/// Cap for a live or first-stage match that rests on text alone while another playbook's
+/// description is closer. It needs approval.
 const NOT_NEAREST_AT_MOST: f64 = 0.89;
-/// The first of candidates that the host speaks against is no likelier for being first: at most this
-/// where another of its strong probes speaks for it, so that it asks, and this where none does.
+/// Caps for a first candidate that a probe contradicts: disputed if another strong probe supports
+/// it, which needs approval, and refuted if none does.
 const DISPUTED_AT_MOST: f64 = 0.75;
 const REFUTED_AT_MOST: f64 = 0.30;
-/// How many kinds of evidence a match needs to run unattended.
+/// Kinds of evidence that a match needs to run unattended.
 pub const KINDS_NEEDED: u32 = 2;
-/// What is believed of a playbook before it ran: nine of ten runs verified.
+/// Prior for a playbook that has never run: 9 of 10 runs verified.
 const PRIOR: (f64, f64) = (9.0, 1.0);
-/// How far history can move the confidence.
+/// Weight of the run history in the confidence.
 const HISTORY_WEIGHT: f64 = 0.3;
-/// What each earlier incident of the kind adds, and how much they add at most.
+/// Bonus for each earlier incident of the same kind, and its limit.
 const RECURRENCE_EACH: f64 = 0.005;
 const RECURRENCE_AT_MOST: f64 = 0.02;
-/// How many matches a decision tells.
+/// Limit on the matches that a decision lists.
 const TOLD: usize = 5;
 
-/// From which confidence on what is done, and what else bounds it.
+/// Confidence thresholds and other limits on a decision's route.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Policy {
-    /// From here on a playbook runs unattended.
+    /// Minimum confidence for an unattended run.
     pub execute: f64,
-    /// From here on a human is asked.
+    /// Minimum confidence for an approval request.
     pub ask: f64,
-    /// By how much the first has to lead the second, as shares of the search.
+    /// Minimum lead of the first candidate's share over the second's.
     pub lead: f64,
-    /// The most that is allowed here, whatever the playbook allows.
+    /// The highest permitted route, regardless of the playbook's own limit.
     pub max_route: Route,
-    /// Why: the level that was earned or ruled.
+    /// The reason for `max_route`: the earned or configured level.
     pub level: String,
-    /// After so many incidents of the kind in thirty days a human is asked for the cause; never if 0.
+    /// Number of similar incidents in 30 days after which runs need approval. 0 disables the limit.
     pub root_cause_after: u32,
-    /// How long a series has to be known, in seconds, before a deviation alone lets anything run.
+    /// Baseline age, in seconds, that a deviation needs to start a run on its own.
     pub learn_first_seconds: u64,
-    /// Why the cluster is frozen, if it is.
+    /// The reason for the cluster's freeze, if it is frozen.
     pub frozen: Option<String>,
     /// Whether the playbook runs unattended only if the fault was measured, as built-in ones do.
     pub needs_measurement: bool,
@@ -84,7 +83,7 @@ impl Default for Policy {
     }
 }
 
-/// The calibrated probability that the first playbook is the right one.
+/// Returns the calibrated probability that the first playbook is the right one.
 pub fn similarity_of_first(ranking: &Ranking, is_live: bool) -> f64 {
     let Some(first) = ranking.playbooks.first() else {
         return 0.0;
@@ -122,15 +121,15 @@ pub fn similarity_of_first(ranking: &Ranking, is_live: bool) -> f64 {
     p
 }
 
-/// Whether the first playbook has the nearest sentence, or a log line of its signature has come, or a
-/// strong probe has found what it is for.
+/// Returns whether the first playbook has the closest description, a matching log line, or a
+/// confirming strong probe.
 pub(crate) fn is_told_apart(ranking: &Ranking) -> bool {
     let has_evidence = |first: &Candidate| first.evidence.logs > 0 || first.is_shown();
     ranking.is_nearest_by_sentence || ranking.playbooks.first().is_some_and(has_evidence)
 }
 
-/// How often it is taken to have helped: of what goes away by itself so often, that share of its
-/// successes would have come without it.
+/// Estimates how many successes the playbook caused, by discounting the rate at which the fault
+/// resolves without intervention.
 fn helped(history: &History) -> f64 {
     let (right, wrong) = (history.succeeded as f64, history.failed as f64);
     let away = history.went_away as f64;
@@ -140,8 +139,8 @@ fn helped(history: &History) -> f64 {
     }
 }
 
-/// The parts of the confidence in a match. History is nought without a history; recurrence lifts
-/// nothing over a threshold by itself.
+/// Computes the parts of the confidence in a match. The history part is 0 without a history, and
+/// recurrence alone never lifts the total over a threshold.
 pub fn confidence(
     similarity: f64,
     history: History,
@@ -160,7 +159,7 @@ pub fn confidence(
         .into_iter()
         .find(|t| *t > base)
         .unwrap_or(1.0);
-    // Just below the next threshold, in the fourth digit that people are shown.
+    // Stay just below the next threshold.
     let room = if next < 1.0 {
         next - 1e-4 - base
     } else {
@@ -175,38 +174,38 @@ pub fn confidence(
     }
 }
 
-/// How the host was looked at for a decision; the later, the less is known.
+/// How the probes of a decision ran. Later variants give less information.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Looked {
-    /// Nothing had to be looked at.
+    /// No probes were needed.
     #[default]
     Nothing,
-    /// Probes looked, and under this.
+    /// Probes ran, with or without a shared lease.
     Under(Share),
-    /// Probes were asked for and did not answer in time.
+    /// The probes timed out.
     Unanswered,
 }
 
-/// What a decision rests on.
+/// The input of the gates.
 #[derive(Debug, Clone, Copy)]
 pub struct Grounds<'a> {
     /// The incident.
     pub incident: &'a Incident,
     /// The text that was embedded.
     pub text: &'a str,
-    /// The search's result.
+    /// The search result.
     pub ranking: &'a Ranking,
-    /// How the host was looked at: of several looks the one that tells least.
+    /// How the probes ran; of several rounds, the least informative.
     pub looked: &'a Looked,
-    /// The entries that its candidates refer to.
+    /// The entries that the candidates refer to.
     pub entries: &'a [Entry],
     /// Verified outcomes of the first playbook on the incident's service.
     pub history: History,
-    /// What is allowed.
+    /// The applicable policy.
     pub policy: &'a Policy,
 }
 
-/// The decision: matches, confidence, gates and the route they leave open.
+/// Builds the decision: matches, confidence, gates and the resulting route.
 pub fn route(grounds: &Grounds<'_>) -> Decision {
     let similarity = similarity_of_first(grounds.ranking, true);
     let confidence = confidence(
@@ -245,7 +244,7 @@ pub fn route(grounds: &Grounds<'_>) -> Decision {
     }
 }
 
-/// Lowers a decision's route to the level that holds by now, and has it say so.
+/// Lowers a decision's route to the current policy, and updates its gate and rationale.
 pub fn hold_to(decision: &mut Decision, policy: &Policy) {
     if decision.route <= policy.max_route {
         return;
@@ -253,7 +252,7 @@ pub fn hold_to(decision: &mut Decision, policy: &Policy) {
     decision.route = policy.max_route;
     for gate in decision.gates.iter_mut().filter(|g| g.name == gates::LEVEL) {
         gate.passed = false;
-        gate.value = format!("{}: {}", policy.max_route.as_str(), policy.level);
+        gate.value = gates::describe_level(policy.max_route, &policy.level);
     }
     decision.rationale = rationale(
         &decision.matches,
@@ -263,7 +262,7 @@ pub fn hold_to(decision: &mut Decision, policy: &Policy) {
     );
 }
 
-/// Whether a playbook fits, and the trouble has come too often to be mended once more without a question.
+/// Returns whether a playbook matches but needs approval because the incident keeps recurring.
 pub fn asks_for_the_cause(decision: &Decision) -> bool {
     let mut held_back = decision.gates.iter().filter(|g| !g.passed);
     decision.route == Route::Ask && held_back.any(|g| g.name == gates::ROOT_CAUSE)
@@ -284,7 +283,7 @@ pub fn is_contradicted(grounds: &Grounds<'_>) -> bool {
         && gates::measurement(grounds).is_none()
 }
 
-/// Whether no playbook fits, or the host does not bear out the one that would be asked for.
+/// Returns whether no playbook matches, or the host's evidence does not confirm the best match.
 pub fn is_a_guess(decision: &Decision) -> bool {
     let mut held_back = decision.gates.iter().filter(|g| !g.passed);
     decision.route == Route::Escalate
@@ -319,6 +318,12 @@ fn matched(entry: &Entry, candidate: &Candidate, similarity: f64) -> Match {
     }
 }
 
+/// Rounds down to 2 decimals, so a confidence below a threshold is never shown as reaching it.
+fn round_down(confidence: f64) -> f64 {
+    // The offset keeps 0.29, which is stored as 0.28999…, from becoming 0.28.
+    (confidence * 100.0 + 1e-9).floor() / 100.0
+}
+
 fn rationale(
     matches: &[Match],
     c: &Confidence,
@@ -326,11 +331,15 @@ fn rationale(
     gates: &[hale_model::Gate],
 ) -> String {
     let Some(first) = matches.first() else {
-        return "No playbook is loaded: a person has to look.".into();
+        return "No playbook is loaded, so the incident is escalated.".into();
     };
     let sureness = format!(
-        "{} fits with {:.2} ({:.2} similarity, {:+.2} history, {:+.2} recurrence)",
-        first.playbook, c.total, c.similarity, c.history, c.recurrence
+        "{} matches with confidence {:.2} (similarity {:.2}, history {:+.2}, recurrence {:+.2})",
+        first.playbook,
+        round_down(c.total),
+        c.similarity,
+        c.history,
+        c.recurrence
     );
     let held_back: Vec<&str> = gates
         .iter()
@@ -338,13 +347,14 @@ fn rationale(
         .map(|g| g.name.as_str())
         .collect();
     match (route, held_back.is_empty()) {
+        // `Decision::require_approval` looks for "; every gate passed".
         (Route::Execute, _) => format!("{sureness}; every gate passed, so it runs."),
         (Route::Ask, _) => format!(
-            "{sureness}; held back by {}, so a human is asked.",
+            "{sureness}; held back by {}, so approval is requested.",
             held_back.join(", ")
         ),
         (Route::Escalate, _) => format!(
-            "{sureness}; held back by {}, so a person has to look.",
+            "{sureness}; held back by {}, so the incident is escalated.",
             held_back.join(", ")
         ),
     }
@@ -386,6 +396,11 @@ mod tests {
             confidence(0.9, history, 0, &Policy::default()).history
         };
         assert!(with(0) > with(5) && with(5) > with(50) && with(50) >= 0.0);
+    }
+
+    #[test]
+    fn a_confidence_below_a_threshold_is_shown_below_it() {
+        assert_eq!([0.8999, 0.9, 0.29].map(round_down), [0.89, 0.9, 0.29]);
     }
 
     proptest! {

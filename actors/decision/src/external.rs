@@ -18,7 +18,7 @@ pub const MAX_DIMENSIONS: usize = 4096;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unusable {
     /// More or fewer vectors than texts.
-    #[error("it gave {vectors} vectors for {texts} texts")]
+    #[error("the endpoint returned {vectors} vectors for {texts} texts")]
     Count {
         /// How many were asked for.
         texts: usize,
@@ -26,10 +26,10 @@ pub enum Unusable {
         vectors: usize,
     },
     /// Empty, too long, all zeros, or not finite.
-    #[error("a vector has to have 1 to {MAX_DIMENSIONS} finite numbers, not all zero")]
+    #[error("a vector must have 1 to {MAX_DIMENSIONS} finite numbers, not all zero")]
     Values,
     /// It is another model than gave the vectors so far.
-    #[error("it gave {now} dimensions after {before}")]
+    #[error("the vector size changed from {before} to {now} dimensions")]
     Dimensions {
         /// Of those so far.
         before: usize,
@@ -37,7 +37,7 @@ pub enum Unusable {
         now: usize,
     },
     /// A text of the library has no vector.
-    #[error("it has not embedded the playbooks yet")]
+    #[error("the endpoint has not embedded the playbooks yet")]
     Incomplete,
 }
 

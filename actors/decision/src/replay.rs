@@ -62,7 +62,7 @@ pub struct RankedLine {
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
     /// A line is not what it should be.
-    #[error("line {line} of the {file} is not one JSON object of the expected shape")]
+    #[error("line {line} of the {file} file is not a JSON object of the expected shape")]
     Line {
         /// `incidents` or `catalogue`.
         file: &'static str,
@@ -73,13 +73,13 @@ pub enum ReplayError {
         cause: serde_json::Error,
     },
     /// A playbook's name is none.
-    #[error("line {line} of the catalogue: the name may hold only letters, digits and -_.:@/")]
+    #[error("line {line} of the catalogue: a name may contain only letters, digits and -_.:@/")]
     Name {
         /// Its number, from 1.
         line: usize,
     },
     /// The embedded model is unusable.
-    #[error("the embedding model can't be used")]
+    #[error("failed to load the embedding model")]
     Model(#[from] BadModel),
 }
 

@@ -47,7 +47,9 @@ pub(super) fn check(tree: &IdedExpr, env: &Env) -> Result<(), String> {
     let bound = BTreeMap::new();
     let bounded = weigh(tree, &mut Scope { env, bound });
     if bounded.work + bounded.extent.size() > MAX_WORK {
-        return Err("it could take too long; loop over less, or not within a loop".into());
+        return Err(
+            "evaluation could take too long; iterate over less data or avoid nested loops".into(),
+        );
     }
     Ok(())
 }

@@ -42,7 +42,7 @@ pub(super) fn check(tree: &IdedExpr) -> Result<(), String> {
         .find(|name| !is_operator(name) && !KNOWN.contains(name));
     match unknown {
         Some(name) => Err(format!(
-            "there is no function `{name}()`; there are {}",
+            "unknown function `{name}()`; available functions: {}",
             listed()
         )),
         None => Ok(()),

@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 /// Refuses what has no meaning here: messages of a protocol, and trees the parser left unfinished.
 pub(super) fn check(tree: &IdedExpr) -> Result<(), &'static str> {
     match &tree.expr {
-        Expr::Unspecified => return Err("it is not finished"),
-        Expr::Struct(_) => return Err("messages can't be built here; use a map"),
+        Expr::Unspecified => return Err("the expression is incomplete"),
+        Expr::Struct(_) => return Err("message literals are not supported; use a map"),
         Expr::Map(map) => {
             let is_field = |e: &EntryExpr| matches!(e, EntryExpr::StructField(_));
             if map.entries.iter().any(|e| is_field(&e.expr)) {
-                return Err("messages can't be built here; use a map");
+                return Err("message literals are not supported; use a map");
             }
         }
         _ => {}

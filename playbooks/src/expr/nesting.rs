@@ -26,7 +26,7 @@ pub(super) fn check(text: &str) -> Result<(), String> {
     let mut depth_below = 0;
     let mut at = 0;
     while let Some(&b) = bytes.get(at) {
-        let level = levels.last_mut().ok_or("a bracket too many is closed")?;
+        let level = levels.last_mut().ok_or("unmatched closing bracket")?;
         match b {
             b'(' | b'[' | b'{' => {
                 depth_below += BRACKET + level.chain + level.choices;
@@ -34,7 +34,7 @@ pub(super) fn check(text: &str) -> Result<(), String> {
             }
             b')' | b']' | b'}' => {
                 levels.pop();
-                let level = levels.last_mut().ok_or("a bracket too many is closed")?;
+                let level = levels.last_mut().ok_or("unmatched closing bracket")?;
                 depth_below -= BRACKET + level.chain + level.choices;
                 level.chain += 1;
             }
@@ -67,7 +67,7 @@ pub(super) fn check(text: &str) -> Result<(), String> {
         }
         let level = levels.last().map_or(0, |l| l.chain + l.choices);
         if depth_below + level > MAX_DEPTH {
-            return Err("it nests too deeply; split it into several checks".into());
+            return Err("the expression is nested too deeply; split it into several checks".into());
         }
         at += 1;
     }
@@ -86,7 +86,7 @@ fn is_raw(word: &str) -> Result<bool, String> {
     match word.to_ascii_lowercase().as_str() {
         "r" | "br" => Ok(true),
         "b" => Ok(false),
-        _ => Err("a text needs a space or an operator before it".into()),
+        _ => Err("a string literal must follow a space or an operator".into()),
     }
 }
 
@@ -108,5 +108,5 @@ fn after_text(bytes: &[u8], start: usize, raw: bool) -> Result<usize, String> {
             at += 1;
         }
     }
-    Err("a text is not closed".into())
+    Err("unterminated string literal".into())
 }

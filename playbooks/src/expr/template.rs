@@ -34,13 +34,13 @@ impl Template {
     /// [`EvalError::Syntax`] if one is not, or if the text is too long or has too many.
     pub fn parse(text: &str) -> Result<Self, EvalError> {
         if text.len() > MAX_TEMPLATE_BYTES {
-            let why = format!("it is longer than {MAX_TEMPLATE_BYTES} bytes");
+            let why = format!("the template is longer than {MAX_TEMPLATE_BYTES} bytes");
             return Err(syntax(text, &why));
         }
         let pieces = pieces(text).map_err(|why| syntax(text, why))?;
         let expressions = pieces.iter().filter_map(Piece::expression);
         if expressions.clone().count() > MAX_EXPRESSIONS {
-            let why = format!("it has more than {MAX_EXPRESSIONS} expressions");
+            let why = format!("the template has more than {MAX_EXPRESSIONS} expressions");
             return Err(syntax(text, &why));
         }
         for expression in expressions {
@@ -80,7 +80,7 @@ impl Template {
                     other => {
                         return Err(EvalError::Type {
                             text: cut(e),
-                            wanted: "a text, a number or a boolean",
+                            wanted: "a string, number or boolean",
                             found: type_name(&other).into(),
                         });
                     }
@@ -143,7 +143,7 @@ fn pieces(text: &str) -> Result<Vec<Piece<'_>>, &'static str> {
             out.push(Piece::Text(&rest[..at]));
         }
         let inside = &rest[at + 2..];
-        let end = closing(inside).ok_or("a `${` is not closed with `}`")?;
+        let end = closing(inside).ok_or("`${` has no closing `}`")?;
         out.push(Piece::Expression(inside[..end].trim()));
         rest = &inside[end + 1..];
     }

@@ -74,7 +74,7 @@ fn what_is_missing_is_no_value_and_has_can_tell() {
         .unwrap_err();
     assert_eq!(
         error.to_string(),
-        "`params.nothing > 3` has no value here: there is no `nothing`"
+        "failed to evaluate `params.nothing > 3`: field `nothing` does not exist"
     );
 }
 
@@ -86,7 +86,7 @@ fn a_condition_that_is_no_condition_is_a_type_error() {
         .unwrap_err();
     assert_eq!(
         error.to_string(),
-        "`params.names` should be true or false and is a list"
+        "`params.names` must be a boolean, found a list"
     );
 }
 
@@ -269,7 +269,7 @@ fn every_function_that_is_said_to_be_there_is_and_no_other() {
         "[1].map(x, f(x))",
     ] {
         let error = Expr::parse(call).unwrap_err().to_string();
-        assert!(error.contains("there is no function"), "{error}");
+        assert!(error.contains("unknown function"), "{error}");
     }
 }
 

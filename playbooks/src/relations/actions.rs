@@ -25,8 +25,12 @@ pub(crate) fn check(section: &str, node: &Node, root: &Node, findings: &mut Find
 
 fn only_looks(section: &str, what: &str, at: crate::finding::Place, findings: &mut Findings) {
     if section == "pre_execution_checks" || section == DIAGNOSE {
-        let instead = "move it to `steps`; a check before the run only looks";
-        findings.error(at, format!("{what} before the run has begun"), instead);
+        let instead = "move it to `steps`; probes and pre-execution checks must be read-only";
+        findings.error(
+            at,
+            format!("a probe or pre-execution check must not {what}"),
+            instead,
+        );
     }
 }
 
@@ -36,32 +40,33 @@ fn sql_query(section: &str, node: &Node, findings: &mut Findings) {
     };
     let text = query.text().unwrap_or_default();
     if text.contains("${") {
-        let instead = "write `$1` in the query and put `${…}` under `bind:`";
-        findings.error(query.at, "a value is pasted into SQL", instead);
+        let instead = "use `$1` in the query and put `${…}` under `bind:`";
+        findings.error(query.at, "the query interpolates a value into SQL", instead);
     }
     let bare = without_literals(text);
     if bare.trim_end().trim_end_matches(';').contains(';') {
         findings.error(
             query.at,
-            "it is more than one statement",
-            "write one step for each statement",
+            "the query has more than 1 statement",
+            "use one step per statement",
         );
     }
     let highest = placeholders(&bare);
     let bound = node.get("bind").map_or(0, |b| b.items().len());
     if highest != bound && !text.contains("${") {
-        let message = format!("the query has {highest} values, `bind` gives {bound}");
+        let message =
+            format!("the query has {highest} placeholders, but `bind` has {bound} values");
         findings.error(
             query.at,
             message,
-            "give one under `bind:` for each of `$1`, `$2`, …",
+            "add one `bind:` value for each of `$1`, `$2`, …",
         );
     }
     if let Some(writes) = node
         .get("writes")
         .filter(|n| matches!(n.kind, Kind::Bool(true)))
     {
-        only_looks(section, "it writes", writes.at, findings);
+        only_looks(section, "write to a database", writes.at, findings);
     }
 }
 
@@ -98,8 +103,8 @@ fn command(node: &Node, root: &Node, findings: &mut Findings) {
     let Some(first) = items.first() else {
         findings.error(
             argv.at,
-            "it runs nothing",
-            "write `argv: [PROGRAM, ARGUMENT, …]`",
+            "`argv` is empty",
+            "use `argv: [PROGRAM, ARGUMENT, …]`",
         );
         return;
     };
@@ -108,16 +113,17 @@ fn command(node: &Node, root: &Node, findings: &mut Findings) {
     let scripted = |w: &str| w.starts_with('-') && !w.starts_with("--") && w.contains('c');
     let shell = words.iter().position(|w| program(w));
     if shell.is_some_and(|at| words[at + 1..].iter().any(|w| scripted(w))) {
-        let instead = "write the program and each argument as its own element; use several steps, `file` or `process` for the rest";
-        findings.error(first.at, "it is a shell string", instead);
+        let instead = "put the program and each argument in its own element; for more, use several steps or \
+         the `file` and `process` types";
+        findings.error(first.at, "shell command strings are not allowed", instead);
     } else if words[0].contains(' ') && !words[0].contains("${") {
         let instead = format!(
-            "write `argv: [{}]`",
+            "use `argv: [{}]`",
             words[0].split_whitespace().collect::<Vec<_>>().join(", ")
         );
         findings.error(
             first.at,
-            "program and arguments stand in one element",
+            "the program and its arguments are in one element",
             instead,
         );
     }
@@ -140,12 +146,9 @@ fn command(node: &Node, root: &Node, findings: &mut Findings) {
 /// What is run is written in the playbook or by the operator, never by what was observed.
 fn program_is_configured(item: &Node, expr: &Expr, findings: &mut Findings) {
     if expr.paths().iter().any(|p| p[0] != "service") {
-        let instead = "write the program's name, or `${service.restart_command}` as the operator configured it";
-        findings.error(
-            item.at,
-            "the program is not settled before the run",
-            instead,
-        );
+        let instead =
+            "use a literal program name, or a configured one such as `${service.restart_command}`";
+        findings.error(item.at, "the program is chosen at run time", instead);
     }
 }
 
@@ -167,10 +170,13 @@ fn list_stands_alone(
             .and_then(|p| p.get("type"));
         let is_list = kind.and_then(Node::text) == Some("text_list");
         if is_list && !(template.is_single() && expr.as_str() == format!("params.{}", path[1])) {
-            let instead = format!("write `- ${{params.{}}}` as an element of its own", path[1]);
+            let instead = format!("use `- ${{params.{}}}` as a separate element", path[1]);
             findings.error(
                 item.at,
-                format!("`{}` is a list and can't stand within a text", path[1]),
+                format!(
+                    "list parameter `{}` cannot be embedded in a string",
+                    path[1]
+                ),
                 instead,
             );
         }
@@ -189,7 +195,7 @@ fn list_stands_alone(
         let instead = "make it a parameter with `from:` and a `pattern:` or `one_of:`";
         findings.warning(
             item.at,
-            "what was observed becomes an argument unchecked",
+            "incident data is used as an argument without validation",
             instead,
         );
     }
@@ -198,7 +204,7 @@ fn list_stands_alone(
 fn http_check(section: &str, node: &Node, findings: &mut Findings) {
     let posts = node.get("method").filter(|m| m.text() == Some("POST"));
     if let Some(method) = posts.filter(|_| section == DIAGNOSE) {
-        only_looks(section, "it posts", method.at, findings);
+        only_looks(section, "send a POST request", method.at, findings);
     }
     let Some(url) = node.get("url") else { return };
     let text = url.text().unwrap_or_default();
@@ -206,8 +212,8 @@ fn http_check(section: &str, node: &Node, findings: &mut Findings) {
         .iter()
         .any(|p| text.starts_with(p))
     {
-        let instead = "write `http://…`, `https://…` or `${service.health_url}`";
-        findings.error(url.at, format!("`{text}` is no address"), instead);
+        let instead = "use `http://…`, `https://…` or `${service.health_url}`";
+        findings.error(url.at, format!("`{text}` is not a valid URL"), instead);
     }
 }
 
@@ -218,10 +224,10 @@ fn process(section: &str, node: &Node, findings: &mut Findings) {
     let names = ["name", "pid_file", "pid", "cmdline"];
     if !names.iter().any(|n| matching.get(n).is_some()) {
         let instead = "add `name:`, `pid_file:`, `pid:` or `cmdline:`";
-        findings.error(matching.at, "it would match every process", instead);
+        findings.error(matching.at, "`match` selects every process", instead);
     }
     if let Some(operation) = node.get("operation").filter(|o| o.text() != Some("count")) {
-        only_looks(section, "it changes processes", operation.at, findings);
+        only_looks(section, "change processes", operation.at, findings);
     }
     belongs_to(
         node,
@@ -239,7 +245,7 @@ fn process(section: &str, node: &Node, findings: &mut Findings) {
 
 fn file(section: &str, node: &Node, findings: &mut Findings) {
     if let Some(operation) = node.get("operation").filter(|o| o.text() != Some("stat")) {
-        only_looks(section, "it changes files", operation.at, findings);
+        only_looks(section, "change files", operation.at, findings);
     }
     belongs_to(
         node,
@@ -251,7 +257,7 @@ fn file(section: &str, node: &Node, findings: &mut Findings) {
     let Some(path) = node.get("path") else { return };
     let text = path.text().unwrap_or_default();
     if !(text.starts_with('/') || text.starts_with("${")) || text.split('/').any(|p| p == "..") {
-        let instead = "write an absolute path without `..`, or `${service.log_path}`";
+        let instead = "use an absolute path without `..`, or `${service.log_path}`";
         findings.error(
             path.at,
             format!("`{text}` is not an absolute path"),
@@ -265,10 +271,10 @@ fn systemd_unit(section: &str, node: &Node, findings: &mut Findings) {
     if matches!(operation, Some("may_start" | "may_restart")) {
         // It says by itself whether it holds.
     } else if let Some(operation) = node.get("operation").filter(|o| o.text() != Some("check")) {
-        only_looks(section, "it changes a unit", operation.at, findings);
+        only_looks(section, "change a unit", operation.at, findings);
     } else if node.get("expect_state").is_none() && node.get("expect").is_none() {
         let instead = "add `expect_state: active`, or `operation: restart`";
-        findings.warning(node.at, "it looks at a unit and expects nothing", instead);
+        findings.warning(node.at, "the unit check has no expected state", instead);
     }
 }
 
@@ -279,8 +285,8 @@ fn log_check(node: &Node, findings: &mut Findings) {
     {
         findings.error(
             node.at,
-            "it can never pass",
-            "let `min_count` be at most `max_count`",
+            "`min_count` exceeds `max_count`, so the check cannot pass",
+            "lower `min_count` or raise `max_count`",
         );
     }
 }
@@ -301,10 +307,10 @@ fn belongs_to(
         if let Some(given) = given
             && operation != *wanted
         {
-            let instead = format!("write `{name}: {wanted}`, or remove it");
+            let instead = format!("set `{name}: {wanted}`, or remove the field");
             findings.error(
                 given.at,
-                format!("`{field}` means nothing with `{name}: {operation}`"),
+                format!("`{field}` has no effect with `{name}: {operation}`"),
                 instead,
             );
         }

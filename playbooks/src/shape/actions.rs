@@ -15,123 +15,137 @@ pub(crate) struct ActionShape {
 pub(crate) const ACTIONS: &[ActionShape] = &[
     ActionShape {
         kind: "condition",
-        about: "A CEL condition.",
-        fields: &[must("condition", Want::Condition(&[]), "It must be true.")],
+        about: "Evaluates a CEL condition.",
+        fields: &[must(
+            "condition",
+            Want::Condition(&[]),
+            "The condition that must be true.",
+        )],
     },
     ActionShape {
         kind: "sql_query",
-        about: "One statement on a configured database, in a read-only transaction unless `writes`. Result: `{rows, row_count}`.",
+        about: "Runs one statement on a configured database, in a read-only transaction unless \
+         `writes` is set. Result: `{rows, row_count}`.",
         fields: &[
             must(
                 "query",
                 Want::Text(8000),
-                "The statement, with `$1`, `$2`, … for values and no `${…}` in it.",
+                "The statement, with `$1`, `$2`, … as placeholders. `${…}` is not allowed.",
             ),
             may(
                 "bind",
                 Want::List(&Want::Bound),
-                "The values of `$1`, `$2`, …, typed.",
+                "The typed values of `$1`, `$2`, ….",
             ),
             may(
                 "database",
                 Want::Template,
-                "Which configured database. None: the incident's.",
+                "The name of a configured database. Default: the incident's database.",
             ),
             may(
                 "expect_rows",
                 Want::Whole(0, 1_000_000),
-                "Exactly so many rows.",
+                "The exact number of rows expected.",
             ),
             may(
                 "writes",
                 Want::Bool,
-                "Whether it may change anything. Default false.",
+                "Whether the statement may write. Default false.",
             ),
             may(
                 "new_connection",
                 Want::Bool,
-                "On a connection of its own, to prove that a new one can be had. Default false.",
+                "Whether to open a new connection, which verifies that the server accepts one. \
+                 Default false.",
             ),
         ],
     },
     ActionShape {
         kind: "tag_check",
-        about: "A tag of the host.",
+        about: "Checks a tag of the host.",
         fields: &[
-            must("tag", NAME, "Its name."),
+            must("tag", NAME, "The tag's name."),
             must(
                 "expect_value",
                 Want::Scalar,
-                "The value it must have. A missing tag counts as `false`.",
+                "The expected value. A missing tag counts as `false`.",
             ),
         ],
     },
     ActionShape {
         kind: "concurrency_check",
-        about: "No other execution on the scope, and on a host nobody who installs packages.",
+        about: "Checks that no other run is active in the scope and, for a host, that no package \
+         manager is running.",
         fields: &[
-            may("scope", Want::Scope, "Where. Default `host`."),
+            may("scope", Want::Scope, "The scope to check. Default `host`."),
             may(
                 "max",
                 Want::Whole(0, 1000),
-                "How many others there may be. Default 0.",
+                "The number of other runs allowed. Default 0.",
             ),
         ],
     },
     ActionShape {
         kind: "command",
-        about: "A program with its arguments, never a shell. Result: `{exit, stdout, stderr}`.",
+        about: "Runs a program without a shell. Result: `{exit, stdout, stderr}`.",
         fields: &[
             must(
                 "argv",
                 Want::List(&Want::Template),
-                "The program and its arguments, each one argument. One that is a single `${…}` and a list is spliced.",
+                "The program and its arguments, one per element. An element that is a single \
+                 `${…}` with a list value expands to several arguments.",
             ),
             may(
                 "expect_exit",
                 Want::OneOrMore(&Want::Whole(0, 255)),
                 "Exit codes that mean success. Default 0.",
             ),
-            may("cwd", Want::Template, "Where it runs."),
+            may("cwd", Want::Template, "The working directory."),
             may(
                 "env",
                 Want::Map(&Want::Template),
-                "Further environment. Nothing is inherited but PATH, LANG and HOME.",
+                "Additional environment variables. Only PATH, LANG and HOME are inherited.",
             ),
             may(
                 "stdin",
                 Want::Template,
-                "What it reads from its standard input, 64 KiB at most. One that is a single `${…}` and a list has a line for each item. Default nothing.",
+                "The standard input, at most 64 KiB. A single `${…}` with a list value gives \
+                 one line per item. Default: empty.",
             ),
         ],
     },
     ActionShape {
         kind: "http_check",
-        about: "An HTTP request. Result: `{status, body}`.",
+        about: "Sends an HTTP request. Result: `{status, body}`.",
         fields: &[
-            must("url", Want::Template, "Where to."),
+            must("url", Want::Template, "The URL."),
             may(
                 "method",
                 Want::OneOf(&["GET", "HEAD", "POST"]),
-                "Default `GET`.",
+                "The HTTP method. Default `GET`.",
             ),
             may(
                 "expect_status",
                 Want::OneOrMore(&Want::Whole(100, 599)),
                 "Status codes that mean success. Default 200 to 399.",
             ),
-            may("expect_body", Want::Text(1000), "What the body must hold."),
+            may(
+                "expect_body",
+                Want::Text(1000),
+                "A string that the body must contain.",
+            ),
         ],
     },
     ActionShape {
         kind: "systemd_unit",
-        about: "A systemd unit. Result: `{active_state, sub_state, load_state, result, restarts, main_pid}`; a \
-                check also has `fell_at_start` (it ended with an error within 10 s of its last start), \
-                `changed_settings`, the path of a file that was changed since it last ran well, or an empty text, \
-                and `obstacle_gone`, the path that it missed or might not open when it failed, if that has been \
-                put back or given other rights since, or an empty text.",
+        about: "Checks or controls a systemd unit. Result: `{active_state, sub_state, load_state, result, \
+                restarts, main_pid}`. `check` adds `crashed_on_start` (the unit failed within 10 s of its \
+                last start), `changed_config_file` (a file that changed since its last good run, or an empty \
+                string) and `restored_path` (a path that was missing or inaccessible when it failed and has \
+                since been restored or had its permissions changed, or an empty string). The former names \
+                `fell_at_start`, `changed_settings` and `obstacle_gone` still work.",
         fields: &[
-            must("unit", Want::Template, "Its name."),
+            must("unit", Want::Template, "The unit's name."),
             may(
                 "operation",
                 Want::OneOf(&[
@@ -144,12 +158,12 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
                     "reload",
                     "reset_failed",
                 ]),
-                "What it is told. Default `check`. `may_start` only looks: it fails for a unit that is down and \
-                 is to stay so, since it is masked, was stopped and disabled at once, is disabled and was not \
-                 started since the host was booted, or names a file, directory or host as its condition that \
-                 does not hold. `may_restart` only looks, too: it fails for a unit that writes to a deleted file, \
-                 whose process is held in a debugger or held still for a copy, or that waits for a lock which \
-                 another program has on a file; its result has `waits_for`, `converts` and `serves`.",
+                "The operation. Default `check`. `may_start` is read-only and fails for a unit that is meant \
+                 to stay down: masked, stopped and disabled together, disabled and not started since boot, or \
+                 with an unmet file, directory or host condition. `may_restart` is read-only and fails if the \
+                 unit writes to a deleted file, is held by a debugger, is paused for a copy, or waits for \
+                 another program's file lock. Its result adds `blocked_on`, `migrating_file` and \
+                 `client_bytes_per_second` (formerly `waits_for`, `converts` and `serves`).",
             ),
             may(
                 "expect_state",
@@ -161,40 +175,40 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
                     "deactivating",
                     "reloading",
                 ]),
-                "The ActiveState it must have afterwards.",
+                "The ActiveState expected after the operation.",
             ),
         ],
     },
     ActionShape {
         kind: "process",
-        about: "Processes of this host. Result: `{count, pids}`.",
+        about: "Counts, signals or renices processes on this host. Result: `{count, pids}`.",
         fields: &[
             must(
                 "match",
                 Want::Object(PROCESS_MATCH),
-                "Which. All that is given must hold.",
+                "Selects the processes. All given criteria must match.",
             ),
             may(
                 "operation",
                 Want::OneOf(&["count", "signal", "renice"]),
-                "Default `count`.",
+                "The operation. Default `count`.",
             ),
             may(
                 "signal",
                 Want::OneOf(&[
                     "TERM", "HUP", "INT", "KILL", "USR1", "USR2", "CHLD", "CONT", "STOP", "QUIT",
                 ]),
-                "With `signal`: its name. Default `TERM`.",
+                "With `signal`: the signal's name. Default `TERM`.",
             ),
             may(
                 "grace",
                 Want::Duration(600),
-                "With `signal`: how long they have to end. Default 5s.",
+                "With `signal`: the time allowed for the processes to exit. Default 5s.",
             ),
             may(
                 "kill_after",
                 Want::Bool,
-                "With `signal`: whether `KILL` follows. Default false.",
+                "With `signal`: whether to send `KILL` after `grace`. Default false.",
             ),
             may(
                 "nice",
@@ -205,85 +219,92 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
     },
     ActionShape {
         kind: "file",
-        about: "Files of this host. Result: `{exists, size_bytes, age_seconds, count, free_bytes, used_percent}`.",
+        about: "Inspects or changes files on this host. Result: `{exists, size_bytes, age_seconds, \
+         count, free_bytes, used_percent}`.",
         fields: &[
             must(
                 "path",
                 Want::Template,
-                "An absolute path, or a glob. Symbolic links are not followed out of its directory.",
+                "An absolute path or glob. Symbolic links that lead out of its directory are \
+                 not followed.",
             ),
             may(
                 "operation",
                 Want::OneOf(&["stat", "truncate", "delete", "compress"]),
-                "Default `stat`.",
+                "The operation. Default `stat`.",
             ),
             may(
                 "keep_bytes",
                 Want::Bytes,
-                "With `truncate`: what is kept of the end. Default 0.",
+                "With `truncate`: the size to keep from the end of the file. Default 0.",
             ),
             may(
                 "older_than",
                 Want::Duration(10 * YEAR_SECONDS),
-                "Only files at least this old.",
+                "Selects only files of at least this age.",
             ),
-            may("min_bytes", Want::Bytes, "Only files at least this large."),
+            may(
+                "min_bytes",
+                Want::Bytes,
+                "Selects only files of at least this size.",
+            ),
             may(
                 "limit",
                 Want::Whole(1, 1_000_000),
-                "At most so many files; more is an error before any is touched. Default 1000.",
+                "The maximum number of files. If more match, the step fails without changing \
+                 any. Default 1000.",
             ),
         ],
     },
     ActionShape {
         kind: "wait",
-        about: "Lets time pass.",
+        about: "Waits for a fixed time.",
         fields: &[must(
             "duration",
             Want::Duration(MAX_STEP_SECONDS),
-            "How much.",
+            "The time to wait.",
         )],
     },
     ActionShape {
         kind: "log_check",
-        about: "Counts log lines that match since the run began. Result: `{count}`.",
+        about: "Counts matching log lines written since the run started. Result: `{count}`.",
         fields: &[
             must("pattern", Want::Regex, "A regular expression."),
             may(
                 "path",
                 Want::Template,
-                "The file. None: the logs watched for the incident's service.",
+                "The log file. Default: the logs watched for the incident's service.",
             ),
             may(
                 "max_count",
                 Want::Whole(0, 1_000_000_000),
-                "How many there may be at most. Default 0, or no limit with `min_count`.",
+                "The maximum number of matches. Default 0, or unlimited if `min_count` is set.",
             ),
             may(
                 "min_count",
                 Want::Whole(0, 1_000_000_000),
-                "How many there must be at least. Default 0.",
+                "The minimum number of matches. Default 0.",
             ),
         ],
     },
     ActionShape {
         kind: "metric_check",
-        about: "A series' latest value. Result: `{value, sigma, baseline}`.",
+        about: "Checks the latest value of a series. Result: `{value, sigma, baseline}`.",
         fields: &[
             must(
                 "series",
                 Want::Template,
-                "A metric path with labels, or a glob over it.",
+                "A metric path with labels, or a glob.",
             ),
             must(
                 "condition",
                 Want::Condition(&["value", "sigma", "baseline"]),
-                "What must hold of `value`, `sigma`, `baseline`.",
+                "A condition on `value`, `sigma` and `baseline`.",
             ),
             may(
                 "max_age",
                 Want::Duration(MAX_STEP_SECONDS),
-                "How old the value may be. Default 2m.",
+                "The maximum age of the value. Default 2m.",
             ),
         ],
     },
@@ -295,36 +316,36 @@ const PROCESS_MATCH: &[Field] = &[
         Want::Template,
         "The process name, as in /proc/PID/comm.",
     ),
-    may("pid_file", Want::Template, "A file holding the pid."),
-    may("pid", Want::Template, "The pid."),
+    may("pid_file", Want::Template, "A file that contains the PID."),
+    may("pid", Want::Template, "The PID."),
     may(
         "cmdline",
         Want::Template,
-        "A regular expression over the command line.",
+        "A regular expression that matches the command line.",
     ),
     may(
         "state",
         Want::OneOf(&["R", "S", "D", "T", "Z", "I"]),
-        "The state letter of /proc.",
+        "The process state letter, as in /proc.",
     ),
     may(
         "min_cpu_percent",
         Want::Decimal(0.0, 100_000.0),
-        "At least this much of one CPU, measured over a second.",
+        "The minimum CPU usage in percent of one core, measured over 1 s.",
     ),
     may(
         "min_age",
         Want::Duration(YEAR_SECONDS),
-        "Running for at least this long.",
+        "The minimum process age.",
     ),
     may(
         "parent",
         Want::Bool,
-        "Act on the parent of the match instead: how zombies are reaped.",
+        "Whether to act on the parent of each match instead, for example to reap zombies.",
     ),
     may(
         "limit",
         Want::Whole(1, 1000),
-        "At most so many; more is an error and nothing is touched. Default 10.",
+        "The maximum number of processes. If more match, the step fails without changing any. Default 10.",
     ),
 ];

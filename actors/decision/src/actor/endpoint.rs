@@ -71,7 +71,7 @@ impl Asked {
             if texts.is_empty() {
                 tracing::info!(
                     model = self.model(),
-                    "the playbooks are embedded by the endpoint"
+                    "the endpoint has embedded all playbooks"
                 );
                 self.is_emptied.notified().await;
                 continue;
@@ -94,7 +94,7 @@ impl Asked {
         }
         let within = self.endpoint.timeout;
         let answer = tokio::time::timeout(within, (self.endpoint.embed)(vec![text.clone()])).await;
-        let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {within:?}")));
+        let answer = answer.unwrap_or_else(|_| Err(format!("request timed out after {within:?}")));
         self.take(answer, |answers, vector| {
             let cosines = answers.library.cosines(ranker, vector.clone())?;
             answers.incidents.truncate(REMEMBERED - 1);
@@ -138,7 +138,7 @@ impl Asked {
             tracing::warn!(
                 model,
                 why,
-                "the embeddings endpoint fails: the embedded model reads"
+                "embeddings endpoint failed; using the embedded model"
             );
             (Instant::now(), why.clone())
         });
@@ -199,7 +199,7 @@ mod tests {
         served.dimensions.store(0, Relaxed);
         for text in ["b", "c"] {
             let failed = asked.cosines(&ranker, text.into()).await;
-            assert_eq!(failed.unwrap_err(), "no answer within 2s");
+            assert_eq!(failed.unwrap_err(), "request timed out after 2s");
         }
         assert!(asked.cosines(&ranker, "a".into()).await.is_ok());
         assert_eq!(served.requests.load(Relaxed), 2);
@@ -213,7 +213,10 @@ mod tests {
         let (served, asked, ranker) = followed().await;
         served.dimensions.store(3, Relaxed);
         let failed = asked.cosines(&ranker, "a".into()).await;
-        assert_eq!(failed.unwrap_err(), "it gave 3 dimensions after 2");
+        assert_eq!(
+            failed.unwrap_err(),
+            "the vector size changed from 2 to 3 dimensions"
+        );
         tokio::time::sleep(FIRST_WAIT).await;
         assert!(asked.cosines(&ranker, "a".into()).await.is_ok());
     }

@@ -1,5 +1,5 @@
-//! The gates, in the order they are asked: each lets the route pass or lowers it, and says what
-//! would have flipped it.
+//! The gates, in evaluation order. Each one passes or lowers the route, and states what would
+//! change its result. A gate's value is shown to operators on its own, so it names its subject.
 
 use super::{Grounds, KINDS_NEEDED, Looked};
 use hale_model::{Confidence, EventSource, Finding, Gate, IncidentState, Level, Route};
@@ -9,7 +9,7 @@ pub(super) const DIAGNOSIS: &str = "diagnosis";
 pub(super) const LEVEL: &str = "level";
 pub(super) const ROOT_CAUSE: &str = "root_cause";
 
-/// All gates, and the route that is left.
+/// Evaluates all gates and returns them with the resulting route.
 pub(super) fn pass(grounds: &Grounds<'_>, confidence: &Confidence) -> (Vec<Gate>, Route) {
     let checks = [
         open(grounds),
@@ -41,7 +41,7 @@ pub(super) fn pass(grounds: &Grounds<'_>, confidence: &Confidence) -> (Vec<Gate>
     (gates, lowest.unwrap_or(Route::Execute))
 }
 
-/// A gate with the route that is left if it does not let pass.
+/// Builds a gate, paired with the highest route that remains if it fails.
 fn gate(
     left: Route,
     name: &str,
@@ -64,8 +64,12 @@ fn gate(
 
 fn open(g: &Grounds<'_>) -> (Route, Gate) {
     let passed = g.incident.state == IncidentState::Open;
-    let value = if passed { "open" } else { "resolved" };
-    let flip = "signals that return would open a new incident";
+    let value = if passed {
+        "the incident is open"
+    } else {
+        "the incident is resolved"
+    };
+    let flip = "a recurrence opens a new incident";
     gate(
         Route::Escalate,
         "open",
@@ -78,12 +82,12 @@ fn open(g: &Grounds<'_>) -> (Route, Gate) {
 
 fn some_playbook(g: &Grounds<'_>) -> (Route, Gate) {
     let n = g.ranking.playbooks.len();
-    let flip = "add playbooks to the library; `hale playbook ls` shows what is loaded";
+    let flip = "add playbooks; `hale playbook ls` lists the loaded ones";
     gate(
         Route::Escalate,
         "library",
         n > 0,
-        format!("{n} playbooks"),
+        format!("{n} playbooks are candidates"),
         "at least 1".into(),
         flip.into(),
     )
@@ -91,22 +95,20 @@ fn some_playbook(g: &Grounds<'_>) -> (Route, Gate) {
 
 fn threshold(name: &str, left: Route, total: f64, needed: f64) -> (Route, Gate) {
     let passed = total >= needed;
+    let shown = super::round_down(total);
     let flip = if passed {
-        format!(
-            "{:.2} less confidence, or a threshold above {total:.2}",
-            total - needed
-        )
+        format!("confidence below {needed:.2}")
     } else {
         format!(
-            "{:.2} more confidence: a matching log line or series, or verified successes",
-            needed - total
+            "{:.2} more confidence, from a matching log line or series or from verified successes",
+            needed - shown
         )
     };
     gate(
         left,
         name,
         passed,
-        format!("{total:.4}"),
+        format!("confidence is {shown:.2}"),
         format!("at least {needed:.2}"),
         flip,
     )
@@ -130,17 +132,21 @@ fn person(g: &Grounds<'_>) -> (Route, Gate) {
     let person = g.ranking.persons.first();
     let passed = person.is_none_or(|p| p.probability < first);
     let value = person.map_or_else(
-        || "none".to_owned(),
-        |p| format!("{} at {:.2}", g.entries[p.entry].name, p.probability),
+        || "no escalation class matches".to_owned(),
+        |p| {
+            format!(
+                "escalation class {} scores {:.2}",
+                g.entries[p.entry].name, p.probability
+            )
+        },
     );
-    let flip =
-        "words that tell it from what belongs to a person, or evidence of the playbook's signature";
+    let flip = "text that distinguishes the incident from this class, or a signature match";
     gate(
         Route::Ask,
         "person",
         passed,
         value,
-        format!("below the playbook's {first:.2}"),
+        format!("below the playbook's score of {first:.2}"),
         flip.into(),
     )
 }
@@ -153,7 +159,7 @@ fn evidence(g: &Grounds<'_>) -> (Route, Gate) {
         .map(|c| c.evidence)
         .unwrap_or_default();
     let value = format!(
-        "{} of 5 kinds: {} series, {} log lines, service {}, consumer {}, {} probes",
+        "{} of 5 kinds of evidence (series: {}, log lines: {}, service: {}, top consumer: {}, probes: {})",
         e.kinds(),
         e.series,
         e.logs,
@@ -161,7 +167,7 @@ fn evidence(g: &Grounds<'_>) -> (Route, Gate) {
         if e.consumer { "yes" } else { "no" },
         e.found
     );
-    let flip = "a series, a log line, the service or the top consumer of the playbook's signature";
+    let flip = "a matching series, log line, service, top consumer or probe";
     gate(
         Route::Ask,
         EVIDENCE,
@@ -178,18 +184,18 @@ pub(super) fn measurement(g: &Grounds<'_>) -> Option<String> {
     let entry = &g.entries[first.entry];
     let mut events = g.incident.events.iter().filter(|e| e.level >= Level::Error);
     let of_events = events.find_map(|event| match event.source {
-        EventSource::Health => Some("a check fails"),
+        EventSource::Health => Some("a failing check"),
         EventSource::Unit => Some("a unit's state"),
-        EventSource::Sensor => Some("a sensor's reading"),
+        EventSource::Sensor => Some("a sensor reading"),
         EventSource::Log | EventSource::Kernel => None,
     });
     let of_series = first
         .evidence
         .has_measured_series
-        .then_some("a series of its signature");
+        .then_some("a series in the playbook's signature");
     let mut found = first.findings.iter().filter(|f| f.found == Some(true));
     let probe = found.find(|f| entry.measuring.contains(&f.probe));
-    let of_probe = || probe.map(|f| format!("the probe {}", f.probe));
+    let of_probe = || probe.map(|f| format!("probe {}", f.probe));
     of_events.or(of_series).map(str::to_owned).or_else(of_probe)
 }
 
@@ -198,20 +204,23 @@ fn measured(g: &Grounds<'_>) -> (Route, Gate) {
     let how = measurement(g);
     let passed = how.is_some() || !g.policy.needs_measurement;
     let none = match passed {
-        true => "not measured, which a custom playbook does not require",
+        true => "the fault was not measured, which is allowed for a custom playbook",
         false => "only log text shows the fault",
     };
     gate(
         Route::Ask,
         "measured",
         passed,
-        how.unwrap_or_else(|| none.into()),
+        how.map_or_else(
+            || none.into(),
+            |how| format!("the fault was measured by {how}"),
+        ),
         "a failing check, a unit's state, a metric or a probe".into(),
         "a health check or metric that shows the fault".into(),
     )
 }
 
-/// A probe that all but settles it is worth more than any likeness of words.
+/// A strong probe outweighs any text similarity.
 fn diagnosis(g: &Grounds<'_>) -> (Route, Gate) {
     let first = g.ranking.playbooks.first();
     let findings = first.map_or(&[][..], |c| c.findings.as_slice());
@@ -219,27 +228,30 @@ fn diagnosis(g: &Grounds<'_>) -> (Route, Gate) {
         .iter()
         .find(|f| f.is_strong && f.found == Some(false));
     let mut value = match against {
-        Some(finding) => format!("{} speaks against it: {}", finding.probe, finding.saw),
+        Some(finding) => format!(
+            "probe {} contradicts the playbook: {}",
+            finding.probe, finding.saw
+        ),
         None => {
             let found = findings.iter().filter(|f| f.found == Some(true)).count();
-            format!("{found} of {} probes found what it is for", findings.len())
+            format!("{found} of {} probes confirm the playbook", findings.len())
         }
     };
     match g.looked {
         Looked::Nothing => {}
         Looked::Under(share) => value.push_str(&format!(" ({share})")),
-        Looked::Unanswered => value.push_str("; some did not answer in time"),
+        Looked::Unanswered => value.push_str("; some probes timed out"),
     }
-    // On a host that is too busy to be looked at, words and signature alone would choose.
+    // On a host that is too busy for probes, text and signature alone must not start a run.
     let speaks_for = |f: &Finding| f.is_strong && f.found == Some(true);
     let late = findings.iter().find(|f| f.is_strong && f.timed_out);
     let late = late.filter(|_| !findings.iter().any(speaks_for));
     if let Some(late) = late {
-        value.push_str(&format!("; {} did not answer in time", late.probe));
+        value.push_str(&format!("; probe {} timed out", late.probe));
     }
     let is_open = against.is_none() && late.is_none() && *g.looked != Looked::Unanswered;
-    let flip = "the host being in the state that the playbook's `diagnose` looks for";
-    // A human's consent would not make it run either, or would run what nothing speaks for.
+    let flip = "the host state that the playbook's `diagnose` probes expect";
+    // Approval would either not make the playbook run, or run it without supporting evidence.
     let is_refuted = against.is_some() && !findings.iter().any(speaks_for);
     let left = if is_refuted || findings.iter().any(|f| f.rules_out) {
         Route::Escalate
@@ -251,24 +263,24 @@ fn diagnosis(g: &Grounds<'_>) -> (Route, Gate) {
         DIAGNOSIS,
         is_open,
         value,
-        "an answer in time, and no strong probe against it".into(),
+        "no probe timeout and no contradicting strong probe".into(),
         flip.into(),
     )
 }
 
 fn product(g: &Grounds<'_>) -> (Route, Gate) {
     let value = if g.ranking.is_other_product {
-        "another product"
+        "the playbook is for another product"
     } else {
-        "its product, or any"
+        "the playbook applies to this product"
     };
-    let flip = "add the product to the playbook's services once it is proven there";
+    let flip = "test the playbook on this product, then add the product to its `services`";
     gate(
         Route::Ask,
         "product",
         !g.ranking.is_other_product,
         value.into(),
-        "the playbook's own product".into(),
+        "a playbook for this product".into(),
         flip.into(),
     )
 }
@@ -280,34 +292,34 @@ fn danger(g: &Grounds<'_>) -> (Route, Gate) {
         "danger",
         danger.is_none(),
         danger.map_or_else(
-            || "none".to_owned(),
-            |words| format!("it speaks of \"{words}…\""),
+            || "no damage is mentioned".to_owned(),
+            |words| format!("the incident mentions \"{words}…\", which a run could make worse"),
         ),
-        "no words of harm that acting could make worse".into(),
-        "an incident without these words".into(),
+        "no mention of damage that a run could make worse".into(),
+        "an incident that does not mention it".into(),
     )
 }
 
 fn nearest(g: &Grounds<'_>) -> (Route, Gate) {
     let is_told_apart = super::is_told_apart(g.ranking);
     let value = match (g.ranking.is_nearest_by_sentence, is_told_apart) {
-        (true, _) => "no other has a nearer sentence",
+        (true, _) => "the playbook's description is the closest match",
         (false, true) => {
-            "another has a nearer sentence, but a log line or a probe speaks for this one"
+            "another description is closer, but a log line or probe supports this playbook"
         }
-        (false, false) => "another has a nearer sentence",
+        (false, false) => "another playbook's description is a closer match",
     };
     gate(
         Route::Ask,
         "nearest",
         is_told_apart,
         value.to_owned(),
-        "no playbook with a nearer sentence, or a log line or strong probe for this one".into(),
-        "a description that says it more plainly, or a probe that tells the two apart".into(),
+        "the closest description, or a supporting log line or strong probe".into(),
+        "a more specific description, or a probe that distinguishes the playbooks".into(),
     )
 }
 
-/// Whether a feature that speaks against the first candidate is set.
+/// Returns whether a feature that counts against the first candidate is set.
 fn is_set(g: &Grounds<'_>, feature: &str) -> bool {
     let first = g.ranking.playbooks.first();
     first.is_some_and(|first| first.features[crate::features::place(feature)] > 0.0)
@@ -316,17 +328,17 @@ fn is_set(g: &Grounds<'_>, feature: &str) -> bool {
 fn not_when(g: &Grounds<'_>) -> (Route, Gate) {
     let hit = is_set(g, "not_when");
     let value = if hit {
-        "the incident speaks of what the playbook is not for"
+        "the incident matches a `not_when` phrase of the playbook"
     } else {
-        "nothing of it"
+        "no `not_when` phrase matches"
     };
-    let flip = "take the words out of the playbook's `not_when`, if they are wrong there";
+    let flip = "remove the phrase from the playbook's `not_when` if it is wrong";
     gate(
         Route::Escalate,
         "not_when",
         !hit,
         value.into(),
-        "no words of `not_when`".into(),
+        "no `not_when` match".into(),
         flip.into(),
     )
 }
@@ -334,11 +346,11 @@ fn not_when(g: &Grounds<'_>) -> (Route, Gate) {
 fn direction(g: &Grounds<'_>) -> (Route, Gate) {
     let against = is_set(g, "direction_conflict");
     let value = if against {
-        "the series moved the other way"
+        "the series moved opposite to the playbook's signature"
     } else {
-        "as in its signature"
+        "no series moved opposite to the playbook's signature"
     };
-    let flip = "the series moving the way that the playbook's signature says";
+    let flip = "the series moving in the signature's direction";
     gate(
         Route::Escalate,
         "direction",
@@ -357,8 +369,11 @@ fn runner_up(g: &Grounds<'_>) -> (Route, Gate) {
         .playbooks
         .get(1)
         .map(|c| g.entries[c.entry].name.as_str());
-    let value = format!("leads {} by {lead:.2}", second.unwrap_or("nobody"));
-    let flip = "evidence that tells the two apart";
+    let value = match second {
+        Some(second) => format!("the playbook leads {second} by {lead:.2}"),
+        None => format!("the playbook has no competitor and scores {lead:.2}"),
+    };
+    let flip = "evidence that distinguishes the 2 playbooks";
     gate(
         Route::Ask,
         "runner_up",
@@ -369,8 +384,8 @@ fn runner_up(g: &Grounds<'_>) -> (Route, Gate) {
     )
 }
 
-/// A deviation from what was learned for minutes alone is no ground to act unattended: on a new
-/// host everything is new. An event, or a value at the harmful end of its range, needs no history.
+/// A deviation from a baseline that is only minutes old does not justify an unattended run. An
+/// event, or a value at the harmful end of its range, needs no history.
 fn known_long_enough(g: &Grounds<'_>) -> (Route, Gate) {
     let incident = g.incident;
     let age = incident
@@ -386,9 +401,12 @@ fn known_long_enough(g: &Grounds<'_>) -> (Route, Gate) {
         Route::Ask,
         "known_long_enough",
         passed,
-        format!("{age} s of history, {} events", incident.events.len()),
-        format!("{needed} s, an event, or a value at the end of its range"),
-        "`[decision] learn_first` in the configuration, or time".into(),
+        format!(
+            "the baseline has {age} s of history, and the incident has {} events",
+            incident.events.len()
+        ),
+        format!("{needed} s of history, an event, or a value at its limit"),
+        "wait, or lower `learn_first` under `[decision]`".into(),
     )
 }
 
@@ -398,8 +416,12 @@ fn idempotent(g: &Grounds<'_>) -> (Route, Gate) {
         .playbooks
         .first()
         .is_none_or(|c| g.entries[c.entry].idempotent);
-    let value = if yes { "idempotent" } else { "not idempotent" };
-    let flip = "a playbook that may run twice without harm";
+    let value = if yes {
+        "the playbook is idempotent"
+    } else {
+        "the playbook is not idempotent"
+    };
+    let flip = "a playbook that is safe to run twice";
     gate(
         Route::Ask,
         "idempotent",
@@ -410,17 +432,17 @@ fn idempotent(g: &Grounds<'_>) -> (Route, Gate) {
     )
 }
 
-/// What is mended again and again has a cause that no playbook reaches: a human is told to look for
-/// it, and agrees to the next run meanwhile.
+/// A fault that keeps recurring has a cause that no playbook fixes. The operator is asked to find
+/// it, and approves each run until then.
 fn root_cause(g: &Grounds<'_>) -> (Route, Gate) {
     let (times, most) = (g.incident.recurrence_30d, g.policy.root_cause_after);
     gate(
         Route::Ask,
 ROOT_CAUSE,
         most == 0 || times < most,
-        format!("{times} like it in the 30 days before"),
+        format!("{times} similar incidents in the previous 30 days"),
         format!("fewer than {most}"),
-        "the cause mended, and `hale note close`; or `root_cause_after` under `[decision.autonomy]`"
+        "fix the cause and run `hale note close`, or raise `root_cause_after` under `[decision.autonomy]`"
             .into(),
     )
 }
@@ -432,29 +454,41 @@ fn level(g: &Grounds<'_>) -> (Route, Gate) {
         .first()
         .map_or(Route::Execute, |c| g.entries[c.entry].max_route);
     let allowed = of_playbook.min(g.policy.max_route);
-    let flip = "verified successes; or `level` in a rule under `[decision]`, and the playbook's `max_route`";
+    let flip =
+        "verified successes, a `level` in `[[decision.rules]]`, or the playbook's `max_route`";
     let why = if of_playbook < g.policy.max_route {
-        "the playbook allows no more"
+        "set by the playbook's `max_route`"
     } else {
         g.policy.level.as_str()
     };
-    let colon = if why.is_empty() { "" } else { ": " };
     gate(
         allowed.min(Route::Ask),
         LEVEL,
         allowed == Route::Execute,
-        format!("{}{colon}{why}", allowed.as_str()),
+        describe_level(allowed, why),
         "execute".into(),
         flip.into(),
     )
 }
 
+/// Formats the value of the `level` gate.
+pub(super) fn describe_level(allowed: Route, reason: &str) -> String {
+    let limit = match allowed {
+        Route::Execute => "the playbook may run unattended",
+        Route::Ask => "the playbook needs approval",
+        Route::Escalate => "the playbook may not run",
+    };
+    match reason {
+        "" => limit.to_owned(),
+        _ => format!("{limit}: {reason}"),
+    }
+}
+
 fn frozen(g: &Grounds<'_>) -> (Route, Gate) {
-    let value = g
-        .policy
-        .frozen
-        .as_ref()
-        .map_or_else(|| "not frozen".to_owned(), |why| format!("frozen: {why}"));
+    let value = g.policy.frozen.as_ref().map_or_else(
+        || "remediation is not frozen".to_owned(),
+        |why| format!("remediation is frozen: {why}"),
+    );
     gate(
         Route::Ask,
         "frozen",

@@ -57,7 +57,9 @@ impl Embedding {
 
 /// Why the weights in the binary can't be used: they were not made by this version's scripts.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the model does not fit this program ({0}); run model/build.py and model/fit.py again")]
+#[error(
+    "the model is incompatible with this binary ({0}); run model/build.py and model/fit.py again"
+)]
 pub struct BadModel(&'static str);
 
 /// The model, ready to embed. Its weights stay where they are in the binary.

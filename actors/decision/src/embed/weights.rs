@@ -118,7 +118,7 @@ impl Cursor {
         let (head, tail) = self
             .0
             .split_at_checked(bytes)
-            .ok_or(BadModel("it ends early"))?;
+            .ok_or(BadModel("the file is truncated"))?;
         self.0 = tail;
         Ok(head)
     }
@@ -127,7 +127,7 @@ impl Cursor {
         let bytes = self.take(4)?;
         let bytes = bytes
             .try_into()
-            .map_err(|_| BadModel("a number is cut off"))?;
+            .map_err(|_| BadModel("a number is truncated"))?;
         Ok(u32::from_le_bytes(bytes) as usize)
     }
 
@@ -150,7 +150,9 @@ impl Cursor {
     /// The table of words.
     pub(super) fn table(&mut self, rows: usize, columns: usize) -> Result<Table, BadModel> {
         if !columns.is_multiple_of(GROUP) {
-            return Err(BadModel("its rows are no whole groups"));
+            return Err(BadModel(
+                "the row length is not a multiple of the group size",
+            ));
         }
         Ok(Table {
             units: self.vector(rows)?,
@@ -165,7 +167,7 @@ impl Cursor {
         if self.0.is_empty() {
             Ok(())
         } else {
-            Err(BadModel("it is longer than its sizes say"))
+            Err(BadModel("the file is longer than its header declares"))
         }
     }
 }
@@ -175,7 +177,7 @@ impl Weights {
     pub(super) fn read(file: &'static [u8]) -> Result<Self, BadModel> {
         let mut cursor = Cursor(file);
         if cursor.take(MAGIC.len())? != MAGIC {
-            return Err(BadModel("it is of another version"));
+            return Err(BadModel("unsupported format version"));
         }
         let mut sizes = [0; 7];
         for size in &mut sizes {
@@ -193,11 +195,11 @@ impl Weights {
         // A head is a whole number of the blocks in which it is reckoned with.
         let is_even = heads > 0 && hidden % (heads * BLOCK) == 0;
         if !is_even || positions < 2 || hidden != super::DIMENSIONS {
-            return Err(BadModel("its sizes are impossible"));
+            return Err(BadModel("invalid dimensions"));
         }
         let vocabulary = cursor.take(bytes.next_multiple_of(4))?;
         let vocabulary = std::str::from_utf8(&vocabulary[..bytes])
-            .map_err(|_| BadModel("its vocabulary is no UTF-8"))?;
+            .map_err(|_| BadModel("the vocabulary is not valid UTF-8"))?;
         Ok(Self {
             vocabulary,
             tokens,
