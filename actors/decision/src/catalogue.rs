@@ -34,8 +34,8 @@ pub struct Entry {
     pub max_route: Route,
     /// Whether the host can be asked whether it fits, and could run there at all.
     pub has_probes: bool,
-    /// The names of its probes that may find later what they do not find now.
-    pub ripening: Vec<String>,
+    /// The names of its `recheck` probes.
+    pub rechecked: Vec<String>,
     /// The names of its probes that find the fault itself.
     pub decisive: Vec<String>,
     /// The names of its probes that measure the fault without reading log text.
@@ -95,7 +95,7 @@ impl From<&Playbook> for Entry {
             idempotent: p.idempotent,
             max_route: p.max_route,
             has_probes: true,
-            ripening: probes(p, |probe| probe.ripens),
+            rechecked: probes(p, |probe| probe.ripens),
             decisive: probes(p, |probe| probe.weight == Weight::Decisive),
             measuring: probes(p, |probe| probe.measures),
             begins_with_a_restart: p.steps.first().is_some_and(restarts_its_service),
@@ -133,12 +133,17 @@ impl Entry {
             idempotent: true,
             max_route: Route::Execute,
             has_probes: false,
-            ripening: vec![],
+            rechecked: vec![],
             decisive: vec![],
             measuring: vec![],
             begins_with_a_restart: false,
             is_person: false,
         }
+    }
+
+    /// Returns whether the playbook is tagged `restart`.
+    pub(crate) fn has_restart_tag(&self) -> bool {
+        self.tags.iter().any(|tag| tag == "restart")
     }
 
     /// What the lexical search reads.
@@ -168,9 +173,9 @@ impl Entry {
     }
 }
 
-/// Classes of trouble that no playbook should touch: each competes with the playbooks, so that
-/// what belongs to a person is recognised instead of being forced onto the nearest playbook.
-const PERSONS: &[(&str, &str)] = &[
+/// Classes of incident that no playbook should handle. Each competes with the playbooks, so such an
+/// incident is escalated instead of being forced onto the nearest playbook.
+const ESCALATION_CLASSES: &[(&str, &str)] = &[
     (
         "escalate_security_incident",
         "A security incident: malware, a trojan or rootkit was found, files of the system were changed, an attack, threat or intrusion is detected, secrets leaked. A person of the security team has to investigate; nothing is to be restarted or deleted.",
@@ -251,7 +256,7 @@ const PERSONS: &[(&str, &str)] = &[
 
 /// The entries that stand for a person.
 pub fn persons() -> Vec<Entry> {
-    let named = PERSONS
+    let named = ESCALATION_CLASSES
         .iter()
         .filter_map(|(name, d)| Some((PlaybookName::new(*name).ok()?, d)));
     named
@@ -270,7 +275,7 @@ mod tests {
     #[test]
     fn a_person_is_never_a_playbook() {
         let persons = persons();
-        assert_eq!(persons.len(), PERSONS.len());
+        assert_eq!(persons.len(), ESCALATION_CLASSES.len());
         assert!(
             persons
                 .iter()

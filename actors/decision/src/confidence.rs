@@ -13,21 +13,21 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Confidence cap for a playbook written for another product. It needs approval.
-const OTHER_PRODUCT_AT_MOST: f64 = 0.85;
+const MAX_OTHER_PRODUCT: f64 = 0.85;
 /// The same cap if neither the closest description nor a log line supports the playbook. It
 /// escalates, because generic probe results are not enough to request approval.
-const UNNAMED_PRODUCT_AT_MOST: f64 = 0.65;
+const MAX_UNNAMED_PRODUCT: f64 = 0.65;
 /// Cap for an incident that a run could make worse. It needs approval.
-const DANGER_AT_MOST: f64 = 0.80;
+const MAX_DANGEROUS: f64 = 0.80;
 /// Cap for a live incident with too few kinds of evidence. It needs approval.
-const THIN_EVIDENCE_AT_MOST: f64 = 0.89;
+const MAX_THIN_EVIDENCE: f64 = 0.89;
 /// Cap for a live or first-stage match that rests on text alone while another playbook's
 /// description is closer. It needs approval.
-const NOT_NEAREST_AT_MOST: f64 = 0.89;
+const MAX_NOT_NEAREST: f64 = 0.89;
 /// Caps for a first candidate that a probe contradicts: disputed if another strong probe supports
 /// it, which needs approval, and refuted if none does.
-const DISPUTED_AT_MOST: f64 = 0.75;
-const REFUTED_AT_MOST: f64 = 0.30;
+const MAX_DISPUTED: f64 = 0.75;
+const MAX_REFUTED: f64 = 0.30;
 /// Kinds of evidence that a match needs to run unattended.
 pub const KINDS_NEEDED: u32 = 2;
 /// Prior for a playbook that has never run: 9 of 10 runs verified.
@@ -35,10 +35,10 @@ const PRIOR: (f64, f64) = (9.0, 1.0);
 /// Weight of the run history in the confidence.
 const HISTORY_WEIGHT: f64 = 0.3;
 /// Bonus for each earlier incident of the same kind, and its limit.
-const RECURRENCE_EACH: f64 = 0.005;
-const RECURRENCE_AT_MOST: f64 = 0.02;
+const RECURRENCE_BONUS: f64 = 0.005;
+const MAX_RECURRENCE_BONUS: f64 = 0.02;
 /// Limit on the matches that a decision lists.
-const TOLD: usize = 5;
+const MAX_MATCHES: usize = 5;
 
 /// Confidence thresholds and other limits on a decision's route.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -97,26 +97,26 @@ pub fn similarity_of_first(ranking: &Ranking, is_live: bool) -> f64 {
     if ranking.is_other_product {
         let is_named = ranking.is_nearest_by_sentence || first.evidence.logs > 0;
         p = p.min(if is_named || !is_live {
-            OTHER_PRODUCT_AT_MOST
+            MAX_OTHER_PRODUCT
         } else {
-            UNNAMED_PRODUCT_AT_MOST
+            MAX_UNNAMED_PRODUCT
         });
     }
     if first.evidence.is_refuted {
         p = p.min(if first.is_shown() {
-            DISPUTED_AT_MOST
+            MAX_DISPUTED
         } else {
-            REFUTED_AT_MOST
+            MAX_REFUTED
         });
     }
     if ranking.danger.is_some() {
-        p = p.min(DANGER_AT_MOST);
+        p = p.min(MAX_DANGEROUS);
     }
-    if (is_live || ranking.stage == Stage::Glance) && !is_told_apart(ranking) {
-        p = p.min(NOT_NEAREST_AT_MOST);
+    if (is_live || ranking.stage == Stage::Fast) && !is_told_apart(ranking) {
+        p = p.min(MAX_NOT_NEAREST);
     }
     if is_live && first.evidence.kinds() < KINDS_NEEDED {
-        p = p.min(THIN_EVIDENCE_AT_MOST);
+        p = p.min(MAX_THIN_EVIDENCE);
     }
     p
 }
@@ -154,7 +154,7 @@ pub fn confidence(
     let mean = (PRIOR.0 + right) / (PRIOR.0 + PRIOR.1 + right + wrong);
     let history = (mean - believed) * HISTORY_WEIGHT;
     let base = (similarity + history).clamp(0.0, 1.0);
-    let bonus = (f64::from(recurrence_30d) * RECURRENCE_EACH).min(RECURRENCE_AT_MOST);
+    let bonus = (f64::from(recurrence_30d) * RECURRENCE_BONUS).min(MAX_RECURRENCE_BONUS);
     let next = [policy.ask, policy.execute]
         .into_iter()
         .find(|t| *t > base)
@@ -188,7 +188,7 @@ pub enum Looked {
 
 /// The input of the gates.
 #[derive(Debug, Clone, Copy)]
-pub struct Grounds<'a> {
+pub struct GateInput<'a> {
     /// The incident.
     pub incident: &'a Incident,
     /// The text that was embedded.
@@ -206,35 +206,35 @@ pub struct Grounds<'a> {
 }
 
 /// Builds the decision: matches, confidence, gates and the resulting route.
-pub fn route(grounds: &Grounds<'_>) -> Decision {
-    let similarity = similarity_of_first(grounds.ranking, true);
+pub fn route(input: &GateInput<'_>) -> Decision {
+    let similarity = similarity_of_first(input.ranking, true);
     let confidence = confidence(
         similarity,
-        grounds.history,
-        grounds.incident.recurrence_30d,
-        grounds.policy,
+        input.history,
+        input.incident.recurrence_30d,
+        input.policy,
     );
-    let (gates, route) = gates::pass(grounds, &confidence);
-    let matches: Vec<Match> = grounds
+    let (gates, route) = gates::pass(input, &confidence);
+    let matches: Vec<Match> = input
         .ranking
         .playbooks
         .iter()
-        .take(TOLD)
+        .take(MAX_MATCHES)
         .enumerate()
         .map(|(i, candidate)| {
             let share = candidate.probability.min(similarity);
             matched(
-                &grounds.entries[candidate.entry],
+                &input.entries[candidate.entry],
                 candidate,
                 if i == 0 { similarity } else { share },
             )
         })
         .collect();
     Decision {
-        incident: grounds.incident.id.clone(),
-        at: grounds.incident.updated_at,
-        text: grounds.text.to_owned(),
-        read_by: grounds.ranking.stage.reader().to_owned(),
+        incident: input.incident.id.clone(),
+        at: input.incident.updated_at,
+        text: input.text.to_owned(),
+        read_by: input.ranking.stage.reader().to_owned(),
         rationale: rationale(&matches, &confidence, route, &gates),
         matches,
         confidence,
@@ -270,17 +270,13 @@ pub fn asks_for_the_cause(decision: &Decision) -> bool {
 
 /// Returns whether log lines read like a known fault that nothing measured confirms, while the
 /// service's health checks pass. A client can cause that with the text of a request.
-pub fn is_contradicted(grounds: &Grounds<'_>) -> bool {
-    let is_imitated = grounds
-        .ranking
-        .playbooks
-        .iter()
-        .any(|c| c.evidence.logs > 0);
-    let policy = grounds.policy;
+pub fn is_contradicted(input: &GateInput<'_>) -> bool {
+    let is_imitated = input.ranking.playbooks.iter().any(|c| c.evidence.logs > 0);
+    let policy = input.policy;
     policy.needs_measurement
         && policy.checks_pass
         && is_imitated
-        && gates::measurement(grounds).is_none()
+        && gates::measurement(input).is_none()
 }
 
 /// Returns whether no playbook matches, or the host's evidence does not confirm the best match.

@@ -1,5 +1,5 @@
-//! When a decision need not wait for the probes that have not answered: where it is the same, within
-//! a hundredth, whatever they find.
+//! Decides when outstanding probes can be skipped: if no result of theirs could change the chosen
+//! playbook, or lower the confidence by more than 0.01.
 
 use crate::catalogue::Entry;
 use crate::confidence::similarity_of_first;
@@ -9,17 +9,17 @@ use hale_model::{EarlyStop, Finding, PlaybookName};
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
-/// Who leads by so much in the worst case leads, whatever lead the configuration asks for.
-const SURE_LEAD: f64 = 0.9;
-/// Who is not so sure in the worst case waits.
-const SURE: f64 = 0.95;
-/// Between what is known and the worst case it may differ by so little.
-const AS_SURE: f64 = 0.01;
+/// Minimum worst-case lead, chosen to exceed any lead that the configuration requires.
+const MIN_LEAD: f64 = 0.9;
+/// Minimum worst-case confidence.
+const MIN_CONFIDENCE: f64 = 0.95;
+/// Limit on the difference between the current and the worst-case confidence.
+const MAX_CONFIDENCE_LOSS: f64 = 0.01;
 
-/// The likeliest need not wait for the probes of others where all of its own have answered and speak
-/// for it, and where it would still lead, and be as sure, if every probe that is open found what it
-/// looks for. `probed` are the entries whose probes look.
-pub fn enough<R>(ranker: R, query: &Query, ranking: &Ranking, probed: &[usize]) -> EarlyStop
+/// Builds the early-stop rule for a run of the probes of the `probed` entries. It stops once the
+/// first candidate's own probes have all finished and support it, and it would keep its lead and
+/// confidence even if every outstanding probe matched.
+pub fn rule<R>(ranker: R, query: &Query, ranking: &Ranking, probed: &[usize]) -> EarlyStop
 where
     R: Deref<Target = Ranker> + Send + Sync + 'static,
 {
@@ -37,30 +37,31 @@ where
         let mut worst = found.clone();
         for entry in &open {
             let (of, findings) = (&ranker.entries()[*entry], worst.entry(*entry).or_default());
-            findings.push(found_at_worst(of, findings));
+            findings.push(worst_case_finding(of, findings));
         }
         let now = ranker.diagnosed(&query, ranking.clone(), found);
         let worst = ranker.diagnosed(&query, ranking.clone(), worst);
-        let (Some(first), [still, others @ ..]) = (now.playbooks.first(), &worst.playbooks[..])
+        let (Some(first), [worst_first, others @ ..]) =
+            (now.playbooks.first(), &worst.playbooks[..])
         else {
             return false;
         };
-        let speaks_for_it = first.evidence.found > 0 && !first.evidence.is_refuted;
-        let lead = still.probability - others.first().map_or(0.0, |k| k.probability);
-        let [sure, sure_still] = [&now, &worst].map(|r| similarity_of_first(r, true));
-        speaks_for_it
+        let is_supported = first.evidence.found > 0 && !first.evidence.is_refuted;
+        let lead = worst_first.probability - others.first().map_or(0.0, |k| k.probability);
+        let [confidence, worst_confidence] = [&now, &worst].map(|r| similarity_of_first(r, true));
+        is_supported
             && !open.contains(&first.entry)
-            && still.entry == first.entry
-            && lead >= SURE_LEAD
-            && sure_still >= SURE
-            && sure - sure_still <= AS_SURE
+            && worst_first.entry == first.entry
+            && lead >= MIN_LEAD
+            && worst_confidence >= MIN_CONFIDENCE
+            && confidence - worst_confidence <= MAX_CONFIDENCE_LOSS
     })
 }
 
-/// The most that a probe which is not among those that `answered` can say for its playbook.
-fn found_at_worst(entry: &Entry, answered: &[Finding]) -> Finding {
+/// Returns the strongest finding that a probe not yet in `finished` could add for its playbook.
+fn worst_case_finding(entry: &Entry, finished: &[Finding]) -> Finding {
     let is_open = |name: &&String| {
-        !answered
+        !finished
             .iter()
             .any(|f| f.probe == **name && f.found.is_some())
     };

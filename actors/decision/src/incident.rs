@@ -48,8 +48,8 @@ impl Default for Settings {
 const MAX_OPEN: usize = 32;
 /// The most evidence of one kind in an incident.
 const MAX_EVIDENCE: usize = 16;
-/// What has ended twice within so many cooldowns flaps.
-const FLAPS_WITHIN: u32 = 5;
+/// An incident that resolved twice within this many cooldowns is flapping.
+const FLAP_WINDOW_COOLDOWNS: u32 = 5;
 /// The most events that wait to be joined.
 const MAX_RECENT: usize = 256;
 /// The most series that are followed before they open anything.
@@ -135,8 +135,8 @@ impl Correlator {
         self.open.iter().map(|o| &o.incident)
     }
 
-    /// Whether an incident seems to be over: nothing but checks spoke of it, and they pass again.
-    pub fn is_calming(&self, id: &IncidentId) -> bool {
+    /// Returns whether an incident consists only of failed checks, and they pass again.
+    pub fn is_recovering(&self, id: &IncidentId) -> bool {
         self.open.iter().any(|o| o.incident.id == *id && o.passes)
     }
 
@@ -262,7 +262,8 @@ impl Correlator {
             of == subject && e.source != EventSource::Log && e.level >= Level::Error
         });
         let cooldown = self.settings.cooldown;
-        ended(cooldown) > 0 && (!is_down || ended(cooldown.saturating_mul(FLAPS_WITHIN)) > 1)
+        ended(cooldown) > 0
+            && (!is_down || ended(cooldown.saturating_mul(FLAP_WINDOW_COOLDOWNS)) > 1)
     }
 
     /// The subjects that this round gives a reason to open an incident for, services first: a host's

@@ -1,9 +1,9 @@
-//! Anomalies and events become incidents, incidents become decisions.
+//! Turns anomalies and events into incidents, and incidents into decisions.
 //!
-//! [`incident::Correlator`] joins a host's signals, [`describe`] tells them as text, [`embed`]
-//! makes a vector of the text, [`rank`] searches the playbooks with it and weighs what speaks for
-//! each, [`confidence`] says how sure that is and who may start it. All of it is pure; [`actor`]
-//! alone waits for messages and asks through ports.
+//! [`incident::Correlator`] groups a host's signals, [`describe`] renders them as text, [`embed`]
+//! turns the text into a vector, and [`rank`] scores the playbooks against it. [`confidence`]
+//! chooses the route, and [`schedule`] decides when to evaluate and when to publish. All of these
+//! are pure; only [`actor`] performs I/O.
 
 pub mod actor;
 pub mod autonomy;
@@ -26,4 +26,5 @@ pub mod profiles;
 pub mod query;
 pub mod rank;
 pub mod replay;
+pub mod schedule;
 pub mod words;

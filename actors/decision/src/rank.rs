@@ -36,17 +36,18 @@ const CROWD: f64 = 0.12;
 /// How many candidates each search brings beyond that.
 const SHORTLIST: usize = 64;
 
-/// From this confidence on a glance at a text alone is enough: measured to be right as often as the
-/// network is where playbooks run unattended.
-const ENOUGH_AT_A_GLANCE: f64 = 0.995;
+/// Confidence above which first-stage ranking is enough. Measured to be as accurate there as the
+/// embedding model is for unattended runs.
+const MIN_FAST_CONFIDENCE: f64 = 0.995;
 
-/// How a text was looked at.
+/// The ranker that produced a ranking.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// Its words, each by itself, beside all that is not text: some tens of microseconds.
-    Glance,
-    /// As a whole, by the network: some milliseconds.
+    /// First-stage ranking by single words and non-text features: tens of microseconds.
+    #[serde(rename = "glance")]
+    Fast,
+    /// Ranking of the whole text by the embedding model: a few milliseconds.
     Embedding,
 }
 
@@ -54,15 +55,15 @@ impl Stage {
     /// The numbers fitted for it.
     pub fn coefficients(self) -> &'static Coefficients {
         match self {
-            Self::Glance => Coefficients::of_a_glance(),
+            Self::Fast => Coefficients::of_a_glance(),
             Self::Embedding => Coefficients::embedded(),
         }
     }
 
-    /// Who read the text, for people.
+    /// Returns the name of the model, for operators.
     pub const fn reader(self) -> &'static str {
         match self {
-            Self::Glance => "a glance at its words",
+            Self::Fast => "first-stage ranking (keywords)",
             Self::Embedding => crate::embed::MODEL_NAME,
         }
     }
@@ -70,7 +71,7 @@ impl Stage {
     /// The feature by which one playbook is nearer to a text than another.
     const fn nearness(self) -> &'static str {
         match self {
-            Self::Glance => "learned",
+            Self::Fast => "learned",
             Self::Embedding => "dense_sentence",
         }
     }
@@ -235,10 +236,10 @@ impl Ranker {
         let reading = self.reading(query);
         let vector = self.glance_at(&reading);
         let asked = Asked::of(query, &reading, &self.profiles);
-        let similar = self.similar(Stage::Glance, &asked, &vector);
+        let similar = self.similar(Stage::Fast, &asked, &vector);
         // Mostly it is not sure, which the scores alone tell: then nothing else is worked out. Words of
         // harm could only make it less sure.
-        let coefficients = Stage::Glance.coefficients();
+        let coefficients = Stage::Fast.coefficients();
         let evidence = evidence::of(query);
         let score = |(i, similar): &(usize, Similar)| {
             let features = features::of(&asked, *i, self.profiles.get(*i), *similar);
@@ -248,13 +249,13 @@ impl Ranker {
         let persons = similar.partition_point(|(i, _)| !self.profiles.get(*i).is_person);
         let (playbooks, persons) = shares.split_at(persons);
         let signs = signs(query, None, playbooks, persons);
-        if coefficients.calibrate(&signs, Support::Observations) < ENOUGH_AT_A_GLANCE {
+        if coefficients.calibrate(&signs, Support::Observations) < MIN_FAST_CONFIDENCE {
             return None;
         }
         let candidates = similar
             .iter()
             .map(|s| self.candidate(&evidence, &asked, *s));
-        let ranking = self.weigh(Stage::Glance, query, &asked, candidates.collect());
+        let ranking = self.weigh(Stage::Fast, query, &asked, candidates.collect());
         Some(ranking).filter(Ranking::is_enough)
     }
 
@@ -411,7 +412,7 @@ impl Ranker {
         let best = lexical.iter().copied().fold(f64::MIN_POSITIVE, f64::max);
         let chosen = self.shortlist(stage, vector, &lexical);
         let learned: Vec<f64> = match stage {
-            Stage::Glance => self.mends.each_to(&chosen, vector),
+            Stage::Fast => self.mends.each_to(&chosen, vector),
             Stage::Embedding => {
                 let sought = self.embedder.sought(vector, asked.said());
                 let entry = |i: &usize| self.index.vector(*i).map_or(0.0, |entry| sought.to(entry));
@@ -425,7 +426,7 @@ impl Ranker {
                 ..Similar::default()
             };
             let similar = match stage {
-                Stage::Glance => at_a_glance,
+                Stage::Fast => at_a_glance,
                 Stage::Embedding => {
                     let sentence = self.sentences[i].iter().map(|s| s.cosine(vector));
                     Similar {
@@ -463,7 +464,7 @@ impl Ranker {
         by_words.sort_by(|a, b| lexical[*b].total_cmp(&lexical[*a]));
         // The index knows the network's vectors; who is only glanced at is found by words.
         let dense = match stage {
-            Stage::Glance => vec![],
+            Stage::Fast => vec![],
             Stage::Embedding => self.index.nearest(vector, SHORTLIST),
         };
         let dense = dense.into_iter().map(|(i, _)| i);
@@ -481,11 +482,11 @@ impl Ranker {
 impl Ranking {
     /// Whether it is so sure of its first playbook that a closer look at the text would not pay.
     pub fn is_enough(&self) -> bool {
-        confidence::similarity_of_first(self, false) >= ENOUGH_AT_A_GLANCE
+        confidence::similarity_of_first(self, false) >= MIN_FAST_CONFIDENCE
     }
 
-    /// Whether a look at the host bears out what a glance at the text said.
-    pub fn is_borne_out(&self) -> bool {
+    /// Returns whether probes confirm a first-stage ranking.
+    pub fn is_confirmed(&self) -> bool {
         let first = self.playbooks.first();
         self.is_enough() && first.is_some_and(|f| f.evidence.found > 0 && !f.evidence.is_refuted)
     }

@@ -2,7 +2,7 @@
 //! confidences out, in the bench's formats. Pure; whoever calls it reads and writes the files.
 
 use crate::catalogue::{CatalogueLine, Entry};
-use crate::confidence::{self, Grounds, Looked, Policy};
+use crate::confidence::{self, GateInput, Looked, Policy};
 use crate::describe;
 use crate::embed::{BadModel, Embedder};
 use crate::external::Cosines;
@@ -190,7 +190,7 @@ impl Replay {
     pub fn decision(&self, incident: &Incident, policy: &Policy) -> Decision {
         let query = describe::query(incident);
         let ranking = self.0.search(&query);
-        confidence::route(&Grounds {
+        confidence::route(&GateInput {
             incident,
             text: &query.text,
             ranking: &ranking,

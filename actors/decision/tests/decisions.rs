@@ -10,9 +10,9 @@ use common::{
     anomaly, cpu_spike, event, exhausted_pool, library, round, runaway_log, unhealthy_service,
 };
 use hale_decision::catalogue::Entry;
-use hale_decision::confidence::{self, Grounds, Looked, Policy};
+use hale_decision::confidence::{self, GateInput, Looked, Policy};
 use hale_decision::describe;
-use hale_decision::early_stop::enough;
+use hale_decision::early_stop;
 use hale_decision::embed::Embedder;
 use hale_decision::incident::{Change, Correlator, Settings};
 use hale_decision::rank::{Ranker, Ranking, Stage};
@@ -104,7 +104,7 @@ fn decide_on(
     ranking: &Ranking,
     looked: &Looked,
 ) -> Decision {
-    confidence::route(&Grounds {
+    confidence::route(&GateInput {
         incident,
         text: &describe::query(incident).text,
         ranking,
@@ -194,7 +194,7 @@ fn nobody_waits_for_probes_that_can_change_nothing() {
     let named = |name: &str| PlaybookName::new(name).unwrap();
     let look = |name: &str, found: bool| (named(name), vec![finding(found)]);
     let all: Vec<usize> = unlooked.playbooks.iter().map(|k| k.entry).collect();
-    let enough = enough(ranker(), &query, &unlooked, &all);
+    let enough = early_stop::rule(ranker(), &query, &unlooked, &all);
     assert!(
         !enough.is_enough(&[look(reset, true)], &[named(reset)]),
         "its own are open"
@@ -334,15 +334,12 @@ fn a_glance_is_enough_only_where_it_is_sure() {
     let glance = shipped().glance(&plain).unwrap();
     let read = shipped().rank(&plain, &shipped().embedding(&plain));
     assert_eq!(names(&glance), names(&read));
-    assert_eq!(
-        (glance.stage, read.stage),
-        (Stage::Glance, Stage::Embedding)
-    );
+    assert_eq!((glance.stage, read.stage), (Stage::Fast, Stage::Embedding));
     let vague = query("something is odd since this morning", "custom.oddness");
     assert!(shipped().glance(&vague).is_none());
     assert_eq!(shipped().search(&vague).stage, Stage::Embedding);
     // On a host nothing has borne it out before its probes have looked.
-    assert!(!glance.is_borne_out());
+    assert!(!glance.is_confirmed());
 }
 
 #[test]

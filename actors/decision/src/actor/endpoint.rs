@@ -13,12 +13,12 @@ use tokio::time::Instant;
 /// So many texts go with one request: what servers take by default.
 pub const BATCH: usize = 32;
 /// After a failure no decision waits for it for so long.
-const RESTS: Duration = Duration::from_secs(30);
+const FAILURE_COOLDOWN: Duration = Duration::from_secs(30);
 /// The first wait before the library's texts are asked for again; each further one is twice as long.
-const FIRST_WAIT: Duration = Duration::from_secs(1);
-const LONGEST_WAIT: Duration = Duration::from_secs(300);
+const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
 /// So many texts of incidents are remembered: one that lasts is decided on again and again.
-const REMEMBERED: usize = 16;
+const MAX_CACHED_TEXTS: usize = 16;
 
 /// A vector for each text, or why there is none.
 pub type Answer = Result<Vec<Vec<f32>>, String>;
@@ -65,7 +65,7 @@ impl Asked {
     /// Has a vector for each text of this library as soon as it can; never ends.
     pub(super) async fn follow(self: Arc<Self>, ranker: Arc<Ranker>) {
         self.answers().library.retain(&ranker);
-        let mut wait = FIRST_WAIT;
+        let mut wait = MIN_RETRY_DELAY;
         loop {
             let mut texts = self.answers().library.missing(&ranker);
             if texts.is_empty() {
@@ -79,10 +79,10 @@ impl Asked {
             texts.truncate(BATCH);
             let answer = (self.endpoint.embed)(texts.clone()).await;
             if self.take(answer, |a, v| a.library.insert(texts, v)).is_ok() {
-                wait = FIRST_WAIT;
+                wait = MIN_RETRY_DELAY;
             } else {
                 tokio::time::sleep(wait).await;
-                wait = LONGEST_WAIT.min(wait * 2);
+                wait = MAX_RETRY_DELAY.min(wait * 2);
             }
         }
     }
@@ -97,7 +97,7 @@ impl Asked {
         let answer = answer.unwrap_or_else(|_| Err(format!("request timed out after {within:?}")));
         self.take(answer, |answers, vector| {
             let cosines = answers.library.cosines(ranker, vector.clone())?;
-            answers.incidents.truncate(REMEMBERED - 1);
+            answers.incidents.truncate(MAX_CACHED_TEXTS - 1);
             answers.incidents.push_front((text, vector));
             Ok(cosines)
         })
@@ -111,7 +111,7 @@ impl Asked {
             (_, Some((_, why))) if !is_complete => Some(Err(why.clone())),
             _ if !is_complete => Some(Err(Unusable::Incomplete.to_string())),
             (Some((_, vector)), _) => answers.library.cosines(ranker, vector.clone()).ok().map(Ok),
-            (None, Some((at, why))) if at.elapsed() < RESTS => Some(Err(why.clone())),
+            (None, Some((at, why))) if at.elapsed() < FAILURE_COOLDOWN => Some(Err(why.clone())),
             (None, _) => None,
         }
     }
@@ -187,7 +187,7 @@ mod tests {
         let early = asked.cosines(&ranker, "early".into()).await;
         assert_eq!(early, Err(Unusable::Incomplete.to_string()));
         tokio::spawn(Arc::clone(&asked).follow(Arc::clone(&ranker)));
-        tokio::time::sleep(FIRST_WAIT).await;
+        tokio::time::sleep(MIN_RETRY_DELAY).await;
         served.requests.store(0, Relaxed);
         (served, asked, ranker)
     }
@@ -204,7 +204,7 @@ mod tests {
         assert!(asked.cosines(&ranker, "a".into()).await.is_ok());
         assert_eq!(served.requests.load(Relaxed), 2);
         served.dimensions.store(2, Relaxed);
-        tokio::time::sleep(RESTS).await;
+        tokio::time::sleep(FAILURE_COOLDOWN).await;
         assert!(asked.cosines(&ranker, "c".into()).await.is_ok());
     }
 
@@ -217,7 +217,7 @@ mod tests {
             failed.unwrap_err(),
             "the vector size changed from 2 to 3 dimensions"
         );
-        tokio::time::sleep(FIRST_WAIT).await;
+        tokio::time::sleep(MIN_RETRY_DELAY).await;
         assert!(asked.cosines(&ranker, "a".into()).await.is_ok());
     }
 }

@@ -1,7 +1,7 @@
 //! The gates, in evaluation order. Each one passes or lowers the route, and states what would
 //! change its result. A gate's value is shown to operators on its own, so it names its subject.
 
-use super::{Grounds, KINDS_NEEDED, Looked};
+use super::{GateInput, KINDS_NEEDED, Looked};
 use hale_model::{Confidence, EventSource, Finding, Gate, IncidentState, Level, Route};
 
 pub(super) const EVIDENCE: &str = "evidence";
@@ -10,27 +10,27 @@ pub(super) const LEVEL: &str = "level";
 pub(super) const ROOT_CAUSE: &str = "root_cause";
 
 /// Evaluates all gates and returns them with the resulting route.
-pub(super) fn pass(grounds: &Grounds<'_>, confidence: &Confidence) -> (Vec<Gate>, Route) {
+pub(super) fn pass(input: &GateInput<'_>, confidence: &Confidence) -> (Vec<Gate>, Route) {
     let checks = [
-        open(grounds),
-        some_playbook(grounds),
-        sure_enough_to_ask(grounds, confidence),
-        sure_enough_to_execute(grounds, confidence),
-        person(grounds),
-        evidence(grounds),
-        measured(grounds),
-        diagnosis(grounds),
-        product(grounds),
-        danger(grounds),
-        nearest(grounds),
-        not_when(grounds),
-        direction(grounds),
-        runner_up(grounds),
-        known_long_enough(grounds),
-        idempotent(grounds),
-        root_cause(grounds),
-        level(grounds),
-        frozen(grounds),
+        open(input),
+        some_playbook(input),
+        sure_enough_to_ask(input, confidence),
+        sure_enough_to_execute(input, confidence),
+        person(input),
+        evidence(input),
+        measured(input),
+        diagnosis(input),
+        product(input),
+        danger(input),
+        nearest(input),
+        not_when(input),
+        direction(input),
+        runner_up(input),
+        known_long_enough(input),
+        idempotent(input),
+        root_cause(input),
+        level(input),
+        frozen(input),
     ];
     let lowest = checks
         .iter()
@@ -62,7 +62,7 @@ fn gate(
     )
 }
 
-fn open(g: &Grounds<'_>) -> (Route, Gate) {
+fn open(g: &GateInput<'_>) -> (Route, Gate) {
     let passed = g.incident.state == IncidentState::Open;
     let value = if passed {
         "the incident is open"
@@ -80,7 +80,7 @@ fn open(g: &Grounds<'_>) -> (Route, Gate) {
     )
 }
 
-fn some_playbook(g: &Grounds<'_>) -> (Route, Gate) {
+fn some_playbook(g: &GateInput<'_>) -> (Route, Gate) {
     let n = g.ranking.playbooks.len();
     let flip = "add playbooks; `hale playbook ls` lists the loaded ones";
     gate(
@@ -114,11 +114,11 @@ fn threshold(name: &str, left: Route, total: f64, needed: f64) -> (Route, Gate) 
     )
 }
 
-fn sure_enough_to_ask(g: &Grounds<'_>, c: &Confidence) -> (Route, Gate) {
+fn sure_enough_to_ask(g: &GateInput<'_>, c: &Confidence) -> (Route, Gate) {
     threshold("confidence_to_ask", Route::Escalate, c.total, g.policy.ask)
 }
 
-fn sure_enough_to_execute(g: &Grounds<'_>, c: &Confidence) -> (Route, Gate) {
+fn sure_enough_to_execute(g: &GateInput<'_>, c: &Confidence) -> (Route, Gate) {
     threshold(
         "confidence_to_execute",
         Route::Ask,
@@ -127,7 +127,7 @@ fn sure_enough_to_execute(g: &Grounds<'_>, c: &Confidence) -> (Route, Gate) {
     )
 }
 
-fn person(g: &Grounds<'_>) -> (Route, Gate) {
+fn person(g: &GateInput<'_>) -> (Route, Gate) {
     let first = g.ranking.playbooks.first().map_or(0.0, |c| c.probability);
     let person = g.ranking.persons.first();
     let passed = person.is_none_or(|p| p.probability < first);
@@ -151,7 +151,7 @@ fn person(g: &Grounds<'_>) -> (Route, Gate) {
     )
 }
 
-fn evidence(g: &Grounds<'_>) -> (Route, Gate) {
+fn evidence(g: &GateInput<'_>) -> (Route, Gate) {
     let e = g
         .ranking
         .playbooks
@@ -179,7 +179,7 @@ fn evidence(g: &Grounds<'_>) -> (Route, Gate) {
 }
 
 /// Describes how the first playbook's fault was measured, if it was.
-pub(super) fn measurement(g: &Grounds<'_>) -> Option<String> {
+pub(super) fn measurement(g: &GateInput<'_>) -> Option<String> {
     let first = g.ranking.playbooks.first()?;
     let entry = &g.entries[first.entry];
     let mut events = g.incident.events.iter().filter(|e| e.level >= Level::Error);
@@ -200,7 +200,7 @@ pub(super) fn measurement(g: &Grounds<'_>) -> Option<String> {
 }
 
 /// Anyone who can send a request can write to a log, so log text alone starts no built-in playbook.
-fn measured(g: &Grounds<'_>) -> (Route, Gate) {
+fn measured(g: &GateInput<'_>) -> (Route, Gate) {
     let how = measurement(g);
     let passed = how.is_some() || !g.policy.needs_measurement;
     let none = match passed {
@@ -221,7 +221,7 @@ fn measured(g: &Grounds<'_>) -> (Route, Gate) {
 }
 
 /// A strong probe outweighs any text similarity.
-fn diagnosis(g: &Grounds<'_>) -> (Route, Gate) {
+fn diagnosis(g: &GateInput<'_>) -> (Route, Gate) {
     let first = g.ranking.playbooks.first();
     let findings = first.map_or(&[][..], |c| c.findings.as_slice());
     let against = findings
@@ -268,7 +268,7 @@ fn diagnosis(g: &Grounds<'_>) -> (Route, Gate) {
     )
 }
 
-fn product(g: &Grounds<'_>) -> (Route, Gate) {
+fn product(g: &GateInput<'_>) -> (Route, Gate) {
     let value = if g.ranking.is_other_product {
         "the playbook is for another product"
     } else {
@@ -285,7 +285,7 @@ fn product(g: &Grounds<'_>) -> (Route, Gate) {
     )
 }
 
-fn danger(g: &Grounds<'_>) -> (Route, Gate) {
+fn danger(g: &GateInput<'_>) -> (Route, Gate) {
     let danger = g.ranking.danger;
     gate(
         Route::Ask,
@@ -300,7 +300,7 @@ fn danger(g: &Grounds<'_>) -> (Route, Gate) {
     )
 }
 
-fn nearest(g: &Grounds<'_>) -> (Route, Gate) {
+fn nearest(g: &GateInput<'_>) -> (Route, Gate) {
     let is_told_apart = super::is_told_apart(g.ranking);
     let value = match (g.ranking.is_nearest_by_sentence, is_told_apart) {
         (true, _) => "the playbook's description is the closest match",
@@ -320,12 +320,12 @@ fn nearest(g: &Grounds<'_>) -> (Route, Gate) {
 }
 
 /// Returns whether a feature that counts against the first candidate is set.
-fn is_set(g: &Grounds<'_>, feature: &str) -> bool {
+fn is_set(g: &GateInput<'_>, feature: &str) -> bool {
     let first = g.ranking.playbooks.first();
     first.is_some_and(|first| first.features[crate::features::place(feature)] > 0.0)
 }
 
-fn not_when(g: &Grounds<'_>) -> (Route, Gate) {
+fn not_when(g: &GateInput<'_>) -> (Route, Gate) {
     let hit = is_set(g, "not_when");
     let value = if hit {
         "the incident matches a `not_when` phrase of the playbook"
@@ -343,7 +343,7 @@ fn not_when(g: &Grounds<'_>) -> (Route, Gate) {
     )
 }
 
-fn direction(g: &Grounds<'_>) -> (Route, Gate) {
+fn direction(g: &GateInput<'_>) -> (Route, Gate) {
     let against = is_set(g, "direction_conflict");
     let value = if against {
         "the series moved opposite to the playbook's signature"
@@ -361,7 +361,7 @@ fn direction(g: &Grounds<'_>) -> (Route, Gate) {
     )
 }
 
-fn runner_up(g: &Grounds<'_>) -> (Route, Gate) {
+fn runner_up(g: &GateInput<'_>) -> (Route, Gate) {
     let share = |at: usize| g.ranking.playbooks.get(at).map_or(0.0, |c| c.probability);
     let lead = share(0) - share(1);
     let second = g
@@ -386,7 +386,7 @@ fn runner_up(g: &Grounds<'_>) -> (Route, Gate) {
 
 /// A deviation from a baseline that is only minutes old does not justify an unattended run. An
 /// event, or a value at the harmful end of its range, needs no history.
-fn known_long_enough(g: &Grounds<'_>) -> (Route, Gate) {
+fn known_long_enough(g: &GateInput<'_>) -> (Route, Gate) {
     let incident = g.incident;
     let age = incident
         .anomalies
@@ -410,7 +410,7 @@ fn known_long_enough(g: &Grounds<'_>) -> (Route, Gate) {
     )
 }
 
-fn idempotent(g: &Grounds<'_>) -> (Route, Gate) {
+fn idempotent(g: &GateInput<'_>) -> (Route, Gate) {
     let yes = g
         .ranking
         .playbooks
@@ -434,7 +434,7 @@ fn idempotent(g: &Grounds<'_>) -> (Route, Gate) {
 
 /// A fault that keeps recurring has a cause that no playbook fixes. The operator is asked to find
 /// it, and approves each run until then.
-fn root_cause(g: &Grounds<'_>) -> (Route, Gate) {
+fn root_cause(g: &GateInput<'_>) -> (Route, Gate) {
     let (times, most) = (g.incident.recurrence_30d, g.policy.root_cause_after);
     gate(
         Route::Ask,
@@ -447,7 +447,7 @@ ROOT_CAUSE,
     )
 }
 
-fn level(g: &Grounds<'_>) -> (Route, Gate) {
+fn level(g: &GateInput<'_>) -> (Route, Gate) {
     let of_playbook = g
         .ranking
         .playbooks
@@ -484,7 +484,7 @@ pub(super) fn describe_level(allowed: Route, reason: &str) -> String {
     }
 }
 
-fn frozen(g: &Grounds<'_>) -> (Route, Gate) {
+fn frozen(g: &GateInput<'_>) -> (Route, Gate) {
     let value = g.policy.frozen.as_ref().map_or_else(
         || "remediation is not frozen".to_owned(),
         |why| format!("remediation is frozen: {why}"),

@@ -521,7 +521,7 @@ fn what_checks_alone_told_seems_over_once_they_pass() {
         observed.snapshot["metrics"] = serde_json::json!({"health": {"up": {"web": up}}});
         correlator.on(at(1), &observed);
         let id = correlator.open().next().unwrap().id.clone();
-        correlator.is_calming(&id)
+        correlator.is_recovering(&id)
     };
     let down = [down];
     assert!(!calms(0.0, &down, &[fails]));

@@ -305,7 +305,7 @@ pub(crate) fn library() -> Vec<Entry> {
         idempotent: true,
         max_route: Route::Execute,
         has_probes: false,
-        ripening: vec![],
+        rechecked: vec![],
         decisive: vec![],
         measuring: vec![],
         begins_with_a_restart: false,

@@ -30,7 +30,7 @@ fn the_fault_itself_outweighs_what_reads_like_it_and_is_waited_for() {
     let all: Vec<usize> = (0..decisive.entries().len()).collect();
     let unlooked = ranking_after(&decisive, &incident, &[]);
     let [reset, scale] = [reset, scale].map(|name| PlaybookName::new(name).unwrap());
-    let enough = enough(std::sync::Arc::new(decisive), &query, &unlooked, &all);
+    let enough = early_stop::rule(std::sync::Arc::new(decisive), &query, &unlooked, &all);
     assert!(!enough.is_enough(&[(reset, vec![finding(true)])], &[scale]));
 }
 

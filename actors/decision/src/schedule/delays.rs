@@ -1,0 +1,74 @@
+//! The scheduler's timers and its table of delays.
+
+use std::time::Duration;
+
+/// A timer of one incident.
+///
+/// Timers are never cancelled, and several of one kind may be outstanding. Each handler checks
+/// whether its condition still holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Timer {
+    /// Publishes a deferred decision whose deadline has passed.
+    Publish,
+    /// Evaluates an incident again while its decision is deferred.
+    Reevaluate,
+    /// Gives a playbook whose pre-checks failed its single retry.
+    DeclinedRetry,
+    /// Searches for another playbook after one escalated before its first step.
+    Fallback,
+    /// Checks whether the maintenance window that holds the incident is over.
+    Window,
+}
+
+const fn secs(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+// Deferral of a decision that starts no run. The first entry that applies is used, measured from
+// the start of the first evaluation.
+
+/// For a transient incident that matches no playbook. A slow query is not a fault.
+pub(super) const TRANSIENT_DELAY: Duration = secs(300);
+/// While another incident on the host is being remediated, which may resolve this one too.
+pub(super) const CONCURRENT_RUN_DELAY: Duration = secs(45);
+/// While a `recheck` probe of a top-ranked candidate is pending.
+pub(super) const PENDING_PROBE_DELAY: Duration = secs(20);
+/// For a resource that is filling up but has capacity left. The cause often shows only near the
+/// limit.
+pub(super) const FILLING_DELAY: Duration = secs(12);
+/// The default. Covers signals that follow shortly: the log line that names the cause, systemd
+/// giving up on the unit, or a recovery.
+pub(super) const ESCALATION_DELAY: Duration = secs(6);
+
+// While a decision is deferred.
+
+/// Times of [`Timer::Reevaluate`], from the start of the first evaluation. The host can change
+/// without a new signal: a queue may form behind a single slow query.
+pub(super) const RECHECK_SCHEDULE: [Duration; 6] =
+    [secs(2), secs(5), secs(15), secs(45), secs(120), secs(290)];
+/// Extends the deferral while the incident's checks pass again. If the incident resolves in the
+/// meantime, no notification is sent.
+pub(super) const RECOVERY_POLL_INTERVAL: Duration = secs(1);
+/// Limit on those extensions, from the deadline.
+pub(super) const MAX_RECOVERY_WAIT: Duration = secs(60);
+
+// After a decision is published.
+
+/// Time for which changes to an incident are attributed to its run and cause no evaluation.
+pub(super) const RUN_GRACE_PERIOD: Duration = secs(60);
+/// Delay of [`Timer::DeclinedRetry`]. The service may have been starting or stopping.
+pub(super) const DECLINED_RETRY_DELAY: Duration = secs(20);
+/// Delay of [`Timer::Fallback`]. More evidence may be available by then.
+pub(super) const FALLBACK_DELAY: Duration = secs(6);
+/// Interval of [`Timer::Window`]. One poll covers expiry, an early end and a step of the wall
+/// clock.
+pub(super) const WINDOW_POLL_INTERVAL: Duration = secs(1);
+
+// Checked after each collection cycle, without a timer.
+
+/// Start-up time that a service is given after a successful run.
+pub(super) const POST_CHECK_DELAY: Duration = secs(15);
+/// Shortest interval between two runs of pending probes.
+pub(super) const MIN_RECHECK_INTERVAL: Duration = secs(2);
+/// Longest interval between two runs of pending probes.
+pub(super) const MAX_RECHECK_INTERVAL: Duration = secs(300);

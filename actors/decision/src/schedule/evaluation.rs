@@ -1,0 +1,197 @@
+//! Starts evaluations, and discards, defers or publishes their results.
+
+use super::delays::{
+    CONCURRENT_RUN_DELAY, ESCALATION_DELAY, FILLING_DELAY, MAX_RECOVERY_WAIT, PENDING_PROBE_DELAY,
+    RECHECK_SCHEDULE, RECOVERY_POLL_INTERVAL, TRANSIENT_DELAY,
+};
+use super::transient::{is_filling, is_only_logged, is_transient};
+use super::{Decided, Deferred, Effect, Evaluation, Recheck, RecheckState, Scheduler, Timer};
+use crate::confidence;
+use hale_model::{Incident, IncidentId, Route};
+use std::time::{Duration, Instant};
+
+/// Limit on consecutive results that are discarded because the incident changed. An incident that
+/// changes constantly still gets a decision.
+const MAX_DISCARDED: u32 = 2;
+
+impl Scheduler {
+    /// Starts an evaluation if the incident may have one. Marks one in progress as stale.
+    pub(super) fn evaluate(&mut self, now: Instant, id: &IncidentId) {
+        if !self.has_index {
+            self.state(id).awaits_index = self.is_open(id);
+            return;
+        }
+        let state = self.state(id);
+        if state.is_held {
+            return;
+        }
+        if let Some(evaluation) = &mut state.evaluation {
+            evaluation.is_stale = true;
+            return;
+        }
+        let Some(incident) = self.open_incident(id).cloned() else {
+            return;
+        };
+        let is_running = self.store.running(id, incident.updated_at).is_some();
+        if is_running || self.store.is_out_of_decisions(id) {
+            return;
+        }
+        let state = self.state(id);
+        if let Some(deferred) = state.deferred.take() {
+            state.superseded = Some(deferred.decided);
+        }
+        state.started_at.get_or_insert(now);
+        self.start_evaluation(incident, Evaluation::default());
+    }
+
+    pub(super) fn start_evaluation(&mut self, incident: Incident, evaluation: Evaluation) {
+        self.state(&incident.id).evaluation = Some(evaluation);
+        let attempts = self.store.attempts(&incident.id);
+        let effect = Effect::Evaluate(Box::new(incident), attempts);
+        self.effects.push(effect);
+    }
+
+    pub(super) fn on_evaluated(
+        &mut self,
+        now: Instant,
+        decided: Box<Decided>,
+        probes: &RecheckState,
+    ) {
+        let id = decided.incident.id.clone();
+        let state = self.state(&id);
+        let evaluation = state.evaluation.take().unwrap_or_default();
+        let mut recheck = state.recheck.take().unwrap_or_else(|| Recheck::new(now));
+        let is_condition_met = recheck.record(now, probes);
+        state.recheck = recheck.is_pending().then_some(recheck);
+        if evaluation.is_recheck {
+            if evaluation.is_stale {
+                return self.evaluate(now, &id);
+            }
+            if !is_condition_met || !self.store.goes_further(&decided) {
+                return;
+            }
+            self.state(&id).deferred = None;
+        }
+        let consumers = decided.incident.top_consumers.clone();
+        self.correlator.enrich(&id, consumers);
+        // Signals that arrived during the evaluation may favour another playbook.
+        let is_stale = evaluation.is_stale && self.is_open(&id);
+        let discarded = std::mem::take(&mut self.state(&id).discarded);
+        if is_stale && discarded < MAX_DISCARDED {
+            self.state(&id).discarded = discarded + 1;
+            return self.evaluate(now, &id);
+        }
+        self.defer_or_publish(now, decided, probes, is_stale);
+    }
+
+    pub(super) fn on_evaluation_failed(&mut self, id: &IncidentId) {
+        let state = self.state(id);
+        state.evaluation = None;
+        state.discarded = 0;
+        state.started_at = None;
+        if let Some(decided) = state.superseded.take() {
+            self.publish(decided, false);
+        }
+    }
+
+    /// Publishes a deferred decision whose deadline has passed, unless the incident is recovering.
+    pub(super) fn on_deadline(&mut self, now: Instant, id: &IncidentId) {
+        let deadline = self.deferred(id).map(|deferred| deferred.deadline);
+        let Some(deadline) = deadline.filter(|deadline| *deadline <= now) else {
+            return;
+        };
+        if self.awaits_recovery(now, id, deadline) {
+            self.start_timer(id, Timer::Publish, RECOVERY_POLL_INTERVAL);
+        } else if let Some(deferred) = self.state(id).deferred.take() {
+            self.publish(deferred.decided, false);
+        }
+    }
+
+    fn defer_or_publish(
+        &mut self,
+        now: Instant,
+        decided: Box<Decided>,
+        probes: &RecheckState,
+        is_stale: bool,
+    ) {
+        let id = decided.incident.id.clone();
+        let started_at = self.state(&id).started_at.unwrap_or(now);
+        let deadline = started_at + self.deferral(&decided, probes);
+        let mut remaining = deadline.saturating_duration_since(now);
+        if remaining.is_zero() && self.awaits_recovery(now, &id, deadline) {
+            remaining = RECOVERY_POLL_INTERVAL;
+        }
+        let may_defer =
+            self.is_open(&id) && (self.store.is_declined(&id) || !self.store.is_decided(&id));
+        let runs = decided.decision.route == Route::Execute && !self.is_duplicate_run(&decided);
+        if !may_defer || runs || remaining.is_zero() {
+            return self.publish(decided, is_stale);
+        }
+        self.state(&id).deferred = Some(Deferred { deadline, decided });
+        self.start_timer(&id, Timer::Publish, remaining);
+        let elapsed = now.saturating_duration_since(started_at);
+        if let Some(next) = RECHECK_SCHEDULE.into_iter().find(|at| *at > elapsed) {
+            self.start_timer(&id, Timer::Reevaluate, next - elapsed);
+        }
+        if is_stale {
+            self.evaluate(now, &id);
+        }
+    }
+
+    /// Returns how long a decision that starts no run waits for more evidence.
+    fn deferral(&self, decided: &Decided, probes: &RecheckState) -> Duration {
+        let (incident, decision) = (&decided.incident, &decided.decision);
+        let is_transient = is_transient(incident);
+        let is_unconfirmed = is_transient && confidence::is_a_guess(decision)
+            || probes.is_contradicted && is_only_logged(incident);
+        if is_unconfirmed {
+            return TRANSIENT_DELAY;
+        }
+        let mut others = self.correlator.open().filter(|i| i.id != incident.id);
+        if others.any(|i| self.store.running(&i.id, decision.at).is_some()) {
+            CONCURRENT_RUN_DELAY
+        } else if probes.is_top_candidate_pending {
+            PENDING_PROBE_DELAY
+        } else if is_transient || is_filling(incident) {
+            FILLING_DELAY
+        } else {
+            ESCALATION_DELAY
+        }
+    }
+
+    fn awaits_recovery(&self, now: Instant, id: &IncidentId, deadline: Instant) -> bool {
+        now.saturating_duration_since(deadline) < MAX_RECOVERY_WAIT
+            && self.correlator.is_recovering(id)
+    }
+
+    /// Returns whether the chosen playbook is already running for another incident of the same
+    /// service or of the host. That run may resolve both.
+    fn is_duplicate_run(&self, decided: &Decided) -> bool {
+        let (incident, decision) = (&decided.incident, &decided.decision);
+        let Some(chosen) = decision.chosen().map(|c| &c.playbook) else {
+            return false;
+        };
+        let is_other_service = |other: &Incident| {
+            let both = other.service.as_ref().zip(incident.service.as_ref());
+            both.is_some_and(|(a, b)| a != b)
+        };
+        self.correlator.open().any(|other| {
+            let running = self.store.running(&other.id, decision.at);
+            other.id != incident.id && !is_other_service(other) && running == Some(chosen)
+        })
+    }
+
+    /// Records a decision that no maintenance window holds, and reports it if it is new.
+    pub(super) fn commit(&mut self, decided: Box<Decided>) {
+        let id = decided.incident.id.clone();
+        self.state(&id).is_held = false;
+        let is_new = self.store.record_decision(&decided);
+        self.save_record(&decided);
+        // An incident that resolved during its evaluation must not start a run.
+        if is_new && self.is_open(&id) {
+            // The next playbook gets its own post-check.
+            self.state(&id).post_check = None;
+            self.effects.push(Effect::ReportDecision(decided));
+        }
+    }
+}

@@ -1,0 +1,391 @@
+//! Decides when an incident is evaluated and when its decision is published.
+//!
+//! [`Scheduler::on`] takes the time and an [`Event`] and returns [`Effect`]s. It reads no clock and
+//! performs no I/O; [`crate::actor`] is its driver. All delays are in `delays.rs`.
+//!
+//! | Event | Transition |
+//! | --- | --- |
+//! | incident opens or changes | Evaluate, unless it is held, being remediated or out of decisions. |
+//! | incident resolves | Drop its deferred decision. If a run fixed it, evaluate the others. |
+//! | evaluation ends, incident changed | Discard the result and evaluate again, at most twice. |
+//! | evaluation ends, a run can start | Publish. |
+//! | evaluation ends, no run | Defer if it is the first decision or follows a decline; else publish. |
+//! | evaluation fails | Publish the deferred decision that it was to replace, if any. |
+//! | publishing in a maintenance window | Hold the decision; evaluate again after the window. |
+//! | playbook declined | Evaluate now, and once more on [`Timer::DeclinedRetry`]. |
+//! | playbook gave up | Evaluate on [`Timer::Fallback`]. |
+//! | run was ineffective | Evaluate, preferring another playbook. |
+//! | run succeeded, check still fails | Evaluate, and report the result in any case. |
+//! | pending probe is due | Evaluate; use the result only if that probe now matches. |
+//! | operator responded | Stop running pending probes. |
+
+pub(crate) mod attempts;
+mod delays;
+mod evaluation;
+mod incident_store;
+mod maintenance;
+mod post_check;
+mod recheck;
+pub(crate) mod search;
+mod transient;
+
+pub use attempts::Attempts;
+pub use delays::Timer;
+pub(crate) use incident_store::Record;
+pub use incident_store::Why;
+pub use maintenance::{WindowQuery, is_held};
+pub use recheck::RecheckState;
+
+use crate::incident::{Change, Correlator};
+use delays::{DECLINED_RETRY_DELAY, FALLBACK_DELAY};
+use hale_model::ledger::Window;
+use hale_model::{Decision, Digest, Incident, IncidentId, Observed, ServiceName, Timestamp};
+use incident_store::IncidentStore;
+use post_check::PostCheck;
+use recheck::Recheck;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// The store key of the correlator's state. Every other key is an incident ID.
+pub(crate) const CORRELATOR_KEY: &str = "correlator";
+
+/// A decision and the incident it was made for.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Decided {
+    /// The incident as it was evaluated.
+    pub incident: Incident,
+    /// The decision.
+    pub decision: Decision,
+}
+
+/// A value to store (`Some`) or delete (`None`) under a key.
+pub type Kept = (String, Option<Vec<u8>>);
+
+/// An input of the scheduler.
+#[derive(Debug)]
+pub enum Event {
+    /// A collection cycle finished.
+    Observed(Box<Observed>),
+    /// A playbook index is available, so evaluations can start.
+    IndexReady,
+    /// Root causes were fixed, by incident signature. Earlier incidents are no longer recurrences.
+    CausesFound(BTreeMap<Digest, Timestamp>),
+    /// An [`Effect::Evaluate`] produced a decision.
+    Evaluated(Box<Decided>, RecheckState),
+    /// An [`Effect::Evaluate`] failed.
+    EvaluationFailed(IncidentId),
+    /// The response to an [`Effect::QueryWindow`].
+    Window(WindowQuery, Option<Box<Window>>),
+    /// A timer of an [`Effect::StartTimer`] expired.
+    Timer(IncidentId, Timer),
+    /// The chosen playbook's pre-checks failed; it changed nothing.
+    Declined(IncidentId),
+    /// The chosen playbook escalated before its first step.
+    GaveUp(IncidentId),
+    /// The chosen playbook ran without effect.
+    Ineffective(IncidentId),
+    /// The chosen playbook ran and passed its verification.
+    Succeeded(IncidentId),
+    /// An operator approved or denied a request.
+    Answered(IncidentId),
+}
+
+/// An action for the driver, which completes each one before it starts the next.
+#[derive(Debug)]
+pub enum Effect {
+    /// Writes and deletes these keys atomically.
+    Save(Vec<Kept>),
+    /// Reports a change of an incident.
+    ReportChange(Box<Change>),
+    /// Reports a decision.
+    ReportDecision(Box<Decided>),
+    /// Logs that a check still fails after a successful run.
+    ReportStillFailing(IncidentId),
+    /// Starts an evaluation in the background. It ends in [`Event::Evaluated`] or
+    /// [`Event::EvaluationFailed`].
+    Evaluate(Box<Incident>, Attempts),
+    /// Looks up the maintenance window that covers a service, or the host. Always the last effect;
+    /// [`Event::Window`] must be the next event.
+    QueryWindow(Option<ServiceName>, WindowQuery),
+    /// Delivers [`Event::Timer`] after the delay.
+    StartTimer(IncidentId, Timer, Duration),
+}
+
+/// The scheduling state of one host's incidents.
+#[derive(Debug)]
+pub struct Scheduler {
+    correlator: Correlator,
+    store: IncidentStore,
+    /// Has an entry only for incidents that wait for something.
+    states: BTreeMap<IncidentId, IncidentState>,
+    has_index: bool,
+    /// The effects of the event being handled.
+    effects: Vec<Effect>,
+}
+
+/// The volatile state of one incident. Everything that survives a restart is in its [`Record`].
+#[derive(Debug, Default, PartialEq)]
+struct IncidentState {
+    /// An evaluation was requested before the first index was built.
+    awaits_index: bool,
+    /// The evaluation in progress. There is at most one.
+    evaluation: Option<Evaluation>,
+    /// Consecutive results that were discarded because the incident had changed.
+    discarded: u32,
+    /// Start of the first evaluation since the last published decision.
+    started_at: Option<Instant>,
+    /// A decision that starts no run and waits for more evidence.
+    deferred: Option<Deferred>,
+    /// The deferred decision that an evaluation is to replace. Published if the evaluation fails.
+    superseded: Option<Box<Decided>>,
+    /// A maintenance window holds the incident.
+    is_held: bool,
+    recheck: Option<Recheck>,
+    post_check: Option<PostCheck>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+struct Evaluation {
+    /// Another evaluation was requested after this one started.
+    is_stale: bool,
+    /// It was started only to run pending probes.
+    is_recheck: bool,
+}
+
+#[derive(Debug, PartialEq)]
+struct Deferred {
+    deadline: Instant,
+    decided: Box<Decided>,
+}
+
+impl Scheduler {
+    /// Creates a scheduler from persisted state. Open incidents that are undecided or held are
+    /// evaluated once an index is ready; the others are probed once for pending conditions.
+    pub(crate) fn new(now: Instant, correlator: Correlator, records: Vec<Record>) -> Self {
+        let store = IncidentStore::new(records);
+        let restored = |incident: &Incident| {
+            let id = &incident.id;
+            let state = IncidentState {
+                awaits_index: !store.is_decided(id) || store.held(id).is_some(),
+                recheck: Some(Recheck::new(now)),
+                ..IncidentState::default()
+            };
+            (id.clone(), state)
+        };
+        Self {
+            states: correlator.open().map(restored).collect(),
+            correlator,
+            store,
+            has_index: false,
+            effects: vec![],
+        }
+    }
+
+    /// Handles an event and returns the effects to perform, in order.
+    pub fn on(&mut self, now: Instant, event: Event) -> Vec<Effect> {
+        match event {
+            Event::Observed(observed) => self.on_cycle(now, &observed),
+            Event::IndexReady => self.on_index_ready(now),
+            Event::CausesFound(found) => {
+                self.correlator.count_anew(found);
+                self.save(vec![]);
+            }
+            Event::Evaluated(decided, probes) => self.on_evaluated(now, decided, &probes),
+            Event::EvaluationFailed(id) => self.on_evaluation_failed(&id),
+            Event::Window(query, window) => self.on_window(now, query, window.as_deref()),
+            Event::Timer(id, timer) => self.on_timer(now, &id, timer),
+            Event::Declined(id) => {
+                let current = self.incident(&id);
+                self.store.mark_declined(&id, current.as_ref());
+                self.evaluate(now, &id);
+                self.start_timer(&id, Timer::DeclinedRetry, DECLINED_RETRY_DELAY);
+            }
+            Event::GaveUp(id) => {
+                self.store.mark_gave_up(&id);
+                self.start_timer(&id, Timer::Fallback, FALLBACK_DELAY);
+            }
+            Event::Ineffective(id) => {
+                self.store.mark_ineffective(&id);
+                self.evaluate(now, &id);
+            }
+            Event::Succeeded(id) => self.state(&id).post_check = Some(PostCheck::new(now)),
+            Event::Answered(id) => {
+                let writes = self.store.mark_answered(&id);
+                self.save(writes);
+            }
+        }
+        let idle = IncidentState::default();
+        self.states.retain(|_, state| *state != idle);
+        std::mem::take(&mut self.effects)
+    }
+
+    /// Returns the current form of an open or remembered incident.
+    pub fn incident(&self, id: &IncidentId) -> Option<Incident> {
+        let open = self.open_incident(id);
+        open.or_else(|| self.store.incident(id)).cloned()
+    }
+
+    /// Returns all remembered incidents, newest first.
+    pub fn incidents(&self) -> Vec<Incident> {
+        self.store.list(self.correlator.open())
+    }
+
+    /// Returns an incident with its decisions, including a deferred one.
+    pub fn why(&self, id: &IncidentId) -> Option<Why> {
+        let mut why = self.store.why(self.incident(id)?);
+        let deferred = self.deferred(id).map(|d| d.decided.decision.clone());
+        why.decisions.extend(deferred);
+        Some(why)
+    }
+
+    fn on_cycle(&mut self, now: Instant, observed: &Observed) {
+        let changes = self.correlator.on(observed.at, observed);
+        if !changes.is_empty() {
+            let writes = changes.iter().flat_map(|c| self.store.put(c.incident()));
+            let writes = writes.collect();
+            self.save(writes);
+        }
+        for change in changes {
+            let id = change.incident().id.clone();
+            let is_resolved = matches!(change, Change::Resolved(_));
+            self.effects.push(Effect::ReportChange(Box::new(change)));
+            if is_resolved {
+                self.on_resolved(now, &id);
+            } else {
+                self.evaluate(now, &id);
+            }
+        }
+        self.run_post_checks(now);
+        self.run_rechecks(now);
+    }
+
+    fn on_resolved(&mut self, now: Instant, id: &IncidentId) {
+        // An evaluation in progress is still recorded, and `Timer::Window` ends a hold.
+        let state = self.state(id);
+        *state = IncidentState {
+            evaluation: state.evaluation,
+            is_held: state.is_held,
+            ..IncidentState::default()
+        };
+        if !self.store.has_run(id) {
+            return;
+        }
+        // The fault that was just fixed may have blocked the remediation of other incidents.
+        let open: Vec<IncidentId> = self.correlator.open().map(|i| i.id.clone()).collect();
+        for other in open {
+            if self.store.allow_retry(&other) || self.deferred(&other).is_some() {
+                self.evaluate(now, &other);
+            }
+        }
+    }
+
+    fn on_index_ready(&mut self, now: Instant) {
+        self.has_index = true;
+        for id in self.tracked_ids() {
+            if std::mem::take(&mut self.state(&id).awaits_index) {
+                self.evaluate(now, &id);
+            }
+        }
+    }
+
+    fn on_timer(&mut self, now: Instant, id: &IncidentId, timer: Timer) {
+        match timer {
+            Timer::Publish => self.on_deadline(now, id),
+            Timer::Reevaluate => {
+                if self.deferred(id).is_some() {
+                    self.evaluate(now, id);
+                }
+            }
+            Timer::DeclinedRetry => {
+                if self.store.take_declined_retry(id) {
+                    self.evaluate(now, id);
+                }
+            }
+            Timer::Fallback => self.evaluate(now, id),
+            Timer::Window => self.poll_window(id),
+        }
+    }
+
+    /// Evaluates the incidents whose check still fails after a successful run, once per run.
+    fn run_post_checks(&mut self, now: Instant) {
+        for id in self.tracked_ids() {
+            let Some(mut check) = self.state(&id).post_check.take() else {
+                continue;
+            };
+            if !self.is_open(&id) {
+                continue;
+            }
+            if check.record_cycle(now, self.correlator.fails(&id)) {
+                self.effects.push(Effect::ReportStillFailing(id.clone()));
+                self.store.mark_still_failing(&id);
+                self.evaluate(now, &id);
+            } else {
+                self.state(&id).post_check = Some(check);
+            }
+        }
+    }
+
+    /// Starts an evaluation for each incident whose pending probes are due.
+    fn run_rechecks(&mut self, now: Instant) {
+        for id in self.tracked_ids() {
+            let is_answered = self.store.is_answered(&id);
+            let Some(incident) = self.open_incident(&id).filter(|_| !is_answered).cloned() else {
+                self.state(&id).recheck = None;
+                continue;
+            };
+            let state = self.state(&id);
+            let is_due = state.recheck.as_mut().is_some_and(|r| r.take_turn(now));
+            if is_due && state.evaluation.is_none() && self.has_index && !self.store.has_run(&id) {
+                let recheck = Evaluation {
+                    is_recheck: true,
+                    ..Evaluation::default()
+                };
+                self.start_evaluation(incident, recheck);
+            }
+        }
+    }
+
+    fn state(&mut self, id: &IncidentId) -> &mut IncidentState {
+        self.states.entry(id.clone()).or_default()
+    }
+
+    fn tracked_ids(&self) -> Vec<IncidentId> {
+        self.states.keys().cloned().collect()
+    }
+
+    fn deferred(&self, id: &IncidentId) -> Option<&Deferred> {
+        self.states.get(id)?.deferred.as_ref()
+    }
+
+    fn open_incident(&self, id: &IncidentId) -> Option<&Incident> {
+        self.correlator.open().find(|i| i.id == *id)
+    }
+
+    fn is_open(&self, id: &IncidentId) -> bool {
+        self.open_incident(id).is_some()
+    }
+
+    fn start_timer(&mut self, id: &IncidentId, timer: Timer, delay: Duration) {
+        let effect = Effect::StartTimer(id.clone(), timer, delay);
+        self.effects.push(effect);
+    }
+
+    /// Persists the record of the incident that a decision was made for.
+    fn save_record(&mut self, decided: &Decided) {
+        let current = self.incident(&decided.incident.id);
+        let incident = current.as_ref().unwrap_or(&decided.incident);
+        let writes = self.store.put(incident);
+        self.save(writes);
+    }
+
+    /// Persists `writes` together with the correlator's state.
+    fn save(&mut self, mut writes: Vec<Kept>) {
+        if let Ok(bytes) = serde_json::to_vec(&self.correlator.save()) {
+            writes.push((CORRELATOR_KEY.to_owned(), Some(bytes)));
+        }
+        self.effects.push(Effect::Save(writes));
+    }
+}
+
+#[cfg(test)]
+mod tests;
