@@ -17,6 +17,7 @@ fn main() -> io::Result<()> {
         String::from("const LIBRARY: &[(&str, usize)] = &[\n"),
         vec![],
     );
+    let mut remedies = String::from("const REMEDIES: &[(&str, &str)] = &[\n");
     for file in &files {
         let short = file
             .strip_prefix(&library)
@@ -24,9 +25,13 @@ fn main() -> io::Result<()> {
             .to_string_lossy();
         let text = fs::read_to_string(file)?;
         list += &format!("    ({short:?}, {}),\n", text.len());
+        if let Some(remedy) = text.lines().find_map(|l| l.strip_prefix("  remedy: ")) {
+            let name = file.file_stem().unwrap_or_default().to_string_lossy();
+            remedies += &format!("    ({name:?}, {remedy:?}),\n");
+        }
         texts.extend(text.into_bytes());
     }
-    list += "];\n";
+    list += &format!("];\n{remedies}];\n");
     let out = var("OUT_DIR")?;
     fs::write(out.join("library.rs"), list)?;
     fs::write(

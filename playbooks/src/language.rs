@@ -40,6 +40,9 @@ pub struct Playbook {
     /// run and not what the run does, so it is not part of the digest.
     #[serde(skip)]
     pub impact: Impact,
+    /// The kind of remedy, for ranking. Not part of the digest.
+    #[serde(skip)]
+    pub remedy: Remedy,
     /// Typed parameters.
     pub parameters: Vec<Parameter>,
     /// What is looked at on the host, before anything is decided, to tell whether it fits.
@@ -142,6 +145,18 @@ impl Impact {
             Self::Change => "change",
         }
     }
+}
+
+/// Marks playbooks that have the same effect as others, so that they do not compete in ranking.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Remedy {
+    /// Restarts the incident's service, whatever the product.
+    GenericRestart,
+    /// Does part of what a restart does, such as resuming a process or flushing a cache.
+    PartialRestart,
+    /// Anything else.
+    #[default]
+    Other,
 }
 
 /// How much a probe's finding says.

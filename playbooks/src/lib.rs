@@ -26,8 +26,8 @@ mod typed;
 pub use expr::{Env, EvalError, Expr, Template};
 pub use finding::{Finding, FindingSeverity, Place};
 pub use language::{
-    Action, FailAction, Impact, Parameter, ParameterType, Playbook, Probe, Proof, ScopeKind,
-    SeriesPattern, Signature, Step, Weight,
+    Action, FailAction, Impact, Parameter, ParameterType, Playbook, Probe, Proof, Remedy,
+    ScopeKind, SeriesPattern, Signature, Step, Weight,
 };
 pub use library::library;
 pub use node::MAX_PLAYBOOK_BYTES;

@@ -1,9 +1,16 @@
 //! The library that comes with the binary, packed: its texts are a megabyte.
 
-// Each file's path and length, in the order of the texts.
+// `LIBRARY` has each file's path and length, in the order of the texts. `REMEDIES` has the name and
+// `remedy` of each playbook that sets one.
 include!(concat!(env!("OUT_DIR"), "/library.rs"));
 
 const TEXTS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/library.lz4"));
+
+/// Returns the `remedy` of the built-in playbook with this name, without unpacking the library.
+pub(crate) fn remedy_of(name: &str) -> Option<&'static str> {
+    let found = REMEDIES.iter().find(|(playbook, _)| *playbook == name);
+    found.map(|(_, remedy)| *remedy)
+}
 
 /// Every playbook of the library: its path below `library/`, and its text.
 pub fn library() -> Vec<(String, String)> {

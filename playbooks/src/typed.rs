@@ -6,7 +6,7 @@ use crate::check::bytes_of;
 use crate::expr::{Expr, Template};
 use crate::language::{
     Action, FailAction, FileOperation, Impact, Parameter, ParameterType, Playbook, Probe,
-    ProcessMatch, ProcessOperation, Proof, ScopeKind, SeriesPattern, Signature, Step,
+    ProcessMatch, ProcessOperation, Proof, Remedy, ScopeKind, SeriesPattern, Signature, Step,
     UnitOperation, Weight,
 };
 use crate::node::{Kind, Node};
@@ -69,6 +69,7 @@ pub(crate) fn playbook(root: &Node) -> Result<Playbook, String> {
             _ => Proof::Linted,
         },
         impact: impact(meta).unwrap_or_default(),
+        remedy: remedy(meta),
         diagnose: probes(root)?,
         parameters: root
             .get("parameters")
@@ -200,6 +201,17 @@ fn step(node: &Node, habits: Habits) -> Result<Step, String> {
         impact: impact(node),
         reverses: text(node, "reverses"),
     })
+}
+
+/// Reads `remedy`. A custom playbook that replaces a built-in one inherits its value, because copies
+/// made from version 0.5 lack the key.
+fn remedy(meta: &Node) -> Remedy {
+    let field = |name| meta.get(name).and_then(Node::text);
+    match field("remedy").or_else(|| crate::library::remedy_of(field("name")?)) {
+        Some("generic_restart") => Remedy::GenericRestart,
+        Some("partial_restart") => Remedy::PartialRestart,
+        _ => Remedy::Other,
+    }
 }
 
 fn impact(node: &Node) -> Option<Impact> {

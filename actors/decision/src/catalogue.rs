@@ -4,7 +4,7 @@
 use crate::log_pattern::LogPattern;
 use hale_model::{Direction, PlaybookName, Route};
 use hale_playbooks::language::UnitOperation;
-use hale_playbooks::{Action, Playbook, Probe, SeriesPattern, Step, Weight};
+use hale_playbooks::{Action, Playbook, Probe, Remedy, SeriesPattern, Step, Weight};
 use serde::Deserialize;
 
 /// One thing that can be chosen.
@@ -42,6 +42,8 @@ pub struct Entry {
     pub measuring: Vec<String>,
     /// Whether its first step restarts the unit of the incident's service.
     pub begins_with_a_restart: bool,
+    /// The kind of remedy, which determines its equivalent playbooks.
+    pub remedy: Remedy,
     /// Whether it stands for "hand it to a person".
     pub is_person: bool,
 }
@@ -99,6 +101,7 @@ impl From<&Playbook> for Entry {
             decisive: probes(p, |probe| probe.weight == Weight::Decisive),
             measuring: probes(p, |probe| probe.measures),
             begins_with_a_restart: p.steps.first().is_some_and(restarts_its_service),
+            remedy: p.remedy,
             is_person: false,
         }
     }
@@ -137,6 +140,7 @@ impl Entry {
             decisive: vec![],
             measuring: vec![],
             begins_with_a_restart: false,
+            remedy: Remedy::Other,
             is_person: false,
         }
     }

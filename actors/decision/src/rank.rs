@@ -361,7 +361,7 @@ impl Ranker {
         let playbooks = candidates.partition_point(|k| !self.profiles.get(k.entry).is_person);
         let persons = likeliest_first(&mut candidates[playbooks..]);
         let mut playbooks = likeliest_first(&mut candidates[..playbooks]);
-        equivalence::join(&self.entries, &mut playbooks);
+        equivalence::merge(&self.entries, &mut playbooks);
         let is_other_product = playbooks
             .first()
             .is_some_and(|k| features::is_for_another_product(asked, self.profiles.get(k.entry)));

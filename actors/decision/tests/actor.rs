@@ -32,6 +32,7 @@ fn playbooks() -> Vec<Playbook> {
         description: entry.description,
         tags: vec![],
         impact: hale_playbooks::Impact::Routine,
+        remedy: entry.remedy,
         idempotent: true,
         services: entry.services,
         aliases: entry.aliases,

@@ -8,6 +8,7 @@ metadata:
     repaired. Flushes the zone, negative and bogus entries of unbound's cache; the rest is kept.
   tags: [dns, cache, stale, negative, nxdomain, unbound, flush]
   impact: routine
+  remedy: partial_restart
   idempotent: true
   proof: proven
   services: [unbound]

@@ -8,6 +8,7 @@ metadata:
     connections and nobody answers. Sends SIGCONT; nothing is restarted, no work is lost.
   tags: [process, stopped, signal, hang]
   impact: routine
+  remedy: partial_restart
   idempotent: true
   services: []
   not_when:

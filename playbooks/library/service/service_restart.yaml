@@ -8,6 +8,7 @@ metadata:
     restart command and watches until its health check holds.
   tags: [service, restart, health, hang, crash]
   impact: routine
+  remedy: generic_restart
   idempotent: true
   proof: proven
   services: []

@@ -9,6 +9,7 @@ metadata:
     and starts the unit again.
   tags: [systemd, unit, failed, start-limit]
   impact: routine
+  remedy: generic_restart
   idempotent: true
   proof: proven
   services: []

@@ -9,6 +9,7 @@ metadata:
     clears the failed state and starts the unit again, once.
   tags: [systemd, unit, failed, crash, restart]
   impact: routine
+  remedy: generic_restart
   idempotent: true
   services: []
   not_when:

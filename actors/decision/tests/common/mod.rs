@@ -8,7 +8,7 @@ use hale_model::{
     Anomaly, BaselineStats, Consumer, Direction, Event, EventSource, Harm, Level, Observed,
     PlaybookName, Reading, Route, SeriesKey, ServiceName, Severity, Timestamp,
 };
-use hale_playbooks::SeriesPattern;
+use hale_playbooks::{Remedy, SeriesPattern};
 
 pub(crate) fn start() -> Timestamp {
     "2026-02-12T11:26:00Z".parse().unwrap()
@@ -309,6 +309,10 @@ pub(crate) fn library() -> Vec<Entry> {
         decisive: vec![],
         measuring: vec![],
         begins_with_a_restart: false,
+        remedy: match s.name {
+            "service_restart" => Remedy::GenericRestart,
+            _ => Remedy::Other,
+        },
         is_person: false,
     };
     SKETCHES.iter().map(entry).collect()
