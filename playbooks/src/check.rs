@@ -1,11 +1,12 @@
 //! Whether a document has the language's shape: known fields, values that fit them, expressions
 //! that parse and see what they read.
 
-use crate::expr::{EvalError, Expr, Template};
+use crate::expr::{EvalError, Expr, Template, aliases};
 use crate::finding::{Findings, Place, nearest};
 use crate::node::{Kind, Node};
 use crate::quantity;
 use crate::shape::{self, Field, Want};
+use std::collections::BTreeMap;
 
 /// What every expression sees. `anomaly_sigma` is the incident's sigma under the name that
 /// operators know.
@@ -21,7 +22,7 @@ pub(crate) const NAMES: [&str; 8] = [
 ];
 
 /// What `incident` has.
-pub(crate) const INCIDENT_FIELDS: [&str; 20] = [
+pub(crate) const INCIDENT_FIELDS: [&str; 21] = [
     "id",
     "host",
     "environment",
@@ -42,6 +43,7 @@ pub(crate) const INCIDENT_FIELDS: [&str; 20] = [
     "anomalies",
     "events",
     "top_consumers",
+    "failed_playbooks",
 ];
 
 /// The longest regular expression once compiled, in bytes.
@@ -93,15 +95,14 @@ impl Checked {
             );
             return;
         };
-        let mut given = vec![];
+        let mut given = BTreeMap::new();
         for (key, value) in entries {
             match shape::field_named(fields.iter().copied(), &key.name) {
                 Some((field, in_seconds)) => {
-                    if given.contains(&field.name) {
-                        let message = format!("`{}` is given twice", field.name);
+                    if let Some(first) = given.insert(field.name, &key.name) {
+                        let message = format!("`{first}` and `{}` set the same field", key.name);
                         self.findings.error(key.at, message, "remove one of them");
                     }
-                    given.push(field.name);
                     self.value(
                         &key.name,
                         if in_seconds {
@@ -117,7 +118,7 @@ impl Checked {
         }
         for field in fields
             .iter()
-            .filter(|f| f.needed && !given.contains(&f.name))
+            .filter(|f| f.needed && !given.contains_key(f.name))
         {
             let instead = format!("add `{}:`. {}", field.name, field.about);
             self.findings.error(
@@ -235,7 +236,7 @@ impl Checked {
                 instead,
             );
         }
-        match Expr::parse(&text) {
+        match Expr::from_source(&text) {
             Ok(expr) => self.reads(node.at, expr, also),
             Err(e) => self.bad_expression(node.at, &e),
         }
@@ -265,7 +266,7 @@ impl Checked {
                 "remove the NUL byte",
             );
         }
-        match Template::parse(text) {
+        match Template::from_source(text) {
             Ok(template) => {
                 for expression in template.expressions() {
                     if let Ok(expr) = Expr::parse(expression) {
@@ -289,6 +290,7 @@ impl Checked {
         }
         let paths: Vec<_> = expr.paths().into_iter().collect();
         for path in &paths {
+            self.unreplaced_alias(at, path);
             let known = || NAMES.iter().chain(also).copied();
             if !known().any(|n| n == path[0]) && !is_type_name(&path[0]) {
                 let all: Vec<_> = known().collect();
@@ -311,6 +313,16 @@ impl Checked {
             }
         }
         self.readings.push(Reading { at, paths });
+    }
+
+    /// Reports an alias that normalization left in place, because it would have no value.
+    fn unreplaced_alias(&mut self, at: Place, path: &[String]) {
+        let names: Vec<&str> = path.iter().map(String::as_str).collect();
+        if let Some((position, _)) = aliases::find(&names) {
+            let message = format!("`{}` cannot be read with index notation", names[position]);
+            let instead = format!("use `{}`", names[..=position].join("."));
+            self.findings.error(at, message, instead);
+        }
     }
 
     fn regex(&mut self, name: &str, node: &Node) {

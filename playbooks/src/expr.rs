@@ -1,5 +1,6 @@
 //! The one home of CEL: conditions, and texts with `${…}` in them.
 
+pub(crate) mod aliases;
 mod cost;
 mod functions;
 mod names;
@@ -101,7 +102,17 @@ impl Expr {
         Ok(Self(text.to_owned()))
     }
 
-    /// The expression as it was written.
+    /// Parses an expression of a playbook and replaces its aliases.
+    pub(crate) fn from_source(text: &str) -> Result<Self, EvalError> {
+        // Parsing the original first makes syntax errors quote the author's text.
+        let original = Self::parse(text)?;
+        match aliases::normalize(text) {
+            normalized if normalized == text => Ok(original),
+            normalized => Self::parse(&normalized),
+        }
+    }
+
+    /// Returns the expression's text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

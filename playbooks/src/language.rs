@@ -180,8 +180,8 @@ pub struct Probe {
     pub step: Step,
     /// How much it says.
     pub weight: Weight,
-    /// Whether time alone may bring about what it looks for: a session that is not idle for long enough yet.
-    /// Left out where it is false, so that it is no part of the digests of playbooks that do without it.
+    /// The `recheck` key: whether the condition can become true over time, as with a session that
+    /// has not been idle long enough. Digests use this field name, and omit it if it is false.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ripens: bool,
     /// Whether a match is a measurement of the fault on the system itself, independent of log text.

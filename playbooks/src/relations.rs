@@ -220,12 +220,12 @@ fn sections(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
 /// What a probe may be: a quick look, with something it finds.
 fn probes(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
     for step in steps.iter().filter(|s| s.section != DIAGNOSE) {
-        if let Some(ripens) = step.node.get("ripens") {
-            findings.error(
-                ripens.at,
-                "only a probe ripens",
-                "remove it; a check waits with `fail_action: wait`",
-            );
+        for name in ["recheck", "ripens"] {
+            if let Some(node) = step.node.get(name) {
+                let message = format!("`{name}` applies only in `diagnose`");
+                let instead = "remove it; to make a check wait, use `fail_action: wait`";
+                findings.error(node.at, message, instead);
+            }
         }
         if let Some(weight) = step.node.get("weight") {
             let instead = "move it to `diagnose`, or remove `weight`";

@@ -47,6 +47,12 @@ fn fields<'a>(of: impl Iterator<Item = &'a Field>) -> Value {
             wanted.insert("description".into(), field.about.into());
         }
         properties.insert(field.name.into(), wanted);
+        if let Some(former) = shape::former_name(field) {
+            let mut alias = want(field.want);
+            let about = format!("The former name of `{}`. Set only one of them.", field.name);
+            alias["description"] = about.into();
+            properties.insert(former.into(), alias);
+        }
         if let Want::Duration(max) = field.want {
             let name = format!("{}_seconds", field.name);
             let about = format!("`{}` as a number of seconds.", field.name);

@@ -331,7 +331,7 @@ pub(crate) const COMMON: &[Field] = &[
         "In diagnose: the strength of the probe's evidence. Default `strong`.",
     ),
     may(
-        "ripens",
+        "recheck",
         Want::Bool,
         "In diagnose: re-run the probe while the incident is open, because its condition can \
          become true over time.",
@@ -384,6 +384,11 @@ pub(crate) fn step_fields(kind: Option<&str>) -> impl Iterator<Item = &'static F
     COMMON.iter().chain(own)
 }
 
+/// Returns the name that version 0.5 used for a field. It is still accepted.
+pub(crate) fn former_name(field: &Field) -> Option<&'static str> {
+    (field.name == "recheck").then_some("ripens")
+}
+
 /// The field that a name stands for among these, and whether it is its form in seconds.
 pub(crate) fn field_named<'a>(
     fields: impl IntoIterator<Item = &'a Field>,
@@ -391,7 +396,7 @@ pub(crate) fn field_named<'a>(
 ) -> Option<(&'a Field, bool)> {
     let stem = name.strip_suffix("_seconds");
     fields.into_iter().find_map(|f| match f.want {
-        _ if f.name == name => Some((f, false)),
+        _ if f.name == name || former_name(f) == Some(name) => Some((f, false)),
         Want::Duration(_) if stem == Some(f.name) => Some((f, true)),
         _ => None,
     })

@@ -159,11 +159,11 @@ fn probes(root: &Node) -> Result<Vec<Probe>, String> {
             Some("decisive") => Weight::Decisive,
             _ => Weight::Strong,
         };
-        let ripens = flag(node, "ripens").unwrap_or(false);
+        let recheck = flag(node, "recheck").or_else(|| flag(node, "ripens"));
         Ok(Probe {
             step,
             weight,
-            ripens,
+            ripens: recheck.unwrap_or(false),
             measures: flag(node, "measures").unwrap_or(false),
         })
     };
@@ -414,7 +414,7 @@ fn scope(node: &Node) -> ScopeKind {
 
 fn expr(node: &Node, name: &str) -> Option<Expr> {
     match &node.get(name)?.kind {
-        Kind::Text(text) => Expr::parse(text).ok(),
+        Kind::Text(text) => Expr::from_source(text).ok(),
         Kind::Bool(b) => Expr::parse(&b.to_string()).ok(),
         _ => None,
     }
@@ -434,7 +434,7 @@ fn templates(node: Option<&Node>) -> Vec<Template> {
 /// Numbers and booleans as the text they are written as.
 fn plain_template(node: &Node) -> Option<Template> {
     match node.json() {
-        Value::String(text) => Template::parse(&text).ok(),
+        Value::String(text) => Template::from_source(&text).ok(),
         value @ (Value::Number(_) | Value::Bool(_)) => Template::parse(&value.to_string()).ok(),
         _ => None,
     }
@@ -443,7 +443,7 @@ fn plain_template(node: &Node) -> Option<Template> {
 /// Numbers and booleans keep their type.
 fn bound(node: &Node) -> Option<Template> {
     match node.json() {
-        Value::String(text) => Template::parse(&text).ok(),
+        Value::String(text) => Template::from_source(&text).ok(),
         value @ (Value::Number(_) | Value::Bool(_)) => {
             Template::parse(&format!("${{{value}}}")).ok()
         }

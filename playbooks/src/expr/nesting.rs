@@ -74,7 +74,7 @@ pub(super) fn check(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn word_length(bytes: &[u8]) -> usize {
+pub(super) fn word_length(bytes: &[u8]) -> usize {
     bytes
         .iter()
         .position(|b| !(b.is_ascii_alphanumeric() || *b == b'_'))
@@ -82,7 +82,7 @@ fn word_length(bytes: &[u8]) -> usize {
 }
 
 /// Whether the word before a quote makes the text raw.
-fn is_raw(word: &str) -> Result<bool, String> {
+pub(super) fn is_raw(word: &str) -> Result<bool, String> {
     match word.to_ascii_lowercase().as_str() {
         "r" | "br" => Ok(true),
         "b" => Ok(false),
@@ -91,7 +91,7 @@ fn is_raw(word: &str) -> Result<bool, String> {
 }
 
 /// The position after the text whose opening quote is at `start`.
-fn after_text(bytes: &[u8], start: usize, raw: bool) -> Result<usize, String> {
+pub(super) fn after_text(bytes: &[u8], start: usize, raw: bool) -> Result<usize, String> {
     let quote = bytes[start];
     let long = bytes.get(start + 1) == Some(&quote) && bytes.get(start + 2) == Some(&quote);
     let mut at = start + if long { 3 } else { 1 };

@@ -1,6 +1,6 @@
 //! Texts with `${expression}` in them.
 
-use super::{Env, EvalError, Expr, cut, syntax, type_name};
+use super::{Env, EvalError, Expr, aliases, cut, syntax, type_name};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
@@ -49,7 +49,23 @@ impl Template {
         Ok(Self(text.to_owned()))
     }
 
-    /// The text as it was written.
+    /// Parses a template of a playbook and replaces the aliases in its expressions.
+    pub(crate) fn from_source(text: &str) -> Result<Self, EvalError> {
+        let original = Self::parse(text)?;
+        let mut normalized = text.to_owned();
+        for expression in original.expressions().into_iter().rev() {
+            // Each expression is a slice of the template's text.
+            let start = expression.as_ptr().addr() - original.0.as_ptr().addr();
+            let span = start..start + expression.len();
+            normalized.replace_range(span, &aliases::normalize(expression));
+        }
+        if normalized == text {
+            return Ok(original);
+        }
+        Self::parse(&normalized)
+    }
+
+    /// Returns the template's text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
