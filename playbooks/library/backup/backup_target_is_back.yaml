@@ -85,7 +85,7 @@ diagnose:
     timeout: 3500ms
     reason: One with a `backup_check` is run again by backup_job_retry.
   - name: it_is_there_now
-    ripens: true
+    recheck: true
     type: command
     argv: [awk, "${params.missed} ${params.back}", "/etc/systemd/system/${params.unit}", "${params.complaints}"]
     expect: result.stdout.contains('there') && !result.stdout.contains('away')

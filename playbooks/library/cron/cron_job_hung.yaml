@@ -108,7 +108,7 @@ diagnose:
   - name: one_runs_for_long
     measures: true
     type: command
-    ripens: true
+    recheck: true
     argv: [find, /etc/crontab, /etc/cron.d, /var/spool/cron, -maxdepth, "2", "(", -path, /etc/crontab, -exec, ps, -C, "cron,crond", -o, "etimes=,ppid=", ";",
       -exec, ps, -C, flock, -o, "etimes=,tty=,args=", ";",
       -o, -path, /etc/crontab, -exec, ps, --ppid, "1", -o, "unit:24=,etimes=,comm=", ";", ",", -type, f, ")", -exec, grep, -h, "^[*]", "{}", +]

@@ -81,7 +81,7 @@ diagnose:
     measures: true
     type: command
     weight: decisive
-    ripens: true
+    recheck: true
     argv: [find, "${params.tables_and_empty_locks}", -exec, awk, "${params.left}", "{}", +]
     expect_exit: [0, 1]
     expect: result.stdout != ''

@@ -60,7 +60,7 @@ diagnose:
   - name: a_large_deleted_file_is_open
     measures: true
     type: command
-    ripens: true
+    recheck: true
     argv: [find, -L, /proc, -mindepth, "1", -maxdepth, "3", "!", -path, "/proc/[0-9]*", -prune, -o, -path, "/proc/[0-9]*/*", "!", -path, "/proc/[0-9]*/fd*", -prune, -o, -type, f, -links, "0", -size, +4M, -print, -quit]
     expect_exit: [0, 1]
     expect: result.stdout != ''

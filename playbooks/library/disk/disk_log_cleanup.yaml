@@ -79,7 +79,7 @@ diagnose:
   - name: the_disk_needs_room
     measures: true
     type: file
-    ripens: true
+    recheck: true
     path: ${params.directory}/**
     expect: >-
       result.used_percent == null || result.used_percent >= params.full_percent ||

@@ -71,7 +71,7 @@ diagnose:
     reason: Whoever can't create a file says so before the disk was measured again.
   - name: there_are_many_stale_files
     type: command
-    ripens: true
+    recheck: true
     argv: [find, "${params.directory}", -xdev, -mindepth, "1", -maxdepth, "4", -type, f, -size, "-64k",
       "(", -mmin, "+${params.older_than_minutes}", "${params.older_than_minutes > 0 ? ['-amin', '+' + string(params.older_than_minutes < 60 ? params.older_than_minutes : 60)] : ['(', '-mmin', '+1440', '-o', '!', '-iregex', params.no_cache, ')']}", -o, -empty, "!", -iname, "*lock*", "!", -name, ".*", ")", -printf, ".",
       -o, -type, d, -empty, -mmin, "+1440", -regex, "${params.temporary}", -printf, "."]

@@ -50,7 +50,7 @@ parameters:
 diagnose:
   - name: clients_wait_to_be_accepted
     measures: true
-    ripens: true
+    recheck: true
     type: command
     argv: [ss, -H, -l, -t, -n, -p]
     expect: "result.stdout.matches('(?m)^LISTEN +[1-9][0-9]* .*\"haproxy\"')"

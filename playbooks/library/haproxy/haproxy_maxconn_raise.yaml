@@ -56,13 +56,13 @@ parameters:
 diagnose:
   - name: its_connections_are_wanted
     type: command
-    ripens: true
+    recheck: true
     argv: [find, /, -maxdepth, "0", -exec, socat, -t1, -T1, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}", ";", ",",
       -exec, ss, -t, -n, -H, -p, -i, -O, state, established, sport, lt, ":32768", ";"]
     expect_exit: [0, 1]
     expect: >-
       result.stdout.contains(',FRONTEND,') && !result.stdout.matches(',BACKEND,([^,]*,){15}DOWN') &&
-      (incident.tags.?tried_in_vain.orValue('').contains('haproxy_connections_release') ||
+      (incident.?failed_playbooks.orValue('').contains('haproxy_connections_release') ||
       result.stdout.matches('(?m)^[^,]*,FRONTEND,([^,]*,){31}([0-9],([^,]*,){12}[0-9]{2}|[0-9]{2},([^,]*,){12}[0-9]{3})') ||
       result.stdout.matches('(?s)("haproxy"[^\\n]* data_segs_in:([2-9]|[0-9]{2,}) [^\\n]*lastrcv:[0-9]{1,4} .*?){10}') ||
       incident.events.exists(e, e.message.matches('(?i)^check [a-z0-9_.-]+ fails: ') && e.message.matches('(?i)sessions|connections|maxconn')))
@@ -71,7 +71,7 @@ diagnose:
       they have filled a new worker as well, or a check tells of its limit.
   - name: it_is_short_of_them
     type: command
-    ripens: true
+    recheck: true
     argv: [ss, -H, -l, -t, -n, -p]
     expect: >-
       result.stdout.matches('(?m)^LISTEN +[1-9][0-9]* .*"haproxy"') ||

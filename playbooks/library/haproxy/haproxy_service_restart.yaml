@@ -211,7 +211,7 @@ pre_execution_checks:
     type: systemd_unit
     when: has(service.unit) && checks.?its_runtime_directory.?exit.orValue(0) == 0
     unit: ${service.unit}
-    expect: result.?changed_settings.orValue('') == ''
+    expect: result.?changed_config_file.orValue('') == ''
     timeout_seconds: 10
     fail_action: escalate
     reason: Somebody changed them since it last ran well, and it ends right after each start. That they can be read

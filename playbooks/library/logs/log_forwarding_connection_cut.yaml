@@ -46,7 +46,7 @@ diagnose:
   - name: it_sends_into_a_dead_connection
     measures: true
     type: command
-    ripens: true
+    recheck: true
     when: has(service.unit)
     argv: [ss, --tcp, --numeric, --options, --cgroup, --no-header, state, established]
     expect: >-

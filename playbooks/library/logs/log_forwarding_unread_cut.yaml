@@ -47,7 +47,7 @@ diagnose:
   - name: what_it_sent_lies_unread
     measures: true
     type: command
-    ripens: true
+    recheck: true
     argv: [ss, --tcp, --numeric, --cgroup, --no-header, state, established, dst, 127.0.0.0/8]
     expect: has(service.unit) && result.stdout.matches('(?m)^0 .*/' + service.unit + ' *$') && result.stdout.matches('(?m)^[1-9]')
   - name: it_runs

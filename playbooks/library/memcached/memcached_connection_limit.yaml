@@ -52,7 +52,7 @@ parameters:
 diagnose:
   - name: new_clients_are_refused
     measures: true
-    ripens: true
+    recheck: true
     type: command
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(memcache)') || service.?port.orValue(0) == 11211"
     argv: [curl, -s, -m, "1", "gopher://${params.host}:${params.port}/_stats%0d%0aquit%0d%0a"]

@@ -48,7 +48,7 @@ parameters:
 diagnose:
   - name: it_lacks_room_for_items
     type: command
-    ripens: true
+    recheck: true
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(memcache)') || service.?port.orValue(0) == 11211"
     argv: [curl, -s, -m, "2", "gopher://${params.host}:${params.port}/_stats%0d%0aquit%0d%0a"]
     expect_exit: [0, 7, 28, 52, 55, 56]

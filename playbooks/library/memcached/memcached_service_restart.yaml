@@ -117,14 +117,14 @@ pre_execution_checks:
     unit: ${service.unit}
     expect: >-
       !(result.active_state in ['activating', 'deactivating', 'reloading']) ||
-      result.sub_state.startsWith('auto-restart') && result.restarts < 3 && !result.?fell_at_start.orValue(true)
+      result.sub_state.startsWith('auto-restart') && result.restarts < 3 && !result.?crashed_on_start.orValue(true)
     timeout_seconds: 10
     fail_action: wait
     max_wait_seconds: 60
     reason: Its owner, or systemd, may be restarting it just now.
   - name: its_settings_are_those_with_which_it_ran
     type: condition
-    condition: checks.?it_is_not_on_its_way.?changed_settings.orValue('') == ''
+    condition: checks.?it_is_not_on_its_way.?changed_config_file.orValue('') == ''
     fail_action: escalate
     reason: Somebody changed them since it last ran well, and it ends right after each start. Whether they are wrong
       is for him to say.

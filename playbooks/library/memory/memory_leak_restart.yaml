@@ -63,7 +63,7 @@ diagnose:
       incident.events.exists(e, e.message.matches(params.refused)) ? null : false
   - name: its_unit_holds_more_than_it_should
     type: command
-    ripens: true
+    recheck: true
     when: has(service.unit) && params.least_digits < 7
     argv: [ps, -e, -o, "rss=,unit:80="]
     expect: >-
@@ -192,7 +192,7 @@ pre_execution_checks:
     when: has(service.unit)
     unit: ${service.unit}
     operation: may_restart
-    expect: result.waits_for == []
+    expect: result.blocked_on == []
     timeout_seconds: 15
     fail_action: escalate
     reason: What it holds in a deleted file would be gone, a copy of its files torn, or it waits for the lock of another.

@@ -46,7 +46,7 @@ parameters:
 diagnose:
   - name: memory_is_nearly_gone
     type: metric_check
-    ripens: true
+    recheck: true
     series: system.memory_percent
     condition: value > 90.0
   - name: tasks_stall

@@ -49,7 +49,7 @@ diagnose:
   - name: memory_is_short
     measures: true
     type: metric_check
-    ripens: true
+    recheck: true
     series: system.memory_percent
     condition: value > 80.0
   - name: a_service_holds_the_most

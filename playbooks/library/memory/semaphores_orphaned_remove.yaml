@@ -55,7 +55,7 @@ diagnose:
     type: systemd_unit
     when: has(service.unit)
     unit: ${service.unit}
-    expect: result.active_state in ['failed', 'activating', 'inactive'] || result.?fell_at_start.orValue(false)
+    expect: result.active_state in ['failed', 'activating', 'inactive'] || result.?crashed_on_start.orValue(false)
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -71,7 +71,7 @@ diagnose:
   # not even root may. Else nothing counts as left behind.
   - name: some_are_left_behind
     type: command
-    ripens: true
+    recheck: true
     argv: [find, /dev/shm, -xdev, -regextype, posix-extended, -type, f, "(", -mmin, "+${params.minutes}", "${params.names}", -o, -name, "psm_*", -o,
       -mmin, "-60", -size, "+8M", -links, "1", -iregex, "${params.measuring}", -exec, cmp, -s, "--bytes=8388608", "{}", /dev/zero, ";", ")",
       -exec, fuser, --silent, /proc/1/exe, ";", "!", -exec, fuser, --silent, "{}", ";", -print, -quit]

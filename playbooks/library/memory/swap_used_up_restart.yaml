@@ -43,7 +43,7 @@ diagnose:
   - name: swap_is_nearly_full
     measures: true
     type: metric_check
-    ripens: true
+    recheck: true
     series: system.swap_percent
     condition: value > 80.0
   - name: memory_is_not_short

@@ -114,7 +114,7 @@ pre_execution_checks:
     unit: ${service.unit}
     expect: >-
       !(result.active_state in ['activating', 'deactivating', 'reloading']) ||
-      result.sub_state.startsWith('auto-restart') && result.restarts < 3 && !result.?fell_at_start.orValue(true)
+      result.sub_state.startsWith('auto-restart') && result.restarts < 3 && !result.?crashed_on_start.orValue(true)
     timeout_seconds: 10
     fail_action: wait
     max_wait_seconds: 60

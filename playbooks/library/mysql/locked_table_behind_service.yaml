@@ -119,7 +119,7 @@ diagnose:
     expect: result.exit == 0 && result.stdout.startsWith('1')
     timeout: 3500ms
     reason: Where no MariaDB runs or answers, no lock in it is to blame.
-    ripens: true
+    recheck: true
     weight: decisive
   - name: the_service_runs
     type: systemd_unit

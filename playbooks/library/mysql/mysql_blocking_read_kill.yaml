@@ -95,7 +95,7 @@ diagnose:
     expect_exit: [0, 1, 127]
     expect: result.stdout.contains('1')
     timeout: 5s
-    ripens: true
+    recheck: true
     weight: decisive
 
 pre_execution_checks:

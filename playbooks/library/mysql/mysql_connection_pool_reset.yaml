@@ -93,10 +93,10 @@ diagnose:
     when: "!params.of_one_user"
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COALESCE(COUNT(*) * 10 >= @@max_connections * 7 AND SUM(command = 'Sleep') * 2 > COUNT(*), 0) FROM information_schema.processlist WHERE id <> CONNECTION_ID()"]
     expect_exit: [0, 1]
-    expect: "result.exit == 0 ? result.stdout.startsWith('1') : result.can_not_be_told"
+    expect: "result.exit == 0 ? result.stdout.startsWith('1') : result.inconclusive"
     reason: What the server does not tell speaks neither for nor against.
     timeout: 3500ms
-    ripens: true
+    recheck: true
 
   - name: most_sessions_of_a_full_user_sleep
     measures: true
@@ -104,7 +104,7 @@ diagnose:
     when: params.of_one_user
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COALESCE(SUM(command = 'Sleep') * 2 > COUNT(*), 0) FROM information_schema.processlist WHERE user IN (${params.full_users})"]
     expect_exit: [0, 1]
-    expect: "result.exit == 0 ? result.stdout.startsWith('1') : result.can_not_be_told"
+    expect: "result.exit == 0 ? result.stdout.startsWith('1') : result.inconclusive"
     timeout: 3500ms
 
 pre_execution_checks:

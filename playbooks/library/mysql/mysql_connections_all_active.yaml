@@ -40,6 +40,6 @@ diagnose:
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COALESCE(COUNT(*) * 10 >= @@max_connections * 7 AND SUM(command IN ('Query', 'Execute')) * 2 > COUNT(*), 0) FROM information_schema.processlist WHERE id <> CONNECTION_ID()"]
     expect_exit: [0, 1]
-    expect: "result.exit == 0 ? result.stdout.startsWith('1') : result.can_not_be_told"
+    expect: "result.exit == 0 ? result.stdout.startsWith('1') : result.inconclusive"
     reason: What the server does not tell speaks neither for nor against.
     timeout: 3500ms

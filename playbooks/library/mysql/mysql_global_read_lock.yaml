@@ -35,4 +35,4 @@ diagnose:
     timeout: 3500ms
     reason: Those that gave up waiting are gone from the list until they try again. Who waits for one table's
       metadata has another trouble.
-    ripens: true
+    recheck: true

@@ -88,7 +88,7 @@ diagnose:
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE (p.command = 'Sleep' OR p.state = 'User sleep' AND p.info RLIKE '^[[:space:]]*(SELECT|DO)[[:space:]]+SLEEP[[:space:]]*[(][[:space:]]*([3-9][0-9]|[0-9]{3,})') AND (p.user NOT RLIKE '${params.spare_users}' OR p.user = 'root' AND p.host = 'localhost' AND ${params.superusers_too && params.in_the_way != '' ? '1' : '0'} = 1) AND (t.trx_rows_locked > 0 OR t.trx_rows_modified > 0) AND p.time >= 2) AS sleepers"]
     expect: result.stdout.startsWith('1')
     timeout: 3500ms
-    ripens: true
+    recheck: true
   - name: nobody_waits_for_a_metadata_lock
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) = 0 FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock'"]

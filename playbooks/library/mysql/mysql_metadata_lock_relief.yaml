@@ -90,13 +90,13 @@ diagnose:
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE state LIKE 'Waiting for%metadata lock' AND time >= 2"]
     expect: result.stdout.startsWith('1')
     timeout: 3500ms
-    ripens: true
+    recheck: true
   - name: a_session_sleeps_in_a_transaction
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--comments", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM (SELECT p.id FROM information_schema.processlist p JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id WHERE p.command = 'Sleep' AND p.user NOT RLIKE '${params.spare_users}' AND p.time >= 2) AS sleepers"]
     expect: result.stdout.startsWith('1')
     timeout: 3500ms
-    ripens: true
+    recheck: true
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -51,7 +51,7 @@ diagnose:
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "${params.where_it_writes}"]
     expect_exit: [0, 1]
-    expect: "result.exit == 0 ? result.stdout.startsWith('/') : result.stderr.matches('ERROR 200[23] ') ? false : result.can_not_be_told"
+    expect: "result.exit == 0 ? result.stdout.startsWith('/') : result.stderr.matches('ERROR 200[23] ') ? false : result.inconclusive"
     timeout: 3500ms
     reason: Where no server can be reached none can be told to stop writing.
   - name: its_configuration_does_not_ask_for_it

@@ -47,14 +47,14 @@ diagnose:
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", "SHOW REPLICA STATUS\\G"]
     expect_exit: [0, 1]
     expect: >-
-      result.stderr.matches('ERROR 200[23] ') ? false : result.exit != 0 ? result.can_not_be_told : result.stdout.matches('Last_SQL_Errno:\\s*1594\\s')
+      result.stderr.matches('ERROR 200[23] ') ? false : result.exit != 0 ? result.inconclusive : result.stdout.matches('Last_SQL_Errno:\\s*1594\\s')
     timeout: 3500ms
   - name: its_source_still_sends
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", "SHOW REPLICA STATUS\\G"]
     expect_exit: [0, 1]
     expect: >-
-      result.exit != 0 ? result.can_not_be_told : result.stdout.matches('(Slave|Replica)_IO_Running:\\s*Yes')
+      result.exit != 0 ? result.inconclusive : result.stdout.matches('(Slave|Replica)_IO_Running:\\s*Yes')
     timeout: 3500ms
 
 pre_execution_checks:

@@ -41,7 +41,7 @@ diagnose:
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", "SHOW REPLICA STATUS\\G"]
     expect_exit: [0, 1]
     expect: >-
-      result.exit != 0 ? result.can_not_be_told :
+      result.exit != 0 ? result.inconclusive :
       result.stdout.matches('(Slave|Replica)_IO_Running:\\s*Yes') && result.stdout.matches('(Slave|Replica)_SQL_Running:\\s*Yes') &&
       result.stdout.matches('Seconds_Behind_(Master|Source):\\s*[1-9]')
     timeout: 3500ms

@@ -44,7 +44,7 @@ diagnose:
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", "SHOW REPLICA STATUS\\G"]
     expect_exit: [0, 1]
     expect: >-
-      result.exit != 0 ? result.can_not_be_told :
+      result.exit != 0 ? result.inconclusive :
       result.stdout.matches('Last_SQL_Errno:\\s*(1062|1032|1595|1396|1146|1054)\\s') ||
       result.stdout.matches('Last_IO_Errno:\\s*(1236|1595|1593|13114)\\s')
     timeout: 3500ms

@@ -53,14 +53,14 @@ diagnose:
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", "SHOW REPLICA STATUS\\G"]
     expect_exit: [0, 1]
     expect: >-
-      result.exit != 0 ? result.can_not_be_told : result.stdout.matches('(Slave|Replica)_(IO|SQL)_Running:\\s*(No|Connecting)')
+      result.exit != 0 ? result.inconclusive : result.stdout.matches('(Slave|Replica)_(IO|SQL)_Running:\\s*(No|Connecting)')
     timeout: 3500ms
   - name: its_data_are_not_the_cause
     type: command
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", "SHOW REPLICA STATUS\\G"]
     expect_exit: [0, 1]
     expect: >-
-      result.exit != 0 ? result.can_not_be_told :
+      result.exit != 0 ? result.inconclusive :
       result.stdout.matches('Last_SQL_Errno:\\s*(0|1205|1213|1158|1159|1160|1161|2006|2013)\\s') &&
       result.stdout.matches('Last_IO_Errno:\\s*(0|1040|1158|1159|1160|1161|2002|2003|2005|2006|2013|2055)\\s')
     timeout: 3500ms
@@ -71,7 +71,7 @@ diagnose:
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", "SHOW REPLICA STATUS\\G"]
     expect_exit: [0, 1]
     expect: >-
-      result.exit != 0 ? result.can_not_be_told :
+      result.exit != 0 ? result.inconclusive :
       !(result.stdout.matches('(Slave|Replica)_SQL_Running:\\s*No') && result.stdout.matches('Last_SQL_Errno:\\s*0\\s')) ||
       result.stdout.matches('(Slave|Replica)_IO_Running:\\s*No') && !result.stdout.matches('SQL_Delay:\\s*[1-9]')
     timeout: 3500ms

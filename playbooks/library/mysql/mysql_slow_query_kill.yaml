@@ -82,7 +82,7 @@ diagnose:
     argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time > LEAST(${params.query_seconds}, (SELECT GREATEST(${params.reported ? params.reported_seconds : params.query_seconds}, TIMESTAMPDIFF(SECOND, LEFT('${params.reported_at}', 19), UTC_TIMESTAMP()), FLOOR(0.9 * MAX(time))) FROM information_schema.processlist WHERE command IN ('Query', 'Execute'))) AND id <> CONNECTION_ID() AND user NOT RLIKE '${params.spare_users}' AND info RLIKE '^[[:space:](]*(SELECT|WITH)[[:space:](]' AND info NOT LIKE '%SQL_NO_CACHE%' AND COALESCE(state, '') NOT LIKE 'Waiting for%lock%'"]
     expect: result.stdout.startsWith('1')
     timeout: 3500ms
-    ripens: true
+    recheck: true
 
 pre_execution_checks:
   - name: not_in_maintenance

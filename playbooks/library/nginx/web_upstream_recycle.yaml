@@ -177,7 +177,7 @@ pre_execution_checks:
     type: systemd_unit
     unit: ${params.unit}
     expect: >-
-      result.changed_settings == '' && !(result.fell_at_start && result.obstacle_gone == '' &&
+      result.changed_config_file == '' && !(result.crashed_on_start && result.restored_path == '' &&
       checks.?what_it_says.?stdout.orValue('').matches(params.lasting))
     timeout_seconds: 15
     fail_action: escalate
@@ -186,7 +186,7 @@ pre_execution_checks:
     type: systemd_unit
     unit: ${params.unit}
     operation: may_restart
-    expect: result.waits_for == []
+    expect: result.blocked_on == []
     timeout_seconds: 15
     fail_action: escalate
     reason: What it holds in a deleted file would be gone, a copy of its files torn; or it waits for another's lock or

@@ -87,7 +87,7 @@ diagnose:
     expect: result.rows[0].short
     reason: A role and a database may have a limit of their own, and be out of slots where the server has plenty. While
       slots are left only sessions that rest for long are ended, so that without such there is nothing to do.
-    ripens: true
+    recheck: true
   - name: most_sessions_are_idle
     type: sql_query
     query: >

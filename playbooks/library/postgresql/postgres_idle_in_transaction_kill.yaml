@@ -88,11 +88,11 @@ diagnose:
     bind:
       - ${params.idle_seconds}
       - ${params.spare_applications}
-    expect: "result.rows[0].forgotten > 0 ? true : result.rows[0].in_the_way > 0 ? result.can_not_be_told : false"
+    expect: "result.rows[0].forgotten > 0 ? true : result.rows[0].in_the_way > 0 ? result.inconclusive : false"
     reason: Whether one that has just got into somebody's way is forgotten shows a moment later; on a busy server each
       is in somebody's way for some milliseconds between two statements. Of a superuser's, which
       may hold the snapshot of a dump, only those count that others wait for.
-    ripens: true
+    recheck: true
   - name: others_wait_for_it
     measures: true
     type: sql_query

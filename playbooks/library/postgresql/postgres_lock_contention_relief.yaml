@@ -81,7 +81,7 @@ diagnose:
     expect: result.rows[0].waiting > 0
     reason: What waits for a prepared transaction, which has no session, is not helped by ending one; and who waits
       for an advisory lock does so by a rule of his application.
-    ripens: true
+    recheck: true
   - name: a_running_statement_heads_the_queue
     type: sql_query
     query: >
@@ -106,7 +106,7 @@ diagnose:
       - ${params.asleep}
       - ${params.locking_read}
     expect: result.rows[0].heads > 0
-    ripens: true
+    recheck: true
 
 pre_execution_checks:
   - name: not_in_maintenance

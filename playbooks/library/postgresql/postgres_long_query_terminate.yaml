@@ -92,7 +92,7 @@ diagnose:
       - "${params.reported ? params.reported_seconds : params.query_seconds}"
       - ${incident.opened_at}
     expect: result.rows[0].runaways > 0
-    ripens: true
+    recheck: true
   - name: the_longest_transaction_is_no_backup
     type: sql_query
     query: >

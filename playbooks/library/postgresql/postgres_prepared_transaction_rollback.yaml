@@ -49,7 +49,7 @@ diagnose:
       WHERE prepared < clock_timestamp() - make_interval(secs => $1::float8)
     bind: ["${params.older_than}"]
     expect: result.rows[0].old > 0
-    ripens: true
+    recheck: true
 
 pre_execution_checks:
   - name: not_in_maintenance

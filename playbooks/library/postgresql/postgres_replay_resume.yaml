@@ -74,7 +74,7 @@ diagnose:
       SELECT coalesce(pg_last_xact_replay_timestamp() < clock_timestamp() - make_interval(secs => $1::float8), true) AS forgotten
     bind: ["${params.forgotten_after}"]
     expect: result.rows[0].forgotten
-    ripens: true
+    recheck: true
 
 pre_execution_checks:
   - name: not_in_maintenance

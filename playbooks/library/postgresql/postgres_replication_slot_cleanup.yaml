@@ -73,7 +73,7 @@ diagnose:
       - ${params.slots}
       - ${params.pressing}
     expect: result.rows[0].slots > 0
-    ripens: true
+    recheck: true
   - name: archiving_does_not_fail
     type: sql_query
     query: >

@@ -160,7 +160,7 @@ pre_execution_checks:
     unit: ${service.unit}
     expect: >-
       !(result.active_state in ['activating', 'deactivating', 'reloading']) ||
-      result.sub_state.startsWith('auto-restart') && result.restarts < 3 && !result.?fell_at_start.orValue(true)
+      result.sub_state.startsWith('auto-restart') && result.restarts < 3 && !result.?crashed_on_start.orValue(true)
     timeout_seconds: 10
     fail_action: wait
     max_wait_seconds: 60
@@ -176,7 +176,7 @@ pre_execution_checks:
     reason: What ends because of a setting ends again at each start; a person has to correct it.
   - name: its_settings_are_those_with_which_it_ran
     type: condition
-    condition: checks.?it_is_not_on_its_way.?changed_settings.orValue('') == ''
+    condition: checks.?it_is_not_on_its_way.?changed_config_file.orValue('') == ''
     fail_action: escalate
     reason: Somebody changed them since it last ran well, and it ends right after each start. Whether they are wrong
       is for him to say.

@@ -45,7 +45,7 @@ diagnose:
     expect: >-
       result.?dropped_bytes.orValue(0) == 0 && result.stdout.matches('(?m)^' + service.?unit.orValue('-') + ' +postgres: .* idle *$') &&
       !result.stdout.matches('(?m)^' + service.?unit.orValue('-') + ' +postgres: .*(local.|[0-9][)]) ([A-Z<]|idle in|sending)')
-    ripens: true
+    recheck: true
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -110,9 +110,9 @@ diagnose:
     bind:
       - ${params.query_seconds}
       - ${params.spare_applications}
-    expect: "result.rows[0].sessions > 0 ? true : result.rows[0].idle > 0 ? result.can_not_be_told : false"
+    expect: "result.rows[0].sessions > 0 ? true : result.rows[0].idle > 0 ? result.inconclusive : false"
     reason: Whether one that has just got into its way is forgotten shows a moment later.
-    ripens: true
+    recheck: true
 
 pre_execution_checks:
   - name: not_in_maintenance

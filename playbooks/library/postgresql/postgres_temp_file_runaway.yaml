@@ -62,7 +62,7 @@ diagnose:
     bind: ["${params.session_bytes}"]
     expect: result.rows[0].huge
     timeout: 3s
-    ripens: true
+    recheck: true
 
 pre_execution_checks:
   - name: not_in_maintenance

@@ -72,7 +72,7 @@ diagnose:
       (result.rows[0].bloated || params.reported && result.rows[0].elsewhere || params.freeze) &&
       (incident.events.size() > 0 || incident.anomalies.exists(a, !a.metric.startsWith('database.') || a.metric.matches('dead|_age')))
     reason: A burst of writes leaves dead rows too; while nothing suffers from them they are autovacuum's.
-    ripens: true
+    recheck: true
   - name: nothing_holds_back_the_horizon
     type: sql_query
     query: >

@@ -62,7 +62,7 @@ diagnose:
              AND (last_archived_time IS NULL OR last_failed_time > last_archived_time) AS failing
       FROM pg_stat_archiver
     expect: result.rows[0].failing
-    ripens: true
+    recheck: true
   - name: the_database_answers
     type: command
     when: has(service.port) || has(service.postgres_connect)

@@ -63,7 +63,7 @@ diagnose:
           AND last_msg_receipt_time > clock_timestamp() - make_interval(secs => $1::float8)) AS silent
     bind: ["${params.silent_seconds}"]
     expect: result.rows[0].silent
-    ripens: true
+    recheck: true
   - name: all_that_came_is_replayed
     type: sql_query
     query: >

@@ -153,7 +153,7 @@ pre_execution_checks:
     when: has(service.unit)
     unit: ${service.unit}
     operation: may_restart
-    expect: result.serves < 10000
+    expect: result.client_bytes_per_second < 10000
     timeout_seconds: 15
     fail_action: escalate
     reason: What it holds in a deleted file would be gone, a copy of its files torn, its clients cut off, or it waits for the lock of another.

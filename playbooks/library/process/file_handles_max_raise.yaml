@@ -39,7 +39,7 @@ parameters:
 diagnose:
   - name: the_system_is_nearly_out
     type: metric_check
-    ripens: true
+    recheck: true
     series: system.file_descriptors_percent
     condition: value > 85.0
 

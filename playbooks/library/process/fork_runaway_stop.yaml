@@ -52,7 +52,7 @@ parameters:
 diagnose:
   - name: there_are_hundreds_of_one_name
     type: process
-    ripens: true
+    recheck: true
     match: { name: "${params.process}", limit: 1000 }
     operation: count
     expect: params.process != '' && result.count >= params.many

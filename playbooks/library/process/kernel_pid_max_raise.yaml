@@ -44,7 +44,7 @@ diagnose:
     expect: int(result.stdout) < params.pid_max
   - name: most_are_taken
     type: metric_check
-    ripens: true
+    recheck: true
     series: process.threads
     condition: value > 20000.0
 

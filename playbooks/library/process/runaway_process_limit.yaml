@@ -61,7 +61,7 @@ parameters:
 diagnose:
   - name: one_process_burns_it
     type: process
-    ripens: true
+    recheck: true
     match: { name: "${params.process}", min_cpu_percent: 50, min_age: 30s, limit: 64 }
     operation: count
     expect: params.process != '' && result.count > 0 && result.count <= 4

@@ -51,7 +51,7 @@ parameters:
 diagnose:
   - name: one_thread_spins
     type: command
-    ripens: true
+    recheck: true
     argv: [find, /sys/fs/cgroup, -maxdepth, "5", "!", -path, "*/user.slice/*", -path, "*/${service.?unit.orValue('-')}/*", "(", -name, cgroup.threads, -o, -name, tasks, ")",
       -exec, awk, -v, "patience=${params.patience}", "${params.spinning}", "{}", ";", -quit]
     expect_exit: [0, 1]
@@ -97,7 +97,7 @@ pre_execution_checks:
     type: systemd_unit
     unit: ${service.unit}
     operation: may_restart
-    expect: result.serves < 10000
+    expect: result.client_bytes_per_second < 10000
     timeout_seconds: 15
     reason: Its clients would wait longer.
   - name: its_process

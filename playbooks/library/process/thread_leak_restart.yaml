@@ -37,7 +37,7 @@ metadata:
 diagnose:
   - name: it_has_hundreds_of_threads
     type: command
-    ripens: true
+    recheck: true
     when: has(service.unit)
     argv: [ps, -e, -o, "nlwp=,unit:80="]
     expect: result.stdout.matches('(?m)^ *[0-9]{3,} +' + service.unit + ' *$')

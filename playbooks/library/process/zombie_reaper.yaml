@@ -55,7 +55,7 @@ diagnose:
   - name: there_are_many_zombies
     measures: true
     type: process
-    ripens: true
+    recheck: true
     match: { cmdline: "^$", state: Z, limit: 1000 }
     operation: count
     expect: result.count >= params.many

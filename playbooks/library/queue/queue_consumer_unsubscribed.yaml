@@ -154,7 +154,7 @@ pre_execution_checks:
     type: systemd_unit
     unit: ${service.unit}
     operation: may_restart
-    expect: result.waits_for == []
+    expect: result.blocked_on == []
     timeout: 15s
     fail_action: escalate
 

@@ -68,7 +68,7 @@ parameters:
 
 diagnose:
   - name: it_has_asked_and_waits
-    ripens: true
+    recheck: true
     type: command
     when: has(service.unit)
     argv: [ss, --tcp, --numeric, --cgroup, --info, --oneline, --no-header, state, established, dport, "!=", ":4222"]

@@ -56,7 +56,7 @@ diagnose:
   # The playbooks that know what it waits for have their turn first.
   - name: nothing_else_has_ended_it
     type: command
-    ripens: true
+    recheck: true
     argv: [find, /proc/self/, -maxdepth, "0", -newermt, "${params.since} + 8 seconds"]
     expect: result.stdout != ''
   - name: all_of_it_sleeps
@@ -171,7 +171,7 @@ pre_execution_checks:
     type: systemd_unit
     unit: ${service.unit}
     operation: may_restart
-    expect: result.waits_for == []
+    expect: result.blocked_on == []
     timeout_seconds: 15
     fail_action: escalate
     reason: What it holds in a deleted file would be gone, a copy of its files torn, or it waits for the lock of another.

@@ -156,7 +156,7 @@ pre_execution_checks:
       !(result.active_state in ['activating', 'deactivating', 'reloading']) || result.sub_state.startsWith('auto-restart') &&
       (checks.?whose_cookie_others_may_read.?stdout.orValue('') != '' ||
       checks.?what_of_its_data_is_not_its_own.?stdout.orValue('') != '' ||
-      checks.?what_of_its_logs_is_not_its_own.?stdout.orValue('') != '' || result.restarts < 3 && !result.?fell_at_start.orValue(true))
+      checks.?what_of_its_logs_is_not_its_own.?stdout.orValue('') != '' || result.restarts < 3 && !result.?crashed_on_start.orValue(true))
     timeout_seconds: 10
     fail_action: wait
     max_wait_seconds: 60
@@ -181,7 +181,7 @@ pre_execution_checks:
   - name: its_settings_are_those_with_which_it_ran
     type: condition
     condition: >-
-      checks.?it_is_not_on_its_way.?changed_settings.orValue('') == '' ||
+      checks.?it_is_not_on_its_way.?changed_config_file.orValue('') == '' ||
       checks.?whose_cookie_others_may_read.?stdout.orValue('') != '' ||
       checks.?what_of_its_data_is_not_its_own.?stdout.orValue('') != ''
     fail_action: escalate

@@ -46,5 +46,5 @@ diagnose:
         backing_queue_status]), R > 0] end, A = L(), timer:sleep(500), B = L(), case {B, [N || {N,
         C, I} = Q <- B, C == 0 orelse (is_integer(I) andalso lists:member(Q, A))]} of {[], _} ->
         empty; {_, []} -> read; _ -> still end.
-    expect: "result.stdout.contains('empty') ? result.can_not_be_told : result.stdout.contains('read')"
+    expect: "result.stdout.contains('empty') ? result.inconclusive : result.stdout.contains('read')"
     timeout: 7s

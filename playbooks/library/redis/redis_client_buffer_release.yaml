@@ -55,7 +55,7 @@ parameters:
 diagnose:
   - name: answers_that_nobody_fetches_fill_it
     measures: true
-    ripens: true
+    recheck: true
     type: command
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey|keydb|dragonfly)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"
     argv: [timeout, "1", redis-cli, "${params.connect}", --raw, EVAL, "${params.whose_memory_it_is}", "0"]

@@ -34,7 +34,7 @@ parameters:
 diagnose:
   - name: its_link_is_silent
     type: command
-    ripens: true
+    recheck: true
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey|keydb|dragonfly)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"
     argv: [timeout, "1", redis-cli, "${params.connect}", --raw, INFO, replication]
     expect_exit: [0, 1, 124, 127]

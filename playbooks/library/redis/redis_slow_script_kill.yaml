@@ -43,7 +43,7 @@ parameters:
 diagnose:
   - name: it_is_busy_with_a_script
     measures: true
-    ripens: true
+    recheck: true
     type: command
     when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey|keydb|dragonfly)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"
     argv: [timeout, "2", redis-cli, "${params.connect}", --raw, PING]

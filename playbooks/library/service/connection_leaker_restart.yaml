@@ -55,11 +55,11 @@ diagnose:
     type: condition
     condition: >-
       params.port != 0 &&
-      incident.tags.?tried_in_vain.orValue('').matches('_(connection_limit|client_limit|connection_pool_reset|connection_leak_close)( |$)')
+      incident.?failed_playbooks.orValue('').matches('_(connection_limit|client_limit|connection_pool_reset|connection_leak_close)( |$)')
   - name: one_service_holds_them_again
     measures: true
     type: command
-    when: params.port != 0 && incident.tags.?tried_in_vain.orValue('') != ''
+    when: params.port != 0 && incident.?failed_playbooks.orValue('') != ''
     argv: [awk, "${params.leaker}", "${params.port}"]
     expect: result.stdout.endsWith('.service') && !result.stdout.matches(params.no_clients)
     timeout: 3500ms
@@ -95,7 +95,7 @@ pre_execution_checks:
     type: systemd_unit
     unit: ${checks.who_leaks.stdout}
     operation: may_restart
-    expect: result.converts == '' && result.serves < 65536
+    expect: result.migrating_file == '' && result.client_bytes_per_second < 65536
     timeout_seconds: 15
     fail_action: escalate
 

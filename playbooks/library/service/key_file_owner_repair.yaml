@@ -200,8 +200,8 @@ pre_execution_checks:
     fail_action: warn
   - name: when_its_settings_were_changed
     type: command
-    when: checks.it_does_not_run_now.changed_settings != ''
-    argv: [stat, "--format=%Y", --, "${checks.it_does_not_run_now.changed_settings}"]
+    when: checks.it_does_not_run_now.changed_config_file != ''
+    argv: [stat, "--format=%Y", --, "${checks.it_does_not_run_now.changed_config_file}"]
     timeout_seconds: 5
     fail_action: warn
   - name: it_was_written_with_them
@@ -232,7 +232,7 @@ pre_execution_checks:
       && checks.the_file.stdout.trim().startsWith(params.place + '/')
       && checks.?it_was_written_with_them.?stdout.orValue('') != ''
       && !((checks.group_of_the_unit.stdout.trim() != '' ? checks.group_of_the_unit : checks.group_of_its_user).stdout.trim() in ['root', 'nogroup', 'users', 'daemon'])
-      && checks.it_does_not_run_now.changed_settings.startsWith(checks.directory_of_it.stdout.trim() + '/')
+      && checks.it_does_not_run_now.changed_config_file.startsWith(checks.directory_of_it.stdout.trim() + '/')
       || checks.who_owns_the_way.stdout.trim().matches('^f: .*(\n *d.{4}-..-. root .*)+\n *-.{9} root .*$')
       && checks.?settings_that_name_it.?stdout.orValue('').startsWith('/')
       && !((checks.group_of_the_unit.stdout.trim() != '' ? checks.group_of_the_unit : checks.group_of_its_user).stdout.trim() in ['root', 'nogroup', 'nobody', 'users', 'daemon', 'www-data'])

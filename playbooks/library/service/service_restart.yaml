@@ -351,7 +351,7 @@ pre_execution_checks:
     unit: ${service.unit}
     expect: >-
       !(result.active_state in ['activating', 'deactivating', 'reloading']) ||
-      result.sub_state.startsWith('auto-restart') && (result.restarts < 3) != result.?fell_at_start.orValue(true)
+      result.sub_state.startsWith('auto-restart') && (result.restarts < 3) != result.?crashed_on_start.orValue(true)
     timeout_seconds: 10
     fail_action: wait
     max_wait_seconds: 60
@@ -672,13 +672,13 @@ pre_execution_checks:
   - name: it_does_not_trip_over_what_it_reads
     type: condition
     condition: >-
-      !checks.?what_runs.?fell_at_start.orValue(false) ||
+      !checks.?what_runs.?crashed_on_start.orValue(false) ||
       !checks.?it_did_not_end_for_a_password.?stdout.orValue('').matches(params.misread)
     fail_action: escalate
     reason: An error in its settings, or of its own logic, comes back at the next start.
   - name: its_settings_are_those_with_which_it_ran
     type: condition
-    condition: checks.?what_runs.?changed_settings.orValue('') == ''
+    condition: checks.?what_runs.?changed_config_file.orValue('') == ''
     fail_action: escalate
     reason: Somebody changed them since it last ran well, and it ends right after each start. Whether they are wrong
       is for him to say.
@@ -722,9 +722,9 @@ pre_execution_checks:
     unit: ${service.unit}
     operation: may_restart
     expect: >-
-      checks.?how_it_answers.?exit.orValue(0) == 7 ? result.converts == '' :
-      (!has(service.health_url) || result.waits_for == []) &&
-      (result.serves < 65536 || checks.?how_it_answers.?exit.orValue(0) != 28 && params.asked_port == 0)
+      checks.?how_it_answers.?exit.orValue(0) == 7 ? result.migrating_file == '' :
+      (!has(service.health_url) || result.blocked_on == []) &&
+      (result.client_bytes_per_second < 65536 || checks.?how_it_answers.?exit.orValue(0) != 28 && params.asked_port == 0)
     timeout_seconds: 15
     fail_action: escalate
     reason: A restart would lose what it holds in memory or in a deleted file, tear a copy of its files or the data that

@@ -210,7 +210,7 @@ pre_execution_checks:
     fail_action: warn
   - name: its_settings_are_those_with_which_it_ran
     type: condition
-    condition: checks.?look_at_the_unit.?changed_settings.orValue('') == ''
+    condition: checks.?look_at_the_unit.?changed_config_file.orValue('') == ''
     fail_action: escalate
     reason: Somebody changed them since it last ran well, and it ends right after each start. Whether they are wrong
       is for him to say.

@@ -52,15 +52,15 @@ diagnose:
   - name: what_it_missed_is_back
     type: systemd_unit
     weight: decisive
-    ripens: true
+    recheck: true
     when: "!params.its_port_was_taken"
     unit: ${params.unit}
-    expect: result.obstacle_gone != ''
+    expect: result.restored_path != ''
     timeout: 3500ms
   - name: its_port_is_free
     type: command
     weight: decisive
-    ripens: true
+    recheck: true
     when: params.its_port_was_taken
     argv: [ss, --tcp, --listening, --numeric, --no-header, "sport = :${service.port}"]
     expect: result.stdout == ''
@@ -93,7 +93,7 @@ pre_execution_checks:
   - name: it_is_down_and_nothing_is_in_its_way
     type: systemd_unit
     unit: ${params.unit}
-    expect: result.active_state == 'failed' && (params.its_port_was_taken || result.obstacle_gone != '')
+    expect: result.active_state == 'failed' && (params.its_port_was_taken || result.restored_path != '')
     timeout_seconds: 15
   - name: its_port_is_still_free
     type: command

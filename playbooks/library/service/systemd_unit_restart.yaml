@@ -152,7 +152,7 @@ pre_execution_checks:
     fail_action: escalate
   - name: it_does_not_trip_over_what_it_reads
     type: condition
-    condition: "!checks.?it_is_failed.?fell_at_start.orValue(false) || !checks.its_journal.stdout.matches(params.misread)"
+    condition: "!checks.?it_is_failed.?crashed_on_start.orValue(false) || !checks.its_journal.stdout.matches(params.misread)"
     fail_action: escalate
     reason: An error in its settings, or of its own logic, comes back at the next start.
   - name: it_misses_no_device
@@ -163,7 +163,7 @@ pre_execution_checks:
     reason: A disk that is gone, or has something else on it, does not come back by starting what needs it.
   - name: its_settings_are_those_with_which_it_ran
     type: condition
-    condition: checks.?it_is_failed.?changed_settings.orValue('') == ''
+    condition: checks.?it_is_failed.?changed_config_file.orValue('') == ''
     fail_action: escalate
     reason: Somebody changed them since it last ran well, and it ends right after each start. Whether they are wrong
       is for him to say.

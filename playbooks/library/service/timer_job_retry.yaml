@@ -116,7 +116,7 @@ pre_execution_checks:
   - name: its_settings_are_those_with_which_it_ran
     type: systemd_unit
     unit: ${params.unit}
-    expect: result.?changed_settings.orValue('') == ''
+    expect: result.?changed_config_file.orValue('') == ''
     timeout_seconds: 10
     fail_action: escalate
 

@@ -52,7 +52,7 @@ diagnose:
   - name: it_has_not_come_back
     type: systemd_unit
     unit: ${params.unit}
-    expect: "result.obstacle_gone == '' ? null : false"
+    expect: "result.restored_path == '' ? null : false"
     timeout: 3500ms
 
 pre_execution_checks:

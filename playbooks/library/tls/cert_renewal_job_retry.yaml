@@ -74,7 +74,7 @@ pre_execution_checks:
   - name: how_it_failed
     type: systemd_unit
     unit: ${params.unit}
-    expect: result.active_state == 'failed' && result.changed_settings == ''
+    expect: result.active_state == 'failed' && result.changed_config_file == ''
     fail_action: escalate
     reason: Who runs again needs no help, and whose settings somebody has just changed may fail for them.
   - name: it_was_not_refused

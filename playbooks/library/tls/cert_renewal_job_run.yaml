@@ -138,7 +138,7 @@ pre_execution_checks:
   - name: its_settings_are_those_with_which_it_ran
     type: systemd_unit
     unit: ${checks.the_job.stdout.trim()}
-    expect: result.active_state != 'failed' || result.changed_settings == ''
+    expect: result.active_state != 'failed' || result.changed_config_file == ''
     timeout_seconds: 10
     fail_action: escalate
     reason: A job that failed after somebody changed it may fail for that, and would again.
