@@ -40,6 +40,9 @@ pub struct Playbook {
     /// run and not what the run does, so it is not part of the digest.
     #[serde(skip)]
     pub impact: Impact,
+    /// The kind of remedy, for ranking. Not part of the digest.
+    #[serde(skip)]
+    pub remedy: Remedy,
     /// Typed parameters.
     pub parameters: Vec<Parameter>,
     /// What is looked at on the host, before anything is decided, to tell whether it fits.
@@ -144,6 +147,18 @@ impl Impact {
     }
 }
 
+/// Marks playbooks that have the same effect as others, so that they do not compete in ranking.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Remedy {
+    /// Restarts the incident's service, whatever the product.
+    GenericRestart,
+    /// Does part of what a restart does, such as resuming a process or flushing a cache.
+    PartialRestart,
+    /// Anything else.
+    #[default]
+    Other,
+}
+
 /// How much a probe's finding says.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -165,8 +180,8 @@ pub struct Probe {
     pub step: Step,
     /// How much it says.
     pub weight: Weight,
-    /// Whether time alone may bring about what it looks for: a session that is not idle for long enough yet.
-    /// Left out where it is false, so that it is no part of the digests of playbooks that do without it.
+    /// The `recheck` key: whether the condition can become true over time, as with a session that
+    /// has not been idle long enough. Digests use this field name, and omit it if it is false.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ripens: bool,
     /// Whether a match is a measurement of the fault on the system itself, independent of log text.

@@ -10,7 +10,7 @@ pub fn schema() -> Value {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "$id": "https://hale.invalid/playbook.schema.json",
         "title": "Hale playbook",
-        "description": "What is checked, done, verified and undone when an incident fits.",
+        "description": "Defines how Hale diagnoses, remediates, verifies and rolls back one kind of incident.",
     });
     if let (Value::Object(whole), Value::Object(about)) = (&mut whole, about) {
         whole.extend(about);
@@ -47,6 +47,12 @@ fn fields<'a>(of: impl Iterator<Item = &'a Field>) -> Value {
             wanted.insert("description".into(), field.about.into());
         }
         properties.insert(field.name.into(), wanted);
+        if let Some(former) = shape::former_name(field) {
+            let mut alias = want(field.want);
+            let about = format!("The former name of `{}`. Set only one of them.", field.name);
+            alias["description"] = about.into();
+            properties.insert(former.into(), alias);
+        }
         if let Want::Duration(max) = field.want {
             let name = format!("{}_seconds", field.name);
             let about = format!("`{}` as a number of seconds.", field.name);

@@ -6,7 +6,7 @@ use crate::check::bytes_of;
 use crate::expr::{Expr, Template};
 use crate::language::{
     Action, FailAction, FileOperation, Impact, Parameter, ParameterType, Playbook, Probe,
-    ProcessMatch, ProcessOperation, Proof, ScopeKind, SeriesPattern, Signature, Step,
+    ProcessMatch, ProcessOperation, Proof, Remedy, ScopeKind, SeriesPattern, Signature, Step,
     UnitOperation, Weight,
 };
 use crate::node::{Kind, Node};
@@ -69,6 +69,7 @@ pub(crate) fn playbook(root: &Node) -> Result<Playbook, String> {
             _ => Proof::Linted,
         },
         impact: impact(meta).unwrap_or_default(),
+        remedy: remedy(meta),
         diagnose: probes(root)?,
         parameters: root
             .get("parameters")
@@ -158,11 +159,11 @@ fn probes(root: &Node) -> Result<Vec<Probe>, String> {
             Some("decisive") => Weight::Decisive,
             _ => Weight::Strong,
         };
-        let ripens = flag(node, "ripens").unwrap_or(false);
+        let recheck = flag(node, "recheck").or_else(|| flag(node, "ripens"));
         Ok(Probe {
             step,
             weight,
-            ripens,
+            ripens: recheck.unwrap_or(false),
             measures: flag(node, "measures").unwrap_or(false),
         })
     };
@@ -200,6 +201,17 @@ fn step(node: &Node, habits: Habits) -> Result<Step, String> {
         impact: impact(node),
         reverses: text(node, "reverses"),
     })
+}
+
+/// Reads `remedy`. A custom playbook that replaces a built-in one inherits its value, because copies
+/// made from version 0.5 lack the key.
+fn remedy(meta: &Node) -> Remedy {
+    let field = |name| meta.get(name).and_then(Node::text);
+    match field("remedy").or_else(|| crate::library::remedy_of(field("name")?)) {
+        Some("generic_restart") => Remedy::GenericRestart,
+        Some("partial_restart") => Remedy::PartialRestart,
+        _ => Remedy::Other,
+    }
 }
 
 fn impact(node: &Node) -> Option<Impact> {
@@ -304,7 +316,7 @@ fn action(node: &Node) -> Result<Action, String> {
             condition: needed(expr(node, "condition"), "condition")?,
             max_age: span(node, "max_age").unwrap_or(Duration::from_secs(120)),
         },
-        other => return Err(format!("there is no type `{other}`")),
+        other => return Err(format!("unknown step type `{other}`")),
     })
 }
 
@@ -402,7 +414,7 @@ fn scope(node: &Node) -> ScopeKind {
 
 fn expr(node: &Node, name: &str) -> Option<Expr> {
     match &node.get(name)?.kind {
-        Kind::Text(text) => Expr::parse(text).ok(),
+        Kind::Text(text) => Expr::from_source(text).ok(),
         Kind::Bool(b) => Expr::parse(&b.to_string()).ok(),
         _ => None,
     }
@@ -422,7 +434,7 @@ fn templates(node: Option<&Node>) -> Vec<Template> {
 /// Numbers and booleans as the text they are written as.
 fn plain_template(node: &Node) -> Option<Template> {
     match node.json() {
-        Value::String(text) => Template::parse(&text).ok(),
+        Value::String(text) => Template::from_source(&text).ok(),
         value @ (Value::Number(_) | Value::Bool(_)) => Template::parse(&value.to_string()).ok(),
         _ => None,
     }
@@ -431,7 +443,7 @@ fn plain_template(node: &Node) -> Option<Template> {
 /// Numbers and booleans keep their type.
 fn bound(node: &Node) -> Option<Template> {
     match node.json() {
-        Value::String(text) => Template::parse(&text).ok(),
+        Value::String(text) => Template::from_source(&text).ok(),
         value @ (Value::Number(_) | Value::Bool(_)) => {
             Template::parse(&format!("${{{value}}}")).ok()
         }

@@ -1,6 +1,6 @@
 //! Texts with `${expression}` in them.
 
-use super::{Env, EvalError, Expr, cut, syntax, type_name};
+use super::{Env, EvalError, Expr, aliases, cut, syntax, type_name};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
@@ -34,13 +34,13 @@ impl Template {
     /// [`EvalError::Syntax`] if one is not, or if the text is too long or has too many.
     pub fn parse(text: &str) -> Result<Self, EvalError> {
         if text.len() > MAX_TEMPLATE_BYTES {
-            let why = format!("it is longer than {MAX_TEMPLATE_BYTES} bytes");
+            let why = format!("the template is longer than {MAX_TEMPLATE_BYTES} bytes");
             return Err(syntax(text, &why));
         }
         let pieces = pieces(text).map_err(|why| syntax(text, why))?;
         let expressions = pieces.iter().filter_map(Piece::expression);
         if expressions.clone().count() > MAX_EXPRESSIONS {
-            let why = format!("it has more than {MAX_EXPRESSIONS} expressions");
+            let why = format!("the template has more than {MAX_EXPRESSIONS} expressions");
             return Err(syntax(text, &why));
         }
         for expression in expressions {
@@ -49,7 +49,23 @@ impl Template {
         Ok(Self(text.to_owned()))
     }
 
-    /// The text as it was written.
+    /// Parses a template of a playbook and replaces the aliases in its expressions.
+    pub(crate) fn from_source(text: &str) -> Result<Self, EvalError> {
+        let original = Self::parse(text)?;
+        let mut normalized = text.to_owned();
+        for expression in original.expressions().into_iter().rev() {
+            // Each expression is a slice of the template's text.
+            let start = expression.as_ptr().addr() - original.0.as_ptr().addr();
+            let span = start..start + expression.len();
+            normalized.replace_range(span, &aliases::normalize(expression));
+        }
+        if normalized == text {
+            return Ok(original);
+        }
+        Self::parse(&normalized)
+    }
+
+    /// Returns the template's text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -80,7 +96,7 @@ impl Template {
                     other => {
                         return Err(EvalError::Type {
                             text: cut(e),
-                            wanted: "a text, a number or a boolean",
+                            wanted: "a string, number or boolean",
                             found: type_name(&other).into(),
                         });
                     }
@@ -143,7 +159,7 @@ fn pieces(text: &str) -> Result<Vec<Piece<'_>>, &'static str> {
             out.push(Piece::Text(&rest[..at]));
         }
         let inside = &rest[at + 2..];
-        let end = closing(inside).ok_or("a `${` is not closed with `}`")?;
+        let end = closing(inside).ok_or("`${` has no closing `}`")?;
         out.push(Piece::Expression(inside[..end].trim()));
         rest = &inside[end + 1..];
     }

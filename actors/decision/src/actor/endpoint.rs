@@ -13,12 +13,12 @@ use tokio::time::Instant;
 /// So many texts go with one request: what servers take by default.
 pub const BATCH: usize = 32;
 /// After a failure no decision waits for it for so long.
-const RESTS: Duration = Duration::from_secs(30);
+const FAILURE_COOLDOWN: Duration = Duration::from_secs(30);
 /// The first wait before the library's texts are asked for again; each further one is twice as long.
-const FIRST_WAIT: Duration = Duration::from_secs(1);
-const LONGEST_WAIT: Duration = Duration::from_secs(300);
+const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
 /// So many texts of incidents are remembered: one that lasts is decided on again and again.
-const REMEMBERED: usize = 16;
+const MAX_CACHED_TEXTS: usize = 16;
 
 /// A vector for each text, or why there is none.
 pub type Answer = Result<Vec<Vec<f32>>, String>;
@@ -65,13 +65,13 @@ impl Asked {
     /// Has a vector for each text of this library as soon as it can; never ends.
     pub(super) async fn follow(self: Arc<Self>, ranker: Arc<Ranker>) {
         self.answers().library.retain(&ranker);
-        let mut wait = FIRST_WAIT;
+        let mut wait = MIN_RETRY_DELAY;
         loop {
             let mut texts = self.answers().library.missing(&ranker);
             if texts.is_empty() {
                 tracing::info!(
                     model = self.model(),
-                    "the playbooks are embedded by the endpoint"
+                    "the endpoint has embedded all playbooks"
                 );
                 self.is_emptied.notified().await;
                 continue;
@@ -79,10 +79,10 @@ impl Asked {
             texts.truncate(BATCH);
             let answer = (self.endpoint.embed)(texts.clone()).await;
             if self.take(answer, |a, v| a.library.insert(texts, v)).is_ok() {
-                wait = FIRST_WAIT;
+                wait = MIN_RETRY_DELAY;
             } else {
                 tokio::time::sleep(wait).await;
-                wait = LONGEST_WAIT.min(wait * 2);
+                wait = MAX_RETRY_DELAY.min(wait * 2);
             }
         }
     }
@@ -94,10 +94,10 @@ impl Asked {
         }
         let within = self.endpoint.timeout;
         let answer = tokio::time::timeout(within, (self.endpoint.embed)(vec![text.clone()])).await;
-        let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {within:?}")));
+        let answer = answer.unwrap_or_else(|_| Err(format!("request timed out after {within:?}")));
         self.take(answer, |answers, vector| {
             let cosines = answers.library.cosines(ranker, vector.clone())?;
-            answers.incidents.truncate(REMEMBERED - 1);
+            answers.incidents.truncate(MAX_CACHED_TEXTS - 1);
             answers.incidents.push_front((text, vector));
             Ok(cosines)
         })
@@ -111,7 +111,7 @@ impl Asked {
             (_, Some((_, why))) if !is_complete => Some(Err(why.clone())),
             _ if !is_complete => Some(Err(Unusable::Incomplete.to_string())),
             (Some((_, vector)), _) => answers.library.cosines(ranker, vector.clone()).ok().map(Ok),
-            (None, Some((at, why))) if at.elapsed() < RESTS => Some(Err(why.clone())),
+            (None, Some((at, why))) if at.elapsed() < FAILURE_COOLDOWN => Some(Err(why.clone())),
             (None, _) => None,
         }
     }
@@ -138,7 +138,7 @@ impl Asked {
             tracing::warn!(
                 model,
                 why,
-                "the embeddings endpoint fails: the embedded model reads"
+                "embeddings endpoint failed; using the embedded model"
             );
             (Instant::now(), why.clone())
         });
@@ -187,7 +187,7 @@ mod tests {
         let early = asked.cosines(&ranker, "early".into()).await;
         assert_eq!(early, Err(Unusable::Incomplete.to_string()));
         tokio::spawn(Arc::clone(&asked).follow(Arc::clone(&ranker)));
-        tokio::time::sleep(FIRST_WAIT).await;
+        tokio::time::sleep(MIN_RETRY_DELAY).await;
         served.requests.store(0, Relaxed);
         (served, asked, ranker)
     }
@@ -199,12 +199,12 @@ mod tests {
         served.dimensions.store(0, Relaxed);
         for text in ["b", "c"] {
             let failed = asked.cosines(&ranker, text.into()).await;
-            assert_eq!(failed.unwrap_err(), "no answer within 2s");
+            assert_eq!(failed.unwrap_err(), "request timed out after 2s");
         }
         assert!(asked.cosines(&ranker, "a".into()).await.is_ok());
         assert_eq!(served.requests.load(Relaxed), 2);
         served.dimensions.store(2, Relaxed);
-        tokio::time::sleep(RESTS).await;
+        tokio::time::sleep(FAILURE_COOLDOWN).await;
         assert!(asked.cosines(&ranker, "c".into()).await.is_ok());
     }
 
@@ -213,8 +213,11 @@ mod tests {
         let (served, asked, ranker) = followed().await;
         served.dimensions.store(3, Relaxed);
         let failed = asked.cosines(&ranker, "a".into()).await;
-        assert_eq!(failed.unwrap_err(), "it gave 3 dimensions after 2");
-        tokio::time::sleep(FIRST_WAIT).await;
+        assert_eq!(
+            failed.unwrap_err(),
+            "the vector size changed from 2 to 3 dimensions"
+        );
+        tokio::time::sleep(MIN_RETRY_DELAY).await;
         assert!(asked.cosines(&ranker, "a".into()).await.is_ok());
     }
 }

@@ -1,0 +1,269 @@
+//! Performs the I/O of one evaluation: top consumers, ranking off the async threads, probes, and
+//! the ledger's history and policy.
+
+use super::{ConsumersAsked, Decided, DiagnosisAsked, PolicyAsked, Ports, endpoint};
+use crate::confidence::{self, GateInput, Looked, Policy};
+use crate::describe;
+use crate::early_stop;
+use crate::query::Query;
+use crate::rank::{Ranker, Ranking, Stage};
+use crate::schedule::attempts::Findings;
+use crate::schedule::search::{Next, Search};
+use crate::schedule::{Attempts, RecheckState};
+use hale_model::ledger::History;
+use hale_model::{Consumer, Decision, EarlyStop, Incident, Route, ServiceName};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::task::JoinError;
+
+/// Top consumers are optional evidence and must not delay a decision.
+const CONSUMERS_TIMEOUT: Duration = Duration::from_secs(2);
+/// The ledger may have no leader.
+const LEDGER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Covers an unresponsive executor. Probes have their own limits: 2 s for the shared lease, 7 s to
+/// run and 4 s for retries.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(18);
+/// Limit on the series of an incident whose top consumers are queried.
+const MAX_CONSUMER_SERIES: usize = 3;
+
+/// The inputs of one evaluation.
+pub(super) struct Evaluation {
+    pub(super) incident: Incident,
+    pub(super) attempts: Attempts,
+    pub(super) software: Arc<BTreeMap<ServiceName, String>>,
+    pub(super) ranker: Arc<Ranker>,
+    pub(super) endpoint: Option<Arc<endpoint::Asked>>,
+    pub(super) ports: Ports,
+}
+
+impl Evaluation {
+    /// Decides on the incident. Fails if a ranking task panics or is cancelled.
+    pub(super) async fn run(mut self) -> Result<(Decided, RecheckState), JoinError> {
+        let start = Instant::now();
+        self.incident.top_consumers = consumers(&self.incident, &self.ports).await;
+        let query = describe::query(&describe::by_software(&self.incident, &self.software));
+        let exclusions = self.attempts.exclusions(self.ranker.entries());
+        let fallback = match exclusions.is_empty() {
+            true => None,
+            false => Some(self.decide(&query, exclusions).await?),
+        };
+        let (mut decision, probes) = match fallback {
+            Some(fallback) if self.attempts.accepts_fallback(&fallback.0) => fallback,
+            rejected => {
+                let (decision, mut probes) = self.decide(&query, Findings::new()).await?;
+                probes.add_pending(rejected.map(|(_, probes)| probes).unwrap_or_default());
+                (decision, probes)
+            }
+        };
+        decision.took_us = u64::try_from(start.elapsed().as_micros()).unwrap_or(u64::MAX);
+        let incident = self.incident;
+        Ok((Decided { incident, decision }, probes))
+    }
+
+    /// Drives one search and applies the gates to its result.
+    async fn decide(
+        &self,
+        query: &Query,
+        exclusions: Findings,
+    ) -> Result<(Decision, RecheckState), JoinError> {
+        let (incident, ranker, ports) = (&self.incident, &self.ranker, &self.ports);
+        let annotated = self.attempts.annotate(incident);
+        let (ranking, mut read_by) = match rank_blocking(ranker, query, Ranker::glance).await? {
+            Some(ranking) => (ranking, None),
+            None => self.rank_by_embedding(query).await?,
+        };
+        let mut looked = Looked::Nothing;
+        let (mut search, mut next) = Search::start(ranker, query, ranking, exclusions);
+        let ranking = loop {
+            (search, next) = match next {
+                Next::Probe(entries) => {
+                    let stop =
+                        early_stop::rule(Arc::clone(ranker), query, &search.ranking, &entries);
+                    let (findings, how) = probe(&annotated, ranker, entries, stop, ports).await;
+                    looked = looked.max(how);
+                    search.on_findings(findings)
+                }
+                Next::Embed => {
+                    let (ranking, model) = self.rank_by_embedding(query).await?;
+                    read_by = model;
+                    search.on_ranking(ranking)
+                }
+                Next::Done => break search.ranking,
+            };
+        };
+        let (history, policy) = query_ledger(incident, ranker, &ranking, ports).await;
+        let input = GateInput {
+            incident,
+            text: &query.text,
+            ranking: &ranking,
+            looked: &looked,
+            entries: ranker.entries(),
+            history,
+            policy: &policy,
+        };
+        let mut decision = confidence::route(&input);
+        decision.read_by = read_by.unwrap_or(decision.read_by);
+        let is_contradicted = confidence::is_contradicted(&input);
+        let probes = RecheckState::of(&ranking, ranker.entries(), is_contradicted);
+        Ok((decision, probes))
+    }
+
+    /// Ranks with the embedding model. If an endpoint is configured, also names the model used.
+    async fn rank_by_embedding(
+        &self,
+        query: &Query,
+    ) -> Result<(Ranking, Option<String>), JoinError> {
+        let (mut cosines, mut read_by) = (None, None);
+        if let Some(endpoint) = &self.endpoint {
+            let (model, text) = (endpoint.model(), self.ranker.text_to_embed(query));
+            let response = endpoint.cosines(&self.ranker, text).await;
+            read_by = Some(match &response {
+                Ok(_) => format!("{model} (endpoint)"),
+                Err(why) => format!("{}, not {model}: {why}", Stage::Embedding.reader()),
+            });
+            cosines = response.ok();
+        }
+        let rank = move |ranker: &Ranker, query: &Query| {
+            let embedding = ranker.embedding(query);
+            match &cosines {
+                Some(cosines) => ranker.rank_by(query, &embedding, cosines),
+                None => ranker.rank(query, &embedding),
+            }
+        };
+        Ok((rank_blocking(&self.ranker, query, rank).await?, read_by))
+    }
+}
+
+/// Runs a ranking function on the blocking thread pool.
+async fn rank_blocking<T: Send + 'static>(
+    ranker: &Arc<Ranker>,
+    query: &Query,
+    rank: impl FnOnce(&Ranker, &Query) -> T + Send + 'static,
+) -> Result<T, JoinError> {
+    let (ranker, query) = (Arc::clone(ranker), query.clone());
+    tokio::task::spawn_blocking(move || rank(&ranker, &query)).await
+}
+
+async fn consumers(incident: &Incident, ports: &Ports) -> Vec<Consumer> {
+    let mut found: Vec<Consumer> = vec![];
+    let deadline = tokio::time::Instant::now() + CONSUMERS_TIMEOUT;
+    for anomaly in incident.anomalies.iter().take(MAX_CONSUMER_SERIES) {
+        let response = (ports.consumers)(ConsumersAsked {
+            series: anomaly.reading.series.clone(),
+            service: incident.service.clone(),
+        });
+        let Ok(response) = tokio::time::timeout_at(deadline, response).await else {
+            tracing::debug!(incident = %incident.id, "top consumer query timed out");
+            break;
+        };
+        for consumer in response {
+            if !found.iter().any(|f| f.text == consumer.text) {
+                found.push(consumer);
+            }
+        }
+    }
+    largest_first(found)
+}
+
+/// Groups consumers by resource, largest first. They may come from several series.
+fn largest_first(found: Vec<Consumer>) -> Vec<Consumer> {
+    let mut kinds: Vec<Vec<Consumer>> = vec![];
+    for consumer in found {
+        let kind = |c: &Consumer| (c.resource.clone(), c.unit.clone());
+        let place = kinds.iter().position(|k| kind(&k[0]) == kind(&consumer));
+        match place {
+            Some(place) => kinds[place].push(consumer),
+            None => kinds.push(vec![consumer]),
+        }
+    }
+    for kind in &mut kinds {
+        kind.sort_by(|a, b| b.amount.total_cmp(&a.amount));
+    }
+    kinds.concat()
+}
+
+/// Runs the probes of the given catalogue entries.
+async fn probe(
+    incident: &Incident,
+    ranker: &Ranker,
+    entries: Vec<usize>,
+    early_stop: EarlyStop,
+    ports: &Ports,
+) -> (Findings, Looked) {
+    let name = |entry: &usize| ranker.entries()[*entry].name.clone();
+    let request = DiagnosisAsked {
+        incident: incident.clone(),
+        playbooks: entries.iter().map(name).collect(),
+        enough: early_stop,
+    };
+    let response = tokio::time::timeout(PROBE_TIMEOUT, (ports.diagnose)(request)).await;
+    let Ok(Some(diagnosis)) = response else {
+        tracing::warn!(incident = %incident.id, "diagnostic probes timed out; approval required");
+        return (Findings::new(), Looked::Unanswered);
+    };
+    let by_name: BTreeMap<_, _> = diagnosis.found.into_iter().collect();
+    let found = entries.into_iter().filter_map(|entry| {
+        let findings = by_name.get(&name(&entry))?;
+        Some((entry, findings.clone()))
+    });
+    let looked = diagnosis.share.map_or(Looked::Nothing, Looked::Under);
+    (found.collect(), looked)
+}
+
+/// Fetches the first candidate's history and policy. After a timeout the cluster may be frozen, so
+/// the policy requires approval.
+async fn query_ledger(
+    incident: &Incident,
+    ranker: &Ranker,
+    ranking: &Ranking,
+    ports: &Ports,
+) -> (History, Policy) {
+    let Some(first) = ranking.playbooks.first() else {
+        return (History::default(), Policy::default());
+    };
+    let playbook = ranker.entries()[first.entry].name.clone();
+    let request = PolicyAsked {
+        playbook: playbook.clone(),
+        service: incident.service.clone(),
+        environment: incident.environment.clone(),
+    };
+    let both = async {
+        tokio::join!(
+            (ports.history)((playbook, incident.service.clone())),
+            (ports.policy)(request)
+        )
+    };
+    let response = tokio::time::timeout(LEDGER_TIMEOUT, both).await;
+    response.unwrap_or_else(|_| {
+        tracing::warn!(incident = %incident.id, "ledger query timed out; approval required");
+        let policy = Policy {
+            max_route: Route::Ask,
+            ..Policy::default()
+        };
+        (History::default(), policy)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn consumers_are_grouped_by_resource_with_the_largest_first() {
+        let consumer = |resource: &str, name: &str, amount: f64| Consumer {
+            resource: resource.to_owned(),
+            name: name.to_owned(),
+            amount,
+            unit: "bytes".to_owned(),
+            text: name.to_owned(),
+        };
+        let found = largest_first(vec![
+            consumer("disk", "wal", 3e7),
+            consumer("memory", "java", 9e9),
+            consumer("disk", "logs", 2e9),
+        ]);
+        let names: Vec<&str> = found.iter().map(|c| &*c.name).collect();
+        assert_eq!(names, ["logs", "wal", "java"]);
+    }
+}
