@@ -1,10 +1,10 @@
 //! All series of a host: their baselines, what of them is anomalous, and what is to be saved.
 
 mod jobs;
-mod sisters;
+mod peer_baselines;
 mod surprised;
 
-pub use sisters::{Known, MAX_ASKED, MAX_SISTERS};
+pub use peer_baselines::{Known, MAX_ASKED, MAX_SISTERS};
 
 use crate::config::{BaselineConfig, Sensitivity, Tags, matches};
 use crate::detect::{self, AlertState, judge};
@@ -18,8 +18,8 @@ use hale_model::{
     Severity, Timestamp,
 };
 use jobs::Jobs;
+use peer_baselines::Trial;
 use serde::{Deserialize, Serialize};
-use sisters::Trial;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::time::Duration;
 use surprised::{LEAST_SURPRISED, Surprised};

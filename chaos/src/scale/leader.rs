@@ -6,7 +6,7 @@ use super::disk::Disk;
 use super::gossip::{Gossip, Sent};
 use super::quic::Quic;
 use hale_consensus::Timeouts;
-use hale_consensus::seats::Policy;
+use hale_consensus::voters::planner::Policy;
 use serde::Serialize;
 use std::time::Duration;
 

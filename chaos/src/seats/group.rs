@@ -4,7 +4,7 @@
 
 use super::event::{Nodes, What};
 use super::world::World;
-use hale_consensus::seats::{self, Candidate, Change, Group};
+use hale_consensus::voters::planner::{self, Candidate, Change, Group};
 use hale_model::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -196,7 +196,7 @@ impl World {
         };
         let roster = self.ledger.roster().filter_map(|(id, _)| self.place(id));
         let roster: Vec<Candidate> = roster.map(|n| self.candidate(n, leader)).collect();
-        seats::plan(&group, &roster, &self.policy)
+        planner::plan(&group, &roster, &self.policy)
     }
 
     /// What the leader knows of a node.

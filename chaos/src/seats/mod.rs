@@ -2,7 +2,7 @@
 //! cut off and are removed, while the product's planner gives the seats of the group, and an oracle
 //! reads what happened.
 //!
-//! Real are the planner ([`hale_consensus::seats`]), the words and proofs of joining
+//! Real are the planner ([`hale_consensus::voters::planner`]), the words and proofs of joining
 //! ([`hale_membership::join`]) and the ledger's state machine, which spends tokens and keeps the
 //! roster. A model are gossip (who is seen alive, late and at times wrongly), Raft's changes of
 //! membership (one at a time, in two halves, each as soon as a majority has it) and elections, and

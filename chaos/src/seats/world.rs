@@ -6,7 +6,7 @@ use super::group::Raft;
 use super::joining::{Invitation, Joining};
 use crate::rng::Rng;
 use hale_consensus::Ledger;
-use hale_consensus::seats::Policy;
+use hale_consensus::voters::planner::Policy;
 use hale_model::{HostName, Keypair, NodeId};
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! What a node's consensus needs to know.
 
 use crate::ConsensusError;
-use crate::seats::Policy;
+use crate::voters::planner::Policy;
 use hale_model::{HostName, Keypair};
 use openraft::SnapshotPolicy;
 use std::path::PathBuf;

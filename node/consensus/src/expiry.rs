@@ -2,6 +2,8 @@
 //! leader runs the full ttl on its own clock from the moment it applied the grant, anew after an
 //! election or a restart. So nothing ever ends early, whatever the clocks of others say.
 
+pub(crate) mod driver;
+
 use crate::ledger::{Ledger, News, RULES, limits};
 use hale_model::ledger::{ApprovalState, Command, Lease, SharedLease, Waiting};
 use hale_model::{ApprovalId, ExecutionId, Fence, TokenId};

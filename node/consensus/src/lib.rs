@@ -6,6 +6,7 @@
 //! (on the disk of a quorum) → `store::machine` → [`ledger::Ledger::apply`] → the chain. Nothing is
 //! acknowledged before the log's disk has it.
 
+mod bulk_reads;
 pub mod campaign;
 pub mod chain_store;
 mod clock;
@@ -15,9 +16,8 @@ pub mod expiry;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod handover;
-mod hearsay;
-mod keeper;
 pub mod ledger;
+mod membership_hints;
 mod metrics;
 mod mirror;
 mod network;
@@ -25,16 +25,14 @@ mod proposer;
 mod recent;
 pub mod recovery;
 mod removals;
-mod seating;
-pub mod seats;
+mod role;
 mod segments;
 mod serve;
 mod shell;
-mod standing;
 mod store;
-mod telling;
 mod types;
-mod voices;
+mod voter_filter;
+pub mod voters;
 
 pub use chain_store::ChainStore;
 pub use config::{Config, Timeouts};
@@ -160,7 +158,7 @@ impl Consensus {
             shell.set_running(running);
             let mut tasks = JoinSet::new();
             tasks.spawn(proposer::run(Arc::clone(&shell), waiting));
-            tasks.spawn(keeper::run(Arc::clone(&shell), heard));
+            tasks.spawn(expiry::driver::run(Arc::clone(&shell), heard));
             tasks.spawn(mirror::run(Arc::clone(&shell)));
             tasks.spawn(elections::run(Arc::clone(&shell)));
             // Nobody is seated beside this node before the chain tells who may not be.
@@ -168,7 +166,7 @@ impl Consensus {
                 shell.stop().await;
                 return Err(e);
             }
-            tasks.spawn(seating::run(Arc::clone(&shell)));
+            tasks.spawn(voters::driver::run(Arc::clone(&shell)));
             tasks.spawn(handover::watch_the_disk(Arc::clone(&shell)));
             tasks.spawn(shell.supervise());
             Ok::<_, ConsensusError>(tasks)

@@ -8,8 +8,8 @@
 #[cfg(test)]
 mod tests;
 
-use crate::hearsay::Hearsay;
 use crate::ledger::{Ledger, News};
+use crate::membership_hints::Hearsay;
 use crate::network::{AskError, Followed, Lane, Reply, Request};
 use crate::recovery;
 use crate::shell::Shell;

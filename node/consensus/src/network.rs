@@ -5,7 +5,7 @@ use crate::handover::STUCK;
 use crate::store::locked;
 use crate::store::syncs::Syncs;
 use crate::types::{Group, LogId, Pack, Peer, Types};
-use crate::voices::is_near;
+use crate::voter_filter::is_near;
 use hale_model::NodeId;
 use hale_model::ledger::Answer;
 use hale_model::port::Later;

@@ -1,13 +1,13 @@
 //! What this node answers its peers: Raft's requests, stretches of the chain, forwarded commands.
 
+use crate::bulk_reads::MAX_ENTRIES;
 use crate::ledger::Ledger;
 use crate::network::{self, AskError, Lane, Reply, Request};
 use crate::proposer::write_here;
 use crate::shell::{Running, Shell};
 use crate::store::locked;
-use crate::telling::MAX_ENTRIES;
 use crate::types::{Pack, Peer, SnapshotMeta, Types, Vote};
-use crate::voices;
+use crate::voter_filter;
 use hale_model::NodeId;
 use hale_model::chain::Entry;
 use hale_model::ledger::LedgerError;
@@ -98,12 +98,12 @@ impl Shell {
             if vote.leader_id.node_id != from.raft_id() {
                 return Err("speaks for another node");
             }
-            if !voices::is_near(running.term(), &vote) {
+            if !voter_filter::is_near(running.term(), &vote) {
                 return Err("claims a term that no election reaches");
             }
         }
         if let Request::Append(rpc) = request
-            && !voices::is_in_order(rpc)
+            && !voter_filter::is_in_order(rpc)
         {
             return Err("sends entries out of order");
         }

@@ -1,18 +1,18 @@
 //! What all parts of a running node share, and how Raft is started, watched, and started again
 //! after its disk failed.
 
+use crate::bulk_reads::Turns;
 use crate::chain_store::ChainStore;
 use crate::ledger::Ledger;
 use crate::mirror::Mirror;
 use crate::network::{Asker, Lines};
 use crate::proposer::Queue;
 use crate::removals::UnderWay;
+use crate::role::Standing;
 use crate::serve::Inbound;
-use crate::standing::Standing;
 use crate::store::log::LogStore;
 use crate::store::machine::{LiveLedger, Machine, Teller};
 use crate::store::{StoreError, blocking, claim, locked};
-use crate::telling::Turns;
 use crate::types::{Peer, Raft, RaftMetrics};
 use crate::{Config, ConsensusError};
 use hale_model::Timestamp;

@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use crate::config::Limits;
-use crate::gate::{Flow, Gate, HEAD_BYTES, max_frame_bytes, name_of};
+use crate::frame_filter::{Flow, Gate, HEAD_BYTES, max_frame_bytes, name_of};
 use crate::halves::{Gated, Plug};
 use crate::proto;
 use hale_hostile::Parser;

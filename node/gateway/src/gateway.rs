@@ -2,11 +2,11 @@
 
 use crate::ask::{Ask, Status, encode, read_answer};
 use crate::config::{Counters, Counts, Limits, count};
-use crate::desk::{Answerer, Desk};
 use crate::error::GatewayError;
 use crate::events::{Events, GROUP, SCOPE};
-use crate::gate::{Gate, Refusal, max_frame_bytes, name_of};
+use crate::frame_filter::{Gate, Refusal, max_frame_bytes, name_of};
 use crate::halves::Gated;
+use crate::handler::{Answerer, Desk};
 use crate::listener;
 use crate::sessions::{Peer, Session, Stale, State, Table};
 use hale_model::{Digest, NodeId};

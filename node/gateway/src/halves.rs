@@ -1,7 +1,7 @@
 //! A stream's two halves as ractor_cluster gets them: what comes in passes the gate, what goes out
 //! is counted, and both end at once when the plug is pulled.
 
-use crate::gate::{Flow, Gate, HEAD_BYTES, Refusal};
+use crate::frame_filter::{Flow, Gate, HEAD_BYTES, Refusal};
 use ractor_cluster::{BoxRead, BoxWrite, ClusterBidiStream};
 use std::io;
 use std::pin::Pin;

@@ -9,19 +9,19 @@
 
 mod ask;
 mod config;
-mod desk;
 mod error;
 mod events;
+mod frame_filter;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
-mod gate;
 mod gateway;
 mod halves;
+mod handler;
 mod listener;
 mod proto;
 mod sessions;
 
 pub use config::{Counts, Limits};
-pub use desk::{Answerer, Question};
 pub use error::GatewayError;
 pub use gateway::{FRAME_KIND, Gateway};
+pub use handler::{Answerer, Question};

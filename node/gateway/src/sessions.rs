@@ -1,7 +1,7 @@
 //! Which sessions there are, and whose.
 
 use crate::ask::Ask;
-use crate::gate::Flow;
+use crate::frame_filter::Flow;
 use crate::halves::Plug;
 use hale_model::{Digest, NodeId};
 use ractor::ActorRef;

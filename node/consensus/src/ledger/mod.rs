@@ -7,25 +7,25 @@ mod authority;
 mod breaker;
 mod budgets;
 mod check;
+mod events;
 mod grants;
 mod levels;
 pub mod limits;
-mod looks;
 mod maintenance;
-mod news;
 mod notes;
 mod queue;
 mod record;
 mod recovery;
 mod roster;
 mod rows;
+mod shared_leases;
 #[cfg(test)]
 mod tests;
 mod tokens;
 
 pub use authority::may_forward;
+pub use events::{Applied, News};
 use levels::Earned;
-pub use news::{Applied, News};
 use record::{Outcomes, Place, Sightings};
 pub use rows::{Change, Row, StateError};
 

@@ -5,7 +5,6 @@ mod breaker;
 mod budgets;
 mod golden;
 mod levels;
-mod looks;
 mod maintenance;
 mod notes;
 mod queue;
@@ -13,6 +12,7 @@ mod random;
 mod record;
 mod recovery;
 mod roster;
+mod shared_leases;
 
 use super::*;
 use hale_audit::recovery::{Cause, Recovery};

@@ -2,7 +2,7 @@
 //! written anew.
 
 use super::wal::{self, Wal};
-use super::words::{WalId, WalVote};
+use super::wal_types::{WalId, WalVote};
 use super::{StoreError, log::open_error};
 use raft_log::codeq::{Decode, Encode};
 use raft_log::{Callback, RaftLog};

@@ -3,7 +3,7 @@
 use super::legacy;
 use super::syncs::Syncs;
 use super::wal::{OpenError, Wal};
-use super::words::{WalId, WalVote};
+use super::wal_types::{WalId, WalVote};
 use super::{StoreError, fatal, locked};
 use crate::types::{LogEntry, LogId, StorageError, Types, Vote};
 use hale_model::wire;

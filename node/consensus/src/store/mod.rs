@@ -17,7 +17,7 @@ pub(crate) mod syncs;
 #[cfg(test)]
 mod tests;
 mod wal;
-mod words;
+mod wal_types;
 
 use crate::ledger::StateError;
 use hale_model::NodeId;

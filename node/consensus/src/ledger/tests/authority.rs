@@ -114,10 +114,10 @@ fn all() -> Vec<Command> {
             service: None,
             what: Sighting::WentAway,
         },
-        Command::Look(looks::at(0, 0, 1)),
+        Command::Look(shared_leases::at(0, 0, 1)),
         Command::EndLook {
             node: key(0).node_id(),
-            id: looks::at(0, 0, 1).id,
+            id: shared_leases::at(0, 0, 1).id,
         },
         Command::ExpireLook { fence: Fence(1) },
         levels::environment(0, "staging"),

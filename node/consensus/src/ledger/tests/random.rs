@@ -311,7 +311,7 @@ fn command(step: &Step, index: u64, fences: &[Fence], ledger: &Ledger) -> Comman
             let note = notes::open(kind, incident);
             notes::tell(0, &if closes { notes::closed(note) } else { note })
         }
-        Step::Look { by, on, n } => Command::Look(looks::at(by, on, n)),
+        Step::Look { by, on, n } => Command::Look(shared_leases::at(by, on, n)),
         Step::EndLook { pick, by, expires } => {
             let share = ledger.looks().nth(pick);
             let fence = share.map_or(Fence(999), |l| l.fence);
@@ -320,7 +320,7 @@ fn command(step: &Step, index: u64, fences: &[Fence], ledger: &Ledger) -> Comman
             } else {
                 let held = share.map(|l| (l.look.node, l.look.id.clone()));
                 let (node, id) =
-                    held.unwrap_or_else(|| (key(by).node_id(), looks::at(by, 0, 0).id));
+                    held.unwrap_or_else(|| (key(by).node_id(), shared_leases::at(by, 0, 0).id));
                 Command::EndLook { node, id }
             }
         }

@@ -20,7 +20,7 @@
 //! one is written only once the one before is on the disk. So a frame that does not check is one
 //! that a crash cut short if nothing valid comes after it, and damage if something does.
 
-use crate::store::words::{WalId, WalVote};
+use crate::store::wal_types::{WalId, WalVote};
 
 const MAGIC: &[u8; 8] = b"HALEWAL1";
 pub(super) const HEADER_BYTES: usize = 24;

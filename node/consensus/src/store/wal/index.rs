@@ -1,7 +1,7 @@
 //! What is in the log and where.
 
 use super::frame::{self, Record};
-use crate::store::words::WalId;
+use crate::store::wal_types::WalId;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 

@@ -17,7 +17,7 @@ mod writer;
 use self::frame::Record;
 use self::index::Index;
 use super::locked;
-use super::words::{WalId, WalVote};
+use super::wal_types::{WalId, WalVote};
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io;

@@ -1,11 +1,11 @@
-//! The shell around [`crate::seats`]: on the leader, looks at who is alive and caught up, asks the
+//! The shell around [`crate::voters::planner`]: on the leader, looks at who is alive and caught up, asks the
 //! plan for the next change of seats, and has openraft make it. One change at a time.
 
 use crate::network::Alive;
-use crate::seats::{self, Candidate, Change};
 use crate::shell::{Running, Shell};
 use crate::store::locked;
 use crate::types::Peer;
+use crate::voters::planner::{self, Candidate, Change};
 use hale_model::NodeId;
 use openraft::ChangeMembers;
 use std::collections::{BTreeMap, BTreeSet};
@@ -109,14 +109,14 @@ fn next(
         let ledger = shell.ledger.read();
         ledger.roster().map(|(node, _)| candidate(*node)).collect()
     };
-    let group = seats::Group {
+    let group = planner::Group {
         voters: group.voters.iter().map(|p| p.node).collect(),
         learners: group.learners.iter().map(|p| p.node).collect(),
         leader: shell.me.node,
         is_joint: joint.len() > 1,
         joint_target: newer,
     };
-    seats::plan(&group, &roster, &shell.config.seats)
+    planner::plan(&group, &roster, &shell.config.seats)
 }
 
 async fn make(
