@@ -1,6 +1,5 @@
 //! The Raft log on disk, as openraft wants it: entries, the vote, how far was committed.
 
-use super::legacy;
 use super::syncs::Syncs;
 use super::wal::{OpenError, Wal};
 use super::wal_types::{WalId, WalVote};
@@ -69,7 +68,6 @@ impl LogStore {
     /// acknowledged and is dropped; any other damage is an error. `me` is whose log it is.
     pub(crate) fn open(path: &Path, me: u64) -> Result<Self, StoreError> {
         fs::create_dir_all(path).map_err(StoreError::io(path))?;
-        legacy::move_over(path)?;
         let wal = Arc::new(Wal::open(path).map_err(|e| open_error(path, e))?);
         Ok(Self {
             path: path.to_owned(),
@@ -207,9 +205,12 @@ impl LogStore {
     }
 }
 
-pub(super) fn open_error(path: &Path, error: OpenError) -> StoreError {
+fn open_error(path: &Path, error: OpenError) -> StoreError {
     match error {
         OpenError::InUse => StoreError::InUse {
+            path: path.to_owned(),
+        },
+        OpenError::OldFormat => StoreError::OldLogFormat {
             path: path.to_owned(),
         },
         OpenError::Io(e) => StoreError::io(path)(e),

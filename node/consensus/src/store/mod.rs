@@ -8,7 +8,6 @@
 //! the chain, the log is never purged past the state, and a crash costs the re-application of the
 //! log's end, which makes the very same entries again.
 
-mod legacy;
 pub(crate) mod log;
 pub(crate) mod machine;
 pub(crate) mod snapshot;
@@ -67,6 +66,15 @@ pub enum StoreError {
         /// What it says.
         found: String,
     },
+    /// The Raft log has the format of a release before 0.5.0.
+    #[error(
+        "cannot open the Raft log in {path}: it was written by a release before 0.5.0; start the \
+         node once with Hale 0.5.0, which converts it, then upgrade"
+    )]
+    OldLogFormat {
+        /// The log directory.
+        path: PathBuf,
+    },
     /// What is there was changed after it was written.
     #[error(
         "{path} is damaged ({what}). The node does not start, so that nothing acknowledged is \
@@ -116,7 +124,7 @@ impl StoreError {
 }
 
 pub(crate) const FORMAT: &str = "hale consensus 2";
-/// The one before, whose log was another's: it is taken over.
+/// The marker of releases before 0.5.0. Their log files are rejected when the log is opened.
 const FORMAT_BEFORE: &str = "hale consensus 1";
 
 /// Makes the directory, or checks that it is this node's, of this cluster, of a known format. It is

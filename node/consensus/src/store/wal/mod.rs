@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, mpsc};
 use std::thread::JoinHandle;
 
-pub(super) use self::open::{OpenError, has_first, replace};
+pub(super) use self::open::OpenError;
 
 /// Room for this many bytes is taken at once; a frame may go beyond.
 const SEGMENT_BYTES: u64 = 8 << 20;

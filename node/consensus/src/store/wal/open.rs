@@ -15,6 +15,8 @@ use std::sync::{Condvar, Mutex};
 pub(in crate::store) enum OpenError {
     /// Another process has it.
     InUse,
+    /// The directory holds an unconverted log of a release before 0.5.0.
+    OldFormat,
     Io(io::Error),
     /// What is there was changed after it was written.
     Damaged(PathBuf, String),
@@ -39,22 +41,30 @@ fn segments(dir: &Path) -> io::Result<Vec<u64>> {
     Ok(found)
 }
 
-/// Whether the directory has the first segment there ever was.
-pub(in crate::store) fn has_first(dir: &Path) -> bool {
-    path(dir, 1).exists()
-}
-
-/// Puts the segments of a log that nobody has open in place of those of another, the first last.
+/// Rejects a log from before 0.5.0 (`r-*.wal`), which would otherwise open as an empty log.
 ///
-/// # Errors
-/// If a file can't be moved.
-pub(in crate::store) fn replace(log: &Path, other: &Path) -> io::Result<()> {
-    writer::delete(other, &mut segments(other)?)?;
-    for segment in segments(log)?.into_iter().rev() {
-        fs::rename(path(log, segment), path(other, segment))?;
-        File::open(other)?.sync_all()?;
+/// Hale 0.5.0 converts such a log, moves the first segment into place last and then deletes the old
+/// files. If the first segment exists, only that deletion is missing. It is done here: once the
+/// first segment is purged, the leftovers would look like an unconverted log.
+fn check_old_format(dir: &Path) -> Result<(), OpenError> {
+    let mut old_files = vec![];
+    for file in fs::read_dir(dir)? {
+        let file = file?;
+        let is_old = |name: &str| name.starts_with("r-") && name.ends_with(".wal");
+        if file.file_name().to_str().is_some_and(is_old) {
+            old_files.push(file.path());
+        }
     }
-    Ok(())
+    if old_files.is_empty() {
+        return Ok(());
+    }
+    if !path(dir, 1).try_exists()? {
+        return Err(OpenError::OldFormat);
+    }
+    for file in old_files {
+        fs::remove_file(file)?;
+    }
+    Ok(File::open(dir)?.sync_all()?)
 }
 
 pub(super) fn open(dir: &Path) -> Result<(Shared, File), OpenError> {
@@ -63,6 +73,7 @@ pub(super) fn open(dir: &Path) -> Result<(Shared, File), OpenError> {
         TryLockError::WouldBlock => OpenError::InUse,
         TryLockError::Error(e) => OpenError::Io(e),
     })?;
+    check_old_format(dir)?;
     let (index, last, number) = read(dir)?;
     let mut state = State {
         index,
