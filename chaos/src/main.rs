@@ -1,4 +1,4 @@
-//! `hale-chaos`: lives simulated worlds, breaks real clusters, and judges both.
+//! `hale-chaos`: checks Hale's invariants in simulations and on real clusters under faults.
 
 mod commands;
 
@@ -7,7 +7,7 @@ use commands::{real, scale, sim};
 use std::io::Write;
 use std::process::ExitCode;
 
-/// Proves what must always hold, in a seeded world and on real processes.
+/// Check Hale's invariants in seeded simulations and on real processes
 #[derive(Parser)]
 #[command(name = "hale-chaos", version)]
 struct Cli {
@@ -17,42 +17,41 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Runs N simulated worlds from a seed on; exits with 1 if anything did not hold.
+    /// Run seeded simulations; exit with 1 if an invariant is violated
     #[command(after_help = "Examples:
   hale-chaos sim --seed 1 --runs 1000
-  hale-chaos sim --seed 42 --runs 1 --log events.jsonl   what happened in one world
-  hale-chaos sim --seed 42 --runs 1 --without 3,7        the same, without two of its faults
-  hale-chaos sim --world seats --runs 1000               who joins, who votes, instead of runs")]
+  hale-chaos sim --seed 42 --runs 1 --log events.jsonl   log the events of one simulation
+  hale-chaos sim --seed 42 --runs 1 --without 3,7        omit faults 3 and 7
+  hale-chaos sim --world seats --runs 1000               simulate joins and voter changes")]
     Sim(sim::Sim),
-    /// Makes a cluster of hale processes on this machine, breaks its hosts, disks, clocks and network
-    /// while clients write and contend for leases, and judges it; exits with 1 if anything did not
-    /// hold.
+    /// Run a local cluster under load with host, disk, clock and network faults; exit with 1 if an
+    /// invariant is violated
     #[command(after_help = real_help())]
     Real(real::Real),
-    /// Measures what gossip and the leader have to do as a cluster grows, and what gives first.
+    /// Measure gossip and leader load as a cluster grows, and find the first bottleneck
     #[command(
-        after_help = "Gossip is simulated with the product's own machines. The ledger's commands, its \
-snapshots, QUIC and the disk are measured here and now; what follows from them for a size is arithmetic. \
-Exits with 0 if it could be measured, else with 2.
+        after_help = "Gossip is simulated with Hale's own state machines. Ledger commands, snapshots, QUIC and the disk \
+are measured on this machine and extrapolated to each size. Exits with 0 on success and 2 if a \
+measurement fails.
 
 Examples:
-  hale-chaos scale                                       500, 5,000 and 50,000 nodes; some minutes
-  hale-chaos scale --nodes 500 --incidents-per-hour 2    small and busy
-  hale-chaos scale --dir /var/lib/hale --json            with the disk of a node's data, as JSON"
+  hale-chaos scale                                       500, 5,000 and 50,000 nodes; takes minutes
+  hale-chaos scale --nodes 500 --incidents-per-hour 2    a small, busy cluster
+  hale-chaos scale --dir /var/lib/hale --json            measure a node's data disk; print JSON"
     )]
     Scale(scale::Scale),
 }
 
 fn real_help() -> String {
     format!(
-        "Hosts are network namespaces where root can make some, else ports on loopback, where \
-they can't be cut off. Each has an ext4 file system of its own where root can mount one. What a fault \
-needs and is not installed (nft, strace, xfs_io, libfaketime) is told, and the fault left out.\n\n\
+        "As root, each host gets a network namespace and an ext4 file system where the machine allows it. \
+Otherwise hosts use loopback ports and cannot be partitioned. A fault whose tool is missing (nft, \
+strace, xfs_io, libfaketime) is reported and skipped.\n\n\
 {}
 Examples:
   hale-chaos real --minutes 10 --report report
   hale-chaos real --seed 7 --hosts 3 --loopback --hale ./hale
-  hale-chaos real --scenario disks --dry-run             only the schedule
+  hale-chaos real --scenario disks --dry-run             print the schedule only
   hale-chaos real --from ./hale-1.4 --hale ./hale-1.5 --scenario operations
                                                          a rolling upgrade under load",
         real::scenarios()

@@ -41,7 +41,7 @@ pub enum Violation {
         step: String,
     },
     /// A step that may not run again did.
-    #[error("at {at_ms} ms step `{step}` of {execution} ran again and may not")]
+    #[error("at {at_ms} ms step `{step}` of {execution} ran again but is not repeatable")]
     RanAgain {
         /// When.
         at_ms: u64,
@@ -73,13 +73,13 @@ pub enum Violation {
         index: u64,
     },
     /// What was acknowledged is not on the chain.
-    #[error("entry {index} was acknowledged and is not on the chain")]
+    #[error("entry {index} was acknowledged but is not in the audit log")]
     AcknowledgedLost {
         /// Which entry.
         index: u64,
     },
     /// Two hosts' chains differ.
-    #[error("at {at_ms} ms host {host} has another entry {index} than was written first")]
+    #[error("at {at_ms} ms host {host} has an entry {index} that differs from the first one written")]
     ChainsDiffer {
         /// When.
         at_ms: u64,
@@ -89,7 +89,7 @@ pub enum Violation {
         index: u64,
     },
     /// A host's chain lacks entries though everything had time to reach it.
-    #[error("in the end host {host} has {entries} of the chain's {all} entries")]
+    #[error("host {host} ended with {entries} of the audit log's {all} entries")]
     ChainShort {
         /// Which host.
         host: usize,
@@ -129,7 +129,7 @@ pub enum Violation {
         at_most: u32,
     },
     /// A run was granted its lease before one that asked earlier for the same scope.
-    #[error("at {at_ms} ms fence {fence} overtook {overtaken}, which had asked before")]
+    #[error("at {at_ms} ms fence {fence} overtook {overtaken}, which was queued earlier")]
     Overtook {
         /// When.
         at_ms: u64,
@@ -139,7 +139,7 @@ pub enum Violation {
         overtaken: ExecutionId,
     },
     /// No order of what was asked leads to what was answered.
-    #[error("at {at_ms} ms {what} fits no order of what happened to {history}")]
+    #[error("at {at_ms} ms {what} is not linearizable in the history of {history}")]
     NotLinearizable {
         /// When the first line came that fits nothing.
         at_ms: u64,
@@ -149,7 +149,7 @@ pub enum Violation {
         history: String,
     },
     /// Whether there is such an order was not found out.
-    #[error("of {history} it was not found out whether its {events} events fit any order")]
+    #[error("the linearizability check of {history} ({events} events) was inconclusive")]
     Undecided {
         /// Of which key or scope.
         history: String,
@@ -158,7 +158,7 @@ pub enum Violation {
     },
     /// A lease was granted on what was being looked at, or a share of what is leased.
     #[error(
-        "at {at_ms} ms fence {later} was granted beside fence {earlier}, one to look and one to act"
+        "at {at_ms} ms fence {later} was granted beside fence {earlier}, one shared and one exclusive"
     )]
     ActedWhileLooking {
         /// When.
@@ -169,7 +169,7 @@ pub enum Violation {
         later: Fence,
     },
     /// A share ended before its time, and nobody gave it back.
-    #[error("at {at_ms} ms the share under fence {fence} ended after {after_ms} ms")]
+    #[error("at {at_ms} ms the shared lease under fence {fence} ended after {after_ms} ms")]
     LookEndedEarly {
         /// When.
         at_ms: u64,
@@ -179,7 +179,7 @@ pub enum Violation {
         after_ms: u64,
     },
     /// A share never ended.
-    #[error("the share under fence {fence} never ended")]
+    #[error("the shared lease under fence {fence} never ended")]
     LooksForever {
         /// Which.
         fence: Fence,

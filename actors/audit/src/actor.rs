@@ -219,7 +219,7 @@ fn read_row(key: &[u8], value: &[u8]) -> Option<Waiting> {
     let read = wire::decode::<Waiting>(value);
     if let Err(error) = &read {
         // It stays where it is: a newer binary may read it.
-        tracing::error!(%error, key = ?Digest::of(key), "a record in the outbox can't be read; it is left there");
+        tracing::error!(%error, key = ?Digest::of(key), "cannot decode a record in the outbox; leaving it in place");
     }
     read.ok()
 }
@@ -294,13 +294,13 @@ impl State {
         match how {
             Some(Delivery::Recorded) => self.status.recorded += 1,
             Some(Delivery::Refused(why)) => {
-                tracing::error!(%why, "the ledger refused a record for good; it stays in the outbox and is tried again after a restart");
+                tracing::error!(%why, "the ledger rejected a record; it stays in the outbox and is retried after a restart");
                 self.status.refused += 1;
                 self.status.last_refusal = Some(why);
             }
             // It is tried again, after all others.
             None => {
-                tracing::error!("delivering a record failed; it is tried again");
+                tracing::error!("failed to deliver a record; will retry");
                 return self.queue.rotate_left(1.min(self.queue.len()));
             }
         }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, thiserror::Error)]
 pub enum AuditError {
     /// The disk or directory does not do what is asked.
-    #[error("{doing} {}; check its owner, its mount and the disk's free space", path.display())]
+    #[error("error {doing} {}; check its owner, its mount and the free disk space", path.display())]
     Io {
         /// What was being done: `reading`.
         doing: &'static str,
@@ -23,9 +23,9 @@ pub enum AuditError {
     InUse(PathBuf),
     /// What is there is not what was written.
     #[error(
-        "{} is damaged at byte {offset}: {what}. Nothing was changed. Stop the node, copy this \
-         file away, and restore it from the segment archive or another member (`hale restore`), \
-         then run `hale audit verify`", path.display()
+        "{} is damaged at byte {offset}: {what}. Nothing was changed. Stop the node, keep a \
+         copy of this file, restore it from the segment archive or another member (`hale \
+         restore`), then run `hale audit verify`", path.display()
     )]
     Damaged {
         /// Which file.
@@ -40,14 +40,14 @@ pub enum AuditError {
     DoesNotFollow(#[source] ChainError),
     /// A write or a flush failed before, so what is on the platter is not known.
     #[error(
-        "the archive in {} failed to reach the disk before and takes no more entries; restart \
-         the node once `dmesg` and `df` show a healthy disk", .0.display()
+        "the archive in {} accepts no more entries after a failed write; restart the node once \
+         `dmesg` and `df` show a healthy disk", .0.display()
     )]
     Failed(PathBuf),
     /// Entries that are published can't be taken back.
     #[error(
-        "the chain can't be cut to {asked} entries: {published} are published in the segment \
-         archive; restore from it instead (`hale restore`)"
+        "cannot truncate the audit log to {asked} entries: {published} are published in the \
+         segment archive; restore from it instead (`hale restore`)"
     )]
     Published {
         /// How many entries were to remain.
@@ -56,7 +56,7 @@ pub enum AuditError {
         published: u64,
     },
     /// There are not that many entries.
-    #[error("the chain has {have} entries, {asked} were asked for")]
+    #[error("the audit log has {have} entries, but {asked} were requested")]
     TooShort {
         /// How many were asked for.
         asked: u64,
@@ -65,19 +65,19 @@ pub enum AuditError {
     },
     /// A sealed segment is in the directory already, with other bytes.
     #[error(
-        "{} is already there with other bytes; one of two chains is not this cluster's. Nothing \
-         was overwritten: point `audit.archive` at an empty directory and compare the two with \
-         `hale audit verify`", .0.display()
+        "{} already exists with different contents; one of the 2 audit logs is from another \
+         cluster. Nothing was overwritten. Point `audit.archive` at an empty directory and \
+         compare both with `hale audit verify`", .0.display()
     )]
     Conflict(PathBuf),
     /// An entry can't be exported as text.
     #[error("the body of entry {0} is not UTF-8; export the segment files instead")]
     NotText(u64),
     /// Nothing in the chain is about this incident.
-    #[error("no entry is about {0}; `hale incidents` lists those that are recorded")]
+    #[error("no audit log entry refers to {0}; `hale incidents` lists the recorded incidents")]
     UnknownIncident(String),
     /// The chain grew or shrank while it was being read.
-    #[error("the chain has {found} entries where the checkpoint says {size}; try again")]
+    #[error("the audit log has {found} entries, but the checkpoint covers {size}; retry")]
     Moved {
         /// What the checkpoint says.
         size: u64,
@@ -86,7 +86,7 @@ pub enum AuditError {
     },
     /// An incident with more entries than a proof may have.
     #[error(
-        "{found} entries are about this incident, a proof may have {limit}; use `hale audit export`"
+        "the incident has {found} entries, but a proof is limited to {limit}; use `hale audit export`"
     )]
     ProofTooLarge {
         /// How many.
@@ -95,13 +95,13 @@ pub enum AuditError {
         limit: usize,
     },
     /// A proof file that can't be read or does not hold.
-    #[error("the proof does not hold: {0}")]
+    #[error("invalid proof: {0}")]
     BadProof(String),
     /// The actor has too much waiting.
-    #[error("{0} records wait for the ledger already; try again when it answers (`hale status`)")]
+    #[error("{0} records are already waiting for the ledger; retry when it is available (`hale status`)")]
     Busy(usize),
     /// The outbox does not take the record.
-    #[error("the record can't be kept until the ledger has it: {0}")]
+    #[error("cannot store the record in the outbox: {0}")]
     Outbox(String),
 }
 

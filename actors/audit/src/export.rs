@@ -181,7 +181,7 @@ pub struct BadLine {
 pub fn read_line(bytes: &[u8]) -> Result<Line, BadLine> {
     let bad = |column: usize, what: String| BadLine { column, what };
     let text = std::str::from_utf8(bytes)
-        .map_err(|e| bad(e.valid_up_to(), "a byte that is not UTF-8".into()))?;
+        .map_err(|e| bad(e.valid_up_to(), "invalid UTF-8".into()))?;
     let not_json = |e: serde_json::Error| bad(e.column().saturating_sub(1), e.to_string());
     let (read, again) = if text.starts_with("{\"checkpoint\"") {
         let l: CheckpointLine = serde_json::from_str(text).map_err(not_json)?;
@@ -200,6 +200,6 @@ pub fn read_line(bytes: &[u8]) -> Result<Line, BadLine> {
     let column = again.iter().zip(bytes).take_while(|(a, b)| a == b).count();
     Err(bad(
         column,
-        "it is not written in the one form that a line may have".into(),
+        "the line is not in canonical form".into(),
     ))
 }

@@ -1,10 +1,10 @@
-//! Executions become records, records become entries of a chain that an auditor can verify
-//! without trusting Hale.
+//! The audit log: signed execution records in a hash chain that an auditor can verify without
+//! trusting Hale.
 //!
-//! [`record`] tells an execution and signs it; [`actor`] sees to it that the ledger takes it
-//! exactly once; [`archive`] keeps the chain's entries on disk and copies what is sealed;
-//! [`merkle`] and [`checkpoint`] say what the whole chain is in 32 bytes; [`export`], [`verify`]
-//! and [`prove`] hand it to an auditor. Nothing here ever re-encodes what was signed.
+//! [`record`] builds and signs the record of an execution, and [`actor`] delivers it to the ledger
+//! exactly once. [`archive`] stores entries on disk and copies sealed segments. [`merkle`] and
+//! [`checkpoint`] commit to the whole log in 32 bytes. [`export`], [`verify`] and [`prove`] serve
+//! auditors. Signed bytes are never re-encoded.
 
 pub mod abandoned;
 pub mod actor;

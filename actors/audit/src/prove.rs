@@ -178,7 +178,7 @@ impl Proof {
         }
         let at = again.bytes().zip(text).take_while(|(a, b)| a == *b).count();
         Err(AuditError::BadProof(format!(
-            "byte {at} is not written in the one form it may have"
+            "not in canonical form at byte {at}"
         )))
     }
 
@@ -190,12 +190,12 @@ impl Proof {
         let bad = |what: String| Err(AuditError::BadProof(what));
         if self.format != FORMAT || self.version != VERSION {
             return bad(format!(
-                "it is {} {}, this binary knows {FORMAT} {VERSION}",
+                "the format is {} {}, but this binary supports {FORMAT} {VERSION}",
                 self.format, self.version
             ));
         }
         if let Err(e) = self.checkpoint.verify() {
-            return bad(format!("its checkpoint: {e}"));
+            return bad(format!("checkpoint: {e}"));
         }
         let (mut roster, mut last, mut about) = (given(trust), None, vec![]);
         for proven in &self.entries {
@@ -211,7 +211,7 @@ impl Proof {
                 *trust == Trust::FirstEnrolment && entry.index == 0 && enrols == Some(entry.signer);
             if !founds && !roster.contains(&entry.signer) {
                 return bad(format!(
-                    "entry {} is signed by {}, whom nothing here enrols",
+                    "entry {} is signed by {}, which is not enrolled in this proof",
                     entry.index,
                     entry.signer.short()
                 ));
@@ -222,13 +222,13 @@ impl Proof {
             }
         }
         if !roster.contains(&self.checkpoint.signer) {
-            return bad("its checkpoint is signed by a key that nothing here enrols".into());
+            return bad("the checkpoint is signed by a key that is not enrolled in this proof".into());
         }
         if !about
             .iter()
             .any(|e| body_of(&e.body).is_some_and(|b| b.is_about(&self.incident_id)))
         {
-            return bad(format!("no entry is about {}", self.incident_id));
+            return bad(format!("no entry refers to {}", self.incident_id));
         }
         Ok(about)
     }
@@ -241,7 +241,7 @@ impl Proof {
             )))
         };
         if entry.hash() != proven.entry.hash {
-            return bad("its bytes do not have the hash it says");
+            return bad("the contents do not match the stated hash");
         }
         if let Err(e) = entry
             .signer
@@ -252,7 +252,7 @@ impl Proof {
         let (c, path) = (&self.checkpoint, &proven.inclusion);
         let leaf = merkle::leaf(&entry.to_bytes());
         if path.len() > MAX_PATH || !merkle::includes(leaf, entry.index, c.size, path, &c.root) {
-            return bad("it is not in the tree of the checkpoint");
+            return bad("not included in the checkpoint's Merkle tree");
         }
         Ok(())
     }

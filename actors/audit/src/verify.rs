@@ -251,14 +251,14 @@ impl Verifier {
         let expected = self.report.entries;
         if entry.index != expected {
             let what = format!(
-                "entry {expected} was expected, number {} is there",
+                "expected entry {expected}, found entry {}",
                 entry.index
             );
             self.fault(place, Check::Chain, what);
         }
         if entry.previous != self.tip {
             let what = format!(
-                "it points at {}, the entry before it is {}",
+                "the previous hash is {}, but the previous entry has hash {}",
                 entry.previous, self.tip
             );
             self.fault(place, Check::Chain, what);
@@ -278,7 +278,7 @@ impl Verifier {
         let founds =
             self.founding && self.report.entries == 0 && enrols == Some(Some(entry.signer));
         if !founds && !self.roster.contains(&entry.signer) {
-            let what = format!("it is signed by {}", self.stranger(&entry.signer));
+            let what = format!("signed by {}", self.stranger(&entry.signer));
             return self.fault(place, Check::Roster, what);
         }
         if entry.kind == EntryKind::Removal {
@@ -292,7 +292,7 @@ impl Verifier {
             Some(None) => self.fault(
                 place,
                 Check::Roster,
-                "it enrols nobody: its body names no key".into(),
+                "the enrolment names no key".into(),
             ),
             None => {}
         }
@@ -301,9 +301,9 @@ impl Verifier {
     /// Who may not sign here, and why.
     fn stranger(&self, signer: &NodeId) -> String {
         let why = if self.removed.contains(signer) {
-            "who was removed before"
+            "which was removed earlier"
         } else {
-            "whom no earlier entry enrols"
+            "which no earlier entry enrols"
         };
         format!("{}, {why}", signer.short())
     }
@@ -314,11 +314,11 @@ impl Verifier {
                 self.removed.insert(node);
             }
             Some(node) => {
-                let what = format!("it removes {}, who is not on the roster", node.short());
+                let what = format!("removes {}, which is not a member", node.short());
                 self.fault(place, Check::Roster, what);
             }
             None => {
-                let what = "it removes nobody: its body names no key".into();
+                let what = "the removal names no key".into();
                 self.fault(place, Check::Roster, what);
             }
         }
@@ -331,7 +331,7 @@ impl Verifier {
             EntryKind::Record if fence != 0 => {
                 if self.open.remove(&fence).is_none() {
                     let what = format!(
-                        "it closes grant {fence}, which is not open: closed before, or never granted"
+                        "closes grant {fence}, which was already closed or never granted"
                     );
                     self.fault(place, Check::Grants, what);
                 }
@@ -340,7 +340,7 @@ impl Verifier {
                     .and_then(|m| m.fence);
                 if said.is_some_and(|s| s != fence) {
                     let what = format!(
-                        "it stands under fence {fence} and says {}",
+                        "the entry has fencing token {fence}, but its body states {}",
                         said.unwrap_or(0)
                     );
                     self.fault(place, Check::Grants, what);
@@ -354,7 +354,7 @@ impl Verifier {
         let fence = entry.fence.0;
         if fence <= self.last_fence {
             let what = format!(
-                "fence {fence} was granted after {}: fences only rise",
+                "fencing token {fence} was granted after {}; tokens must increase",
                 self.last_fence
             );
             return self.fault(place, Check::Grants, what);
@@ -385,7 +385,7 @@ impl Verifier {
 
     pub(crate) fn checkpoint_at(&mut self, c: &Checkpoint, place: Place) {
         if let Err(e) = c.verify() {
-            self.fault(place, Check::Checkpoint, format!("the checkpoint: {e}"));
+            self.fault(place, Check::Checkpoint, format!("invalid checkpoint: {e}"));
         }
         if !self.roster.contains(&c.signer) {
             let what = format!("the checkpoint is signed by {}", self.stranger(&c.signer));
@@ -394,12 +394,12 @@ impl Verifier {
         let read = self.report.entries;
         if c.size != read {
             let what = format!(
-                "the checkpoint is over {} entries, {read} are there",
+                "the checkpoint covers {} entries, but {read} are present",
                 c.size
             );
             self.fault(place, Check::Checkpoint, what);
         } else if c.root != self.frontier.root() || c.tip != self.tip {
-            let what = "the checkpoint is over other entries than these".to_owned();
+            let what = "the checkpoint does not match these entries".to_owned();
             self.fault(place, Check::Checkpoint, what);
         }
         self.report.checkpoint = Some(c.clone());

@@ -113,8 +113,8 @@ impl Actor for BaselineActor {
                 let (found, unreadable) = (rows.len(), host.restore(rows));
                 tracing::info!(found, unreadable, "baselines restored");
             }
-            Ok(Err(error)) => tracing::warn!(error, "no baselines restored; all is learned anew"),
-            Err(_) => tracing::warn!("the store did not answer; all baselines are learned anew"),
+            Ok(Err(error)) => tracing::warn!(error, "failed to restore baselines; learning from scratch"),
+            Err(_) => tracing::warn!("timed out restoring baselines; learning from scratch"),
         }
         // The task ends with the actor.
         drop(myself.send_interval(every, || Message::Save(None)));
@@ -134,7 +134,7 @@ impl Actor for BaselineActor {
                     .await
                     .is_err()
                 {
-                    tracing::warn!("a round was let go: nobody took it in time");
+                    tracing::warn!("dropped a collection cycle: the receiver did not accept it in time");
                 }
                 answer(reply, ());
             }
@@ -192,11 +192,11 @@ impl State {
             let failure = match saved {
                 Ok(Ok(())) => continue,
                 Ok(Err(failure)) => failure,
-                Err(_) => "the store did not answer in time".to_owned(),
+                Err(_) => "the store timed out".to_owned(),
             };
             tracing::warn!(
                 failure,
-                "baselines could not be saved; it is tried again later"
+                "failed to save baselines; will retry"
             );
             self.host.not_saved(&rows[n * ROWS..]);
             return Err(failure);

@@ -121,17 +121,17 @@ impl Override {
             && self.tags.is_empty()
         {
             return Err(
-                "it names nothing; write series = \"system.disk_*\", labels, service or tags, or set \
-                 baseline.sensitivity for all",
+                "the override selects no series; set series = \"system.disk_*\", labels, \
+                 service or tags, or set baseline.sensitivity for all series",
             );
         }
         match (self.sensitivity, self.profile, self.ignore) {
             (None, None, false) => Err(
-                "it changes nothing; write sensitivity = \"low\", \"medium\" or \"high\", \
-                 profile = \"balanced\" or \"novelty\", or ignore = true",
+                "the override has no effect; set sensitivity = \"low\", \"medium\" or \
+                 \"high\", profile = \"balanced\" or \"novelty\", or ignore = true",
             ),
             (Some(_), _, true) => {
-                Err("it says both sensitivity and ignore = true; write one of them")
+                Err("the override sets both sensitivity and ignore = true; remove one")
             }
             _ => Ok(()),
         }

@@ -5,8 +5,8 @@
 pub enum BaselineError {
     /// A time zone that the host does not know.
     #[error(
-        "baseline.timezone: `{name}` is no time zone; write a name like `Europe/Berlin`, `UTC` or \
-         `system`, and see that the package tzdata is installed"
+        "baseline.timezone: unknown time zone `{name}`; use a name such as `Europe/Berlin`, \
+         `UTC` or `system`, and check that the tzdata package is installed"
     )]
     Zone {
         /// As it was written.
@@ -16,7 +16,7 @@ pub enum BaselineError {
         source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// A setting out of its range.
-    #[error("baseline.{field}: {found} is out of range; write a value from {least} to {most}")]
+    #[error("baseline.{field}: {found} is out of range; use a value from {least} to {most}")]
     Range {
         /// Which setting.
         field: &'static str,
@@ -37,15 +37,15 @@ pub enum BaselineError {
     },
     /// A state of a version that this binary does not know.
     #[error(
-        "the state of this series has version {0}, this binary knows {known}; use the newer binary, \
-         or let the series be learned anew",
+        "the saved baseline has version {0}, but this binary supports {known}; use a newer \
+         binary, or let the series be relearned",
         known = crate::engine::STATE_VERSION
     )]
     Version(u8),
     /// A state whose bytes can't be read.
-    #[error("the state of this series can't be read; it will be learned anew")]
+    #[error("cannot decode the saved baseline; the series will be relearned")]
     Unreadable(#[source] hale_model::wire::WireError),
     /// A state that can be read and makes no sense.
-    #[error("the state of this series is damaged: {0}; it will be learned anew")]
+    #[error("the saved baseline is damaged: {0}; the series will be relearned")]
     Damaged(&'static str),
 }

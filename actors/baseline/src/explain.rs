@@ -62,8 +62,8 @@ impl Explanation {
         if !sisters.is_empty() {
             let names: Vec<&str> = sisters.iter().map(HostName::as_str).collect();
             self.why.push(format!(
-                "its baseline began from what {} of the same role knew, for this host's first values \
-                 were normal there",
+                "the baseline was seeded from peers with the same role ({}), because this \
+                 host's first values matched theirs",
                 names.join(", ")
             ));
         }
@@ -96,14 +96,14 @@ const TELLING: f32 = 0.5;
 fn why(m: &Measured) -> Vec<String> {
     let known = match m.phase {
         Phase::Starting => {
-            return vec!["too few samples were learned to judge it yet".to_owned()];
+            return vec!["too few samples to evaluate this series yet".to_owned()];
         }
-        Phase::Learning => "from what it has shown so far",
+        Phase::Learning => "from the samples so far",
         Phase::Seasonal => "at this time of the week",
     };
     let side = if m.sigma < 0.0 { "below" } else { "above" };
     let mut why = vec![format!(
-        "{} is {:.1}σ {side} the {} expected {known}, where {} to {} is normal",
+        "{} is {:.1}σ {side} the {} expected {known} (normal range {} to {})",
         short(m.value),
         m.sigma.abs(),
         short(m.baseline.expected),
@@ -114,26 +114,26 @@ fn why(m: &Measured) -> Vec<String> {
     let mut views = [
         (
             v.novelty,
-            "no value near it was seen in the last weeks, or only in the last hours",
+            "no similar value was seen in recent weeks, except possibly in the last few hours",
         ),
         (
             v.deviation,
-            "it moved away from its level of the last samples further than on an ordinary day",
+            "the change from the recent level is larger than on a typical day",
         ),
         (
             v.time_of_day,
-            "this time of the day has not shown such a value in the last two weeks",
+            "no similar value was seen at this time of day in the last 2 weeks",
         ),
     ];
     views.sort_by(|a, b| b.0.total_cmp(&a.0));
     let telling = views.iter().filter(|(x, _)| *x >= TELLING);
     why.extend(telling.map(|(_, text)| (*text).to_owned()));
     if m.held_back {
-        why.push("for now it is not learned as normal".to_owned());
+        why.push("the value is excluded from the baseline for now".to_owned());
     }
     if let Some(left) = m.seconds_to_limit {
         why.push(format!(
-            "at {} per hour it reaches its limit in {}",
+            "at {} per hour, the series reaches its limit in {}",
             short(m.trend_per_hour),
             time_left(left)
         ));

@@ -474,7 +474,7 @@ impl HostBaselines {
         for (key, series) in self.series.iter_mut().filter(|(_, s)| s.unsaved) {
             match series.baseline.to_bytes() {
                 Ok(bytes) => rows.push((name(key), Some(bytes))),
-                Err(error) => tracing::warn!(series = %key, %error, "a baseline can't be saved"),
+                Err(error) => tracing::warn!(series = %key, %error, "failed to encode a baseline"),
             }
             series.unsaved = false;
         }
@@ -513,7 +513,7 @@ impl HostBaselines {
                 (key, result) => {
                     unreadable += 1;
                     if let Err(error) = result {
-                        tracing::warn!(%error, "a saved baseline is left out");
+                        tracing::warn!(%error, "skipped an unreadable saved baseline");
                     }
                     self.gone.extend(key);
                 }

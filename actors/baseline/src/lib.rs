@@ -1,8 +1,8 @@
-//! Samples → readings → anomalies: what is normal for each series of a host, and what is not.
+//! Learns the normal range of each series on a host and turns samples into readings and anomalies.
 //!
-//! [`engine::Baseline`] learns one series, [`detect::judge`] decides whether a reading matters,
-//! [`host::HostBaselines`] holds all series of a host, and [`actor`] runs it. All but `actor` is
-//! pure: time comes in as a [`Moment`].
+//! [`engine::Baseline`] learns one series, [`detect::judge`] decides whether a reading is an
+//! anomaly, [`host::HostBaselines`] holds all series of a host, and [`actor`] drives it. Everything
+//! except `actor` is pure: the time is passed in as a [`Moment`].
 
 pub mod actor;
 pub mod config;

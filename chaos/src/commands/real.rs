@@ -10,40 +10,40 @@ use std::time::Duration;
 
 #[derive(clap::Args)]
 pub(crate) struct Real {
-    /// The schedule's seed.
+    /// Seed of the fault schedule.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Hosts.
+    /// Number of hosts.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(3..=15))]
     hosts: u64,
-    /// Which faults: see below.
+    /// Fault scenario; see the list below.
     #[arg(long, default_value = "mixed", value_parser = scenario)]
     scenario: Scenario,
-    /// For how many minutes faults come; what it takes to begin and to end is not counted.
+    /// Minutes of fault injection, excluding setup and teardown.
     #[arg(long, default_value_t = 5.0)]
     minutes: f64,
-    /// Between the end of one fault and the next, in seconds, on average.
+    /// Average pause between faults, in seconds.
     #[arg(long, default_value_t = 6.0)]
     pause: f64,
-    /// The `hale` to run.
+    /// The `hale` binary to test.
     #[arg(long, env = "HALE_BIN", value_name = "FILE")]
     hale: Option<PathBuf>,
-    /// The hosts begin with this older `hale`, and the first rolling restart upgrades them.
+    /// Start the hosts with this older `hale`; the first rolling restart upgrades them.
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
-    /// Where the hosts keep everything; removed in the end if all held.
+    /// Working directory of the hosts; removed if no invariant is violated.
     #[arg(long)]
     dir: Option<PathBuf>,
-    /// Hosts on loopback, also where network namespaces can be made.
+    /// Use loopback ports even if network namespaces are available.
     #[arg(long)]
     loopback: bool,
-    /// Writes report.md, report.json, timeline.svg and events.jsonl into this directory.
+    /// Write report.md, report.json, timeline.svg and events.jsonl to this directory.
     #[arg(long, value_name = "DIR")]
     report: Option<PathBuf>,
-    /// Only shows the schedule.
+    /// Print the schedule without running it.
     #[arg(long)]
     dry_run: bool,
-    /// Prints the report as JSON.
+    /// Print the report as JSON.
     #[arg(long)]
     json: bool,
 }
@@ -53,7 +53,7 @@ fn scenario(name: &str) -> Result<Scenario, String> {
     let names = Scenario::ALL.map(|(_, n, _)| n).join(", ");
     found
         .map(|(s, ..)| *s)
-        .ok_or_else(|| format!("one of {names} was expected"))
+        .ok_or_else(|| format!("expected one of {names}"))
 }
 
 /// What the help says of the scenarios.
@@ -68,7 +68,7 @@ pub(crate) fn scenarios() -> String {
 /// Whether everything held.
 pub(crate) fn run(asked: &Real) -> Result<bool, Box<dyn Error>> {
     let seconds = |s: f64| {
-        Duration::try_from_secs_f64(s).map_err(|_| format!("{s} is no time that can be waited"))
+        Duration::try_from_secs_f64(s).map_err(|_| format!("{s} is not a valid duration"))
     };
     let (time, pause) = (seconds(asked.minutes * 60.0)?, seconds(asked.pause)?);
     if asked.dry_run {
@@ -126,7 +126,7 @@ pub(crate) fn run(asked: &Real) -> Result<bool, Box<dyn Error>> {
     if !report.wrong.is_empty() {
         let _ = writeln!(
             std::io::stderr(),
-            "hale-chaos: {} things did not hold; the hosts' files are in {}",
+            "hale-chaos: {} violations; the hosts' files are in {}",
             report.wrong.len(),
             plan.dir.display()
         );
@@ -161,7 +161,7 @@ fn program(path: &Path) -> Result<PathBuf, String> {
 }
 
 fn write(path: &Path, text: &str) -> Result<(), String> {
-    fs::write(path, text).map_err(|e| format!("{} can't be written: {e}", path.display()))
+    fs::write(path, text).map_err(|e| format!("cannot write {}: {e}", path.display()))
 }
 
 fn beside_this_program() -> Result<PathBuf, Box<dyn Error>> {
@@ -169,7 +169,7 @@ fn beside_this_program() -> Result<PathBuf, Box<dyn Error>> {
     match path.exists() {
         true => Ok(path),
         false => Err(format!(
-            "there is no {}: build it (cargo build --release) or name one with --hale",
+            "{} not found; build it (cargo build --release) or pass --hale",
             path.display()
         )
         .into()),

@@ -8,27 +8,26 @@ use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub(crate) struct Scale {
-    /// How many nodes, each a line of the table.
+    /// Cluster sizes, one table row each.
     #[arg(long, value_name = "N,N", value_delimiter = ',', default_value = "500,5000,50000",
           value_parser = clap::value_parser!(u64).range(10..=1_000_000))]
     nodes: Vec<u64>,
-    /// The seed of the simulated gossip.
+    /// Seed of the gossip simulation.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Incidents of each host in an hour; each leads to a run under a lease.
+    /// Incidents per host per hour; each causes one execution under a lease.
     #[arg(long, value_name = "N", default_value_t = 0.1)]
     incidents_per_hour: f64,
-    /// For how many seconds a run holds its lease.
+    /// Seconds that an execution holds its lease.
     #[arg(long, value_name = "S", default_value_t = 30.0)]
     run_seconds: f64,
-    /// Larger clusters are not simulated; 5,000 nodes take 4 GB of memory and some nine minutes of a
-    /// core.
+    /// Largest cluster to simulate; 5,000 nodes take 4 GB of memory and about 9 CPU-minutes.
     #[arg(long, value_name = "N", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(10..=8_000))]
     simulate_up_to: u64,
-    /// The directory whose disk is measured; it should be that of a node's data.
+    /// Directory whose disk is measured; use a node's data directory.
     #[arg(long, value_name = "DIR", default_value_os_t = std::env::temp_dir())]
     dir: PathBuf,
-    /// Prints the report as JSON, of schema hale.chaos.scale.v1.
+    /// Print the report as JSON (schema hale.chaos.scale.v1).
     #[arg(long)]
     json: bool,
 }
@@ -40,7 +39,7 @@ pub(crate) fn run(asked: &Scale) -> Result<bool, Box<dyn Error>> {
         ("--run-seconds", asked.run_seconds),
     ] {
         if !(value.is_finite() && value > 0.0) {
-            return Err(format!("{name} has to be more than zero").into());
+            return Err(format!("{name} must be greater than 0").into());
         }
     }
     let bar = progress();

@@ -12,52 +12,52 @@ use std::time::{Duration, Instant};
 /// Which world.
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Kind {
-    /// Runs under leases, and the ledger that grants them.
+    /// Executions under leases, and the ledger that grants them.
     Runs,
-    /// Nodes that join, fail and are removed, and the seats of the group. Each world draws its own
-    /// hosts; --incidents, --without and --no-shrink are not for it.
+    /// Node joins, failures and removals, and voter changes. Each simulation picks its own hosts;
+    /// --incidents, --without and --no-shrink do not apply.
     Seats,
 }
 
 #[derive(clap::Args)]
 pub(crate) struct Sim {
-    /// What is simulated.
+    /// The model to simulate.
     #[arg(long, value_enum, default_value_t = Kind::Runs)]
     world: Kind,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     pub(super) seed: u64,
-    /// How many worlds, each with the next seed.
+    /// Number of simulations, with consecutive seeds.
     #[arg(long, default_value_t = 100)]
     pub(super) runs: u64,
-    /// Hosts in each; all of them vote.
+    /// Hosts per simulation; all are voters.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=15))]
     hosts: u64,
-    /// Virtual minutes in which incidents and faults begin; ten more follow in which all may end.
+    /// Virtual minutes in which incidents and faults start; 10 more follow for recovery.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=1440))]
     pub(super) minutes: u64,
-    /// Faults in each.
+    /// Faults per simulation.
     #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u64).range(0..=10_000))]
     pub(super) faults: u64,
-    /// Incidents in each.
+    /// Incidents per simulation.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(0..=10_000))]
     incidents: u64,
-    /// Writes and reads of a few keys in each.
+    /// Reads and writes of a few keys per simulation.
     #[arg(long, default_value_t = 36, value_parser = clap::value_parser!(u64).range(0..=10_000))]
     operations: u64,
-    /// Leaves out faults, by number.
+    /// Omit faults, by number.
     #[arg(long, value_name = "N,N", value_delimiter = ',')]
     without: Vec<usize>,
-    /// Writes every event as a JSON line.
+    /// Write every event to this file as a JSON line.
     #[arg(long)]
     pub(super) log: Option<PathBuf>,
-    /// Does not make the schedule of a failing world shorter.
+    /// Do not minimize the fault schedule of a failing simulation.
     #[arg(long)]
     no_shrink: bool,
-    /// Prints one JSON object in the end.
+    /// Print the summary as one JSON object.
     #[arg(long)]
     pub(super) json: bool,
-    /// Puts a classic mistake into every world, which then should fail.
+    /// Inject a known bug into every simulation, which should then fail.
     #[cfg(feature = "planted")]
     #[arg(long, value_parser = mistake)]
     plant: Option<hale_model::planted::Mistake>,
@@ -69,7 +69,7 @@ fn mistake(name: &str) -> Result<hale_model::planted::Mistake, String> {
     let found = all
         .into_iter()
         .find(|m| format!("{m:?}").eq_ignore_ascii_case(name));
-    found.ok_or_else(|| format!("one of {all:?} was expected"))
+    found.ok_or_else(|| format!("expected one of {all:?}"))
 }
 
 impl Sim {
@@ -181,18 +181,18 @@ pub(super) fn summarise(
         return writeln!(out, "{summary}");
     }
     if failed.len() > SHOWN {
-        writeln!(out, "failed too: seeds {:?}", &failed[SHOWN..])?;
+        writeln!(out, "other failing seeds: {:?}", &failed[SHOWN..])?;
     }
     writeln!(
         out,
-        "{} worlds of {world}, {events} events, {} with violations, {per_minute:.0} worlds a minute",
+        "{} worlds of {world}, {events} events, {} with violations, {per_minute:.0} worlds per minute",
         asked.runs,
         failed.len(),
     )
 }
 
 fn with_path(e: &std::io::Error, path: &Path) -> std::io::Error {
-    let why = format!("the event log {} can't be written: {e}", path.display());
+    let why = format!("cannot write the event log {}: {e}", path.display());
     std::io::Error::new(e.kind(), why)
 }
 
@@ -232,7 +232,7 @@ fn show(
         shortest = shrink(seed, scenario);
         sim::plant(None);
     }
-    writeln!(out, "  faults that it takes:")?;
+    writeln!(out, "  faults needed to reproduce:")?;
     for (number, fault) in World::faults(seed, scenario).iter().enumerate() {
         if !shortest.without.contains(&number) {
             let Fault {

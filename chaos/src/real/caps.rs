@@ -37,7 +37,7 @@ impl Cap {
         let name = format!("hale-chaos-{}-{pid}", std::process::id());
         let dir = PathBuf::from(ROOT).join(controller).join(name);
         let made = fs::create_dir(&dir);
-        made.map_err(|e| format!("no control group {}: {e}", dir.display()))?;
+        made.map_err(|e| format!("cannot create control group {}: {e}", dir.display()))?;
         Ok(Self {
             dir,
             controller,

@@ -182,8 +182,8 @@ pub fn markdown(report: &Report) -> String {
     let mut out = String::new();
     let ms = |m: Option<u64>| m.map_or_else(|| "-".to_owned(), |m| format!("{m} ms"));
     let verdict = match report.wrong.len() {
-        0 => "Everything held.".to_owned(),
-        n => format!("**{n} things did not hold.**"),
+        0 => "No violations.".to_owned(),
+        n => format!("**{n} violations.**"),
     };
     let took = Duration::from_millis(report.took_ms).as_secs();
     let lines = [
@@ -191,30 +191,30 @@ pub fn markdown(report: &Report) -> String {
         ("seed", report.seed.to_string()),
         ("took", format!("{took} s")),
         (
-            "faults, and left out",
+            "faults injected, skipped",
             format!("{}, {}", report.faults.len(), report.left_out.len()),
         ),
         (
-            "of them kills of the leader",
+            "leader kills",
             report.leader_kills.to_string(),
         ),
         ("writes acknowledged", report.acknowledged.to_string()),
         (
-            "writes refused or unanswered",
+            "writes rejected or without response",
             report.unanswered.to_string(),
         ),
-        ("reads answered", report.reads.to_string()),
+        ("reads completed", report.reads.to_string()),
         (
-            "runs begun, leases granted",
+            "runs started, leases granted",
             format!("{}, {}", report.runs, report.grants),
         ),
-        ("entries on every chain", report.entries.to_string()),
+        ("entries in every audit log", report.entries.to_string()),
         (
             "seconds with an acknowledged write",
             format!("{:.1} %", report.write_availability * 100.0),
         ),
         (
-            "longest time without one",
+            "longest time without an acknowledged write",
             ms(Some(report.longest_write_gap_ms)),
         ),
         (
@@ -222,7 +222,7 @@ pub fn markdown(report: &Report) -> String {
             ms(report.write_after_kill_ms),
         ),
         (
-            "after a kill: another leads (median)",
+            "after a kill: new leader (median)",
             ms(report.leader_after_kill_ms),
         ),
         (
@@ -237,20 +237,20 @@ pub fn markdown(report: &Report) -> String {
     // Writing to a string can't fail.
     let _ = writeln!(
         out,
-        "# Real faults\n\n{verdict}\n\n| what | figure |\n| --- | --- |"
+        "# Real faults\n\n{verdict}\n\n| measure | value |\n| --- | --- |"
     );
     for (what, figure) in lines {
         let _ = writeln!(out, "| {what} | {figure} |");
     }
     if !report.wrong.is_empty() {
-        let _ = writeln!(out, "\n## What did not hold\n");
+        let _ = writeln!(out, "\n## Violations\n");
         for wrong in &report.wrong {
             let _ = writeln!(out, "- {wrong}");
         }
     }
     let _ = writeln!(
         out,
-        "\n## Faults\n\n| from s | until s | what |\n| --- | --- | --- |"
+        "\n## Faults\n\n| start (s) | end (s) | fault |\n| --- | --- | --- |"
     );
     for done in &report.faults {
         let (from, until) = (done.from_ms as f64 / 1e3, done.until_ms as f64 / 1e3);

@@ -32,7 +32,7 @@ pub(super) struct Verdict {
 pub(super) async fn of(hosts: &Hosts, seen: &Seen, began: Instant) -> Result<Verdict, RealError> {
     let mut verdict = Verdict::default();
     if !rest(hosts).await {
-        let why = format!("leases were held or waited for {REST:?} after the faults were over");
+        let why = format!("leases were still held or queued {REST:?} after the last fault");
         verdict.wrong.push(why);
     }
     let chains = chains(hosts).await?;
@@ -47,7 +47,7 @@ pub(super) async fn of(hosts: &Hosts, seen: &Seen, began: Instant) -> Result<Ver
             digest(&entry["hash"]),
             digest(&entry["previous"]),
         ) else {
-            return Err(RealError::NotReady(format!("no entry of a chain: {entry}")));
+            return Err(RealError::NotReady(format!("invalid audit log entry: {entry}")));
         };
         tell(What::Appended {
             index,
@@ -103,14 +103,14 @@ pub(super) async fn of(hosts: &Hosts, seen: &Seen, began: Instant) -> Result<Ver
     verdict.log = log;
     for (by, _) in &seen.acked {
         if !by_writer.contains_key(by.as_str()) {
-            let lost = format!("the write `{by}` was acknowledged and is not on the chain");
+            let lost = format!("the write `{by}` was acknowledged but is not in the audit log");
             verdict.wrong.push(lost);
         }
     }
     let twice = by_writer.iter().filter(|(_, n)| **n > 1);
     verdict
         .wrong
-        .extend(twice.map(|(by, n)| format!("the write `{by}` is on the chain {n} times")));
+        .extend(twice.map(|(by, n)| format!("the write `{by}` is in the audit log {n} times")));
     for lease in LEASES {
         held_by_one(hosts, lease, began, &mut verdict);
     }
@@ -160,7 +160,7 @@ async fn chain(hosts: &Hosts, host: usize) -> Result<Vec<Value>, RealError> {
         let path = format!("/v1/audit/entries?from={start}&limit=500&consistency=stale");
         let page = hosts.client(host).get(&path).await;
         let name = &hosts.all[host].name;
-        let silent = || RealError::NotReady(format!("{name} does not show its chain"));
+        let silent = || RealError::NotReady(format!("{name} did not return its audit log"));
         let page = page.ok_or_else(silent)?;
         entries.extend(page["entries"].as_array().into_iter().flatten().cloned());
         from = page["next"].as_u64();
@@ -185,7 +185,7 @@ fn held_by_one(hosts: &Hosts, lease: &str, began: Instant, verdict: &mut Verdict
         let ((one, (_, last)), (other, (first, _))) = (&pair[0], &pair[1]);
         if last >= first {
             let ms = (last - first) / 1_000_000;
-            let two = format!("lease {lease}: {one} and {other} acted at a time, for {ms} ms");
+            let two = format!("lease {lease}: {one} and {other} acted concurrently for {ms} ms");
             verdict.wrong.push(two);
         }
     }

@@ -45,28 +45,28 @@ pub(super) fn all(measured: &Measured<'_>) -> Vec<Limit> {
     let size = |l: &Leader| l.nodes as f64;
     let mut all = vec![
         by_nodes(
-            "connections of the leader: each node that follows it holds one",
+            "leader connections, one per following node",
             quic,
             &|l| l.connections,
             false,
         ),
         by_nodes("nodes on the ledger's roster", roster, &size, false),
-        by_nodes("members that gossip keeps in mind", members, &size, false),
+        by_nodes("members tracked by gossip", members, &size, false),
         by_nodes(
-            "bytes of one exchange of gossip",
+            "bytes of one gossip exchange",
             value,
             &|l| l.exchange_bytes,
             false,
         ),
         by_nodes(
-            "bytes of the state that a newcomer is given",
+            "bytes of the state sent to a joining node",
             value,
             &|l| l.state_bytes,
             false,
         ),
         by_nodes("grants open at once", open, &|l| l.open, true),
         by_nodes("one core of the leader", 1.0, &|l| l.core, true),
-        by_nodes("the disk's syncs, one a command", 1.0, &|l| l.disk, true),
+        by_nodes("disk syncs, one per command", 1.0, &|l| l.disk, true),
         by_nodes(
             "bytes out of the leader, at 1 Gbit/s",
             CARD_BYTES,

@@ -15,13 +15,14 @@ pub fn markdown(report: &Report) -> String {
 }
 
 fn tell(out: &mut String, report: &Report) -> std::fmt::Result {
-    writeln!(out, "# How it grows\n")?;
+    writeln!(out, "# Scalability\n")?;
     writeln!(
         out,
-        "Measured on this machine ({} cores), seed {}. Lines with ~ follow from smaller clusters.\n",
+        "Measured on this machine ({} cores), seed {}. Rows with ~ are extrapolated from \
+         smaller clusters.\n",
         report.cores, report.seed
     )?;
-    writeln!(out, "## Gossip, simulated with the product's machines\n")?;
+    writeln!(out, "## Gossip, simulated with Hale's state machines\n")?;
     rows(
         out,
         &[
@@ -84,7 +85,7 @@ fn tell(out: &mut String, report: &Report) -> std::fmt::Result {
         ],
         report.leaders.iter().map(leader_row),
     )?;
-    writeln!(out, "\n## What gives, the first first\n")?;
+    writeln!(out, "\n## Limits, in the order they are reached\n")?;
     let limits = report.limits.iter().map(|l| {
         let nodes = l.nodes.map_or("never".into(), |n| n.to_string());
         let runs = l.incidents_per_hour.map_or("-".into(), short);
@@ -92,7 +93,7 @@ fn tell(out: &mut String, report: &Report) -> std::fmt::Result {
     });
     rows(
         out,
-        &["what", "there is", "at nodes", "incidents/h there"],
+        &["what", "capacity", "at nodes", "incidents/h at the limit"],
         limits,
     )?;
     if let Some(first) = report.limits.first()
@@ -105,7 +106,7 @@ fn tell(out: &mut String, report: &Report) -> std::fmt::Result {
 
 fn costs(out: &mut String, report: &Report) -> std::fmt::Result {
     let (ledger, disk, quic) = (&report.ledger, &report.disk, &report.quic);
-    writeln!(out, "## What the parts cost\n")?;
+    writeln!(out, "## Component costs\n")?;
     for (what, cost) in [
         ("acquire", ledger.acquire),
         ("renew", ledger.renew),
@@ -131,12 +132,12 @@ fn costs(out: &mut String, report: &Report) -> std::fmt::Result {
     }
     writeln!(
         out,
-        "- QUIC, one end: a handshake {:.0} us, a question with its answer {:.0} us, a datagram {:.0} us",
+        "- QUIC, one end: handshake {:.0} us, request and response {:.0} us, datagram {:.0} us",
         quic.handshake_us, quic.question_us, quic.datagram_us
     )?;
     writeln!(
         out,
-        "- the disk: a sync p50 {:.0} us, p99 {:.0} us, {:.0} a second\n",
+        "- disk sync: p50 {:.0} us, p99 {:.0} us, {:.0} per second\n",
         disk.sync_p50_us, disk.sync_p99_us, disk.syncs_per_second
     )
 }
@@ -161,7 +162,7 @@ fn seconds(s: Option<f64>) -> String {
 fn spread(s: &Spread) -> [String; 3] {
     let most = match s.unknown {
         0 => seconds(s.all_max_s),
-        n => format!("{n} not to all"),
+        n => format!("{n} incomplete"),
     };
     [seconds(s.most_median_s), seconds(s.all_median_s), most]
 }

@@ -1,6 +1,6 @@
-//! What costs this node more than the peer that asks: the ledger's whole state, stretches of the
-//! chain. It is read and encoded beside the threads that answer heartbeats, and each peer has a few
-//! such questions under way: one that asks without end waits for itself.
+//! Serves requests that cost this node more than the requester: the whole ledger state and ranges
+//! of the audit log. Reading and encoding run off the threads that handle heartbeats. Concurrency
+//! is limited per peer, so a flooding peer delays only itself.
 
 use crate::chain_store::ChainStore;
 use crate::network::{MAX_FRAME_BYTES, Reply};
@@ -15,20 +15,20 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_blocking;
 
-/// One answer holds so much of the chain, in entries and in bytes.
+/// Limits of one response, in entries and in bytes.
 pub(crate) const MAX_ENTRIES: u64 = 512;
 const MAX_ENTRIES_BYTES: usize = MAX_FRAME_BYTES / 2;
-/// The chain is read in stretches of so many entries, until the answer is full.
+/// Entries read at a time, until the response is full.
 const READ_AT_ONCE: u64 = 64;
-/// A peer's stretches that are read at a time; more wait.
+/// Concurrent range reads per peer; further requests wait.
 const READS: usize = 2;
-/// A node that follows asks one question at a time; those that it gave up may wait here a little
-/// longer. More are refused, since each waits for news by itself.
+/// Concurrent follow requests per peer. A follower sends one at a time, but abandoned ones may
+/// linger. Further requests are rejected, because each is a separate long poll.
 const MAX_FOLLOWS: usize = 4;
-/// The longest that a node outside the group may have us wait for news.
+/// The longest poll that a node outside the group may request.
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
-/// What each peer has under way here. Nobody is kept who has nothing.
+/// Per-peer concurrency limits. Idle peers are dropped.
 #[derive(Default)]
 pub(crate) struct Turns {
     follows: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
@@ -61,11 +61,11 @@ impl Turns {
 }
 
 impl Shell {
-    /// What a node outside the group is told of the ledger.
+    /// Serves a follow request from a node outside the group.
     pub(crate) async fn tell_news(&self, to: NodeId, after: u64, wait_ms: u32) -> Reply {
         let Some(_turn) = self.turns.follow(to) else {
             self.counters.refused.fetch_add(1, Ordering::Relaxed);
-            return Reply::Unable("refused: it asks for news too often at once".into());
+            return Reply::Unable("refused: too many concurrent follow requests".into());
         };
         let wait = Duration::from_millis(u64::from(wait_ms)).min(MAX_WAIT);
         match self.tell_follower(after, wait).await {
@@ -75,7 +75,7 @@ impl Shell {
         }
     }
 
-    /// A stretch of the chain.
+    /// Serves a range of the audit log.
     pub(crate) async fn tell_entries(&self, to: NodeId, first: u64, end: u64) -> Reply {
         let _turn = self.turns.read(to).await;
         let chain = Arc::clone(&self.chain);

@@ -128,10 +128,10 @@ async fn perform(
     match effect {
         Effect::Elect => {
             tracing::info!(
-                "no leader is heard and a majority agrees: this node stands for election"
+                "no contact with a leader and pre-vote succeeded; starting an election"
             );
             if let Err(error) = running.raft.trigger().elect().await {
-                tracing::warn!(%error, "this node can't stand for election");
+                tracing::warn!(%error, "failed to start an election");
             }
         }
         Effect::AskPreVotes { round, of } => {

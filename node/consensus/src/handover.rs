@@ -27,19 +27,19 @@ const LOOK: Duration = Duration::from_millis(500);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HandoverError {
     /// This node does not lead.
-    #[error("this node does not lead; `hale leader` tells who does")]
+    #[error("this node is not the leader; run `hale leader` to find it")]
     NotLeading,
     /// Nobody could take over.
-    #[error("no other node of the group is in touch; `hale voters` shows it")]
+    #[error("no other member of the Raft group is reachable; see `hale voters`")]
     Nobody,
     /// The one that was asked for can't.
-    #[error("node {} is no voter that is in touch; `hale voters` shows the group", .0.short())]
+    #[error("node {} is not a reachable voter; see `hale voters`", .0.short())]
     Unfit(NodeId),
     /// Another handover goes on.
-    #[error("the lead is being handed over already")]
+    #[error("a leadership transfer is already in progress")]
     GoesOn,
     /// It was not elected in time: this node leads on, or a third one does.
-    #[error("node {} was not elected; `hale leader` tells who leads, try again", .0.short())]
+    #[error("node {} was not elected; check `hale leader` and retry", .0.short())]
     NotElected(NodeId),
 }
 
@@ -173,20 +173,20 @@ pub(crate) async fn watch_the_disk(shell: Arc<Shell>) {
         };
         let stuck = running.log.syncs().oldest().filter(|t| *t > STUCK);
         let trouble = match (stuck, shell.has_room()) {
-            (Some(t), _) => Some(format!("the log's disk has not answered for {t:?}")),
+            (Some(t), _) => Some(format!("the Raft log's disk has not responded for {t:?}")),
             (None, Err(e)) => Some(e.to_string()),
             (None, Ok(())) => None,
         };
         let others = running.group().voters.len() > 1;
         match trouble {
             Some(why) if others && !silent && shell.leads() => {
-                tracing::error!(why, "this node gives up the lead: another shall be elected");
+                tracing::error!(why, "stepping down as leader");
                 silent = true;
                 shell.standing.yields.store(true, Ordering::Relaxed);
                 running.raft.runtime_config().heartbeat(false);
             }
             None if silent => {
-                tracing::info!("the log's disk takes writes again");
+                tracing::info!("the Raft log's disk accepts writes again");
                 silent = false;
                 shell.standing.yields.store(false, Ordering::Relaxed);
                 running.raft.runtime_config().heartbeat(true);

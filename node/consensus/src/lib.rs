@@ -1,10 +1,10 @@
-//! The cluster's ledger: who may act, what happened, who belongs. openraft replicates it, with one
-//! voter or with five; this crate is the log, the state machine, the network and the clockwork
-//! around it, behind one facade: [`Consensus`].
+//! The replicated ledger: leases, approvals, cluster membership and the order of the audit log.
+//! openraft replicates it among 1 to 5 voters. This crate provides the log, state machine, network
+//! and timers behind one facade, [`Consensus`].
 //!
-//! A command goes [`Consensus::propose`] → `proposer` (packs what waits) → openraft → `store::log`
-//! (on the disk of a quorum) → `store::machine` → [`ledger::Ledger::apply`] → the chain. Nothing is
-//! acknowledged before the log's disk has it.
+//! A command flows from [`Consensus::propose`] through `proposer` (batching), openraft,
+//! `store::log` (on a quorum's disks), `store::machine` and [`ledger::Ledger::apply`] to the audit
+//! log. No command is acknowledged before it is durable in the Raft log.
 
 mod bulk_reads;
 pub mod campaign;
@@ -81,25 +81,25 @@ pub enum ConsensusError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The system gives no threads.
-    #[error("the ledger's threads can't be started")]
+    #[error("cannot start the Raft threads")]
     Runtime(#[source] std::io::Error),
     /// Raft does not start.
-    #[error("the ledger can't start: {0}")]
+    #[error("cannot start Raft: {0}")]
     Raft(String),
     /// It was founded before.
-    #[error("this node belongs to a cluster already; `hale status` shows it")]
+    #[error("this node already belongs to a cluster; see `hale status`")]
     Founded,
     /// There is no cluster yet.
-    #[error("this node belongs to no cluster yet; found one with `hale init`")]
+    #[error("this node does not belong to a cluster; create one with `hale init`")]
     NotFounded,
     /// It was recovered, and nobody can be told.
-    #[error("this node's ledger was recovered, and the entry that tells so can't be written: {0}")]
+    #[error("the ledger was recovered, but writing the recovery entry failed: {0}")]
     Recovery(String),
     /// The founding entry was refused.
-    #[error("the founding entry was refused")]
+    #[error("the ledger rejected the cluster's first entry")]
     Refused(#[source] Refusal),
     /// The founding entry could not be written.
-    #[error("the founding entry could not be written")]
+    #[error("cannot write the cluster's first entry")]
     Ledger(#[source] LedgerError),
 }
 

@@ -1,37 +1,33 @@
-//! Who is in the group by the word of nodes that are not of it, as far as is known.
+//! Reports about the Raft group's membership from nodes other than its known members.
 //!
-//! A node outside the group believes the nodes of the group that it knows, and nobody else. It has
-//! to, since it can't check by itself what it is told: each entry of the chain is signed and holds
-//! the hash of the one before, but who wrote a command into the log, that none was left out before
-//! it, and the state as a whole are signed by nobody.
+//! A node outside the group trusts only the group members it knows, because it cannot verify what
+//! it receives. Audit log entries are signed and hash-linked, but no signature covers who proposed
+//! a command, that no earlier command was omitted, or the state as a whole.
 //!
-//! Only where none of them answers, others are asked who is in the group now. Any one of them may
-//! lie. So a group is believed where two tell of the same voters, in a later term than the known
-//! one's:
+//! Other nodes are queried only when no known member responds. Any one of them may lie, so a group
+//! is accepted only if 2 nodes report the same voters, in a later term than the known group's:
 //!
-//! - One liar tells of its own group alone. Nor does it raise the term, after which the group's own
-//!   word would seem old: of all that tell of the same voters the second highest term counts, which
-//!   one that does not lie has reached.
-//! - A later term is no loss. Where none of the known voters is left, the leader is another than the
-//!   one that was known, and so was elected since. Where one is left, it says itself who is in the
-//!   group.
-//! - Who does not lie tells what it believes by these same rules, so a lie is not handed on.
+//! - A single liar can neither introduce a group nor inflate the term, which would make the real
+//!   group's messages look stale. Among the reports of one voter set the second highest term is
+//!   used, and an honest node has reached that term.
+//! - Requiring a later term excludes no real group. If no known voter remains, a new leader has
+//!   been elected since. If one remains, it reports the membership itself.
+//! - Honest nodes report only what they accepted under these rules, so a lie does not spread.
 //!
-//! What can't be told from a lie is not believed: a group that a single node knows of. It takes an
-//! operator: a backup that was restored with the key of a node outside the group, and then followed
-//! by nobody.
+//! A group that only one node knows is indistinguishable from a lie and needs an operator. This
+//! happens when a backup is restored with the key of a node outside the group and no node follows.
 
 use crate::types::Group;
 use hale_model::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// For so long a word counts.
+/// How long a report stays valid.
 const HOLDS: Duration = Duration::from_secs(60);
-/// A group is a handful of nodes; larger ones are not listened to.
+/// Reports of larger groups are ignored: a real group has only a few members.
 const MAX_VOTERS: usize = 32;
 
-/// What was told, by whom.
+/// The latest report from each node.
 #[derive(Debug, Default)]
 pub(crate) struct Hearsay(BTreeMap<NodeId, (Instant, Group)>);
 
@@ -39,13 +35,13 @@ fn names(group: &Group) -> BTreeSet<NodeId> {
     group.voters.iter().map(|p| p.node).collect()
 }
 
-/// Whether it is another group than the known one, and may have come after it.
+/// Returns whether `reported` differs from the known group and could be its successor.
 fn is_later(told: &Group, known: &Group) -> bool {
     told.term > known.term && !told.voters.is_empty() && names(told) != names(known)
 }
 
 impl Hearsay {
-    /// Takes one's word; says whether it is listened to.
+    /// Records a node's report. Returns `false` if it is ignored.
     pub(crate) fn hear(&mut self, now: Instant, from: NodeId, group: Group) -> bool {
         self.0
             .retain(|_, (at, _)| now.saturating_duration_since(*at) < HOLDS);
@@ -56,8 +52,8 @@ impl Hearsay {
         is_small
     }
 
-    /// The group that is to be believed instead of the known one, if any: its voters alone, and its
-    /// term. Who leads, it tells itself.
+    /// Returns the group that replaces the known one, if any. Only the voters and the term are set;
+    /// the group itself reports its leader.
     pub(crate) fn agreed(&self, now: Instant, known: &Group) -> Option<Group> {
         let mut told: BTreeMap<BTreeSet<NodeId>, Vec<&Group>> = BTreeMap::new();
         for (at, group) in self.0.values() {
@@ -77,12 +73,12 @@ impl Hearsay {
         })
     }
 
-    /// Whether anybody tells of a later group.
+    /// Returns whether any node reports a later group.
     pub(crate) fn is_doubtful(&self, known: &Group) -> bool {
         self.0.values().any(|(_, told)| is_later(told, known))
     }
 
-    /// Forgets all, since the known group has spoken; says how many told of a later one.
+    /// Discards all reports after the known group responded. Returns how many named a later group.
     pub(crate) fn forget(&mut self, known: &Group) -> u64 {
         let told = std::mem::take(&mut self.0);
         let later = told.values().filter(|(_, told)| is_later(told, known));
@@ -112,7 +108,7 @@ mod tests {
         }
     }
 
-    /// What is believed by a node that knows 1, 2 and 3 of term 5, of what others tell.
+    /// Returns the group accepted by a node that knows voters 1, 2 and 3 in term 5.
     fn believed(told: &[(u8, u64, &[u8])]) -> Option<(u64, Vec<u8>)> {
         let (mut hearsay, now) = (Hearsay::default(), Instant::now());
         for (from, term, voters) in told {
@@ -134,7 +130,7 @@ mod tests {
             believed(&[(4, 9, new), (8, 7, &[6, 5, 4])]),
             Some((7, vec![6, 5, 4]))
         );
-        // Also where one tells something else.
+        // A conflicting report does not change the result.
         let lie: &[u8] = &[9];
         let told = [(9, u64::MAX, lie), (4, 9, new), (5, 9, new)];
         assert_eq!(believed(&told), Some((9, new.to_vec())));

@@ -108,9 +108,9 @@ impl Copy {
         let damaged = |what: &str| StoreError::damaged(path, what);
         let (head, body) = bytes
             .split_at_checked(HEADER_BYTES)
-            .ok_or_else(|| damaged("it is cut short"))?;
+            .ok_or_else(|| damaged("the file is truncated"))?;
         if head[..4] != MAGIC {
-            return Err(damaged("it is no copy of a ledger"));
+            return Err(damaged("the file is not a ledger copy"));
         }
         if head[4] != VERSION {
             let found = format!("copy {}", head[4]);
@@ -118,7 +118,7 @@ impl Copy {
             return Err(StoreError::Newer { path, found });
         }
         if Digest::of(body).as_bytes() != &head[5..] {
-            return Err(damaged("it does not match its checksum"));
+            return Err(damaged("checksum mismatch"));
         }
         wire::decode(body).map_err(|e| StoreError::damaged(path, e))
     }
@@ -356,7 +356,7 @@ impl Mirror {
             copy.and_then(|c| c.write(&self.dir).map_err(|e| e.to_string()))
         });
         if let Err(error) = written {
-            tracing::warn!(%error, "the copy of the ledger could not be stored");
+            tracing::warn!(%error, "failed to store the ledger copy");
             // It is tried again after as long as if it were stored.
             locked(&self.known).saved = Some((Instant::now(), 0));
         }
@@ -402,10 +402,10 @@ impl Mirror {
             if is_due && known.hearsay.is_doubtful(&known.group) {
                 known.told_of = Some(now);
                 tracing::warn!(
-                    "no node of the ledger's group is reached, and one node alone tells of another \
-                     group: it is not believed. If that is the cluster now, as after `hale \
-                     restore`, stop this node, move its data directory away and type `hale join` \
-                     with a new token"
+                    "no known Raft member is reachable; ignoring a different group that only \
+                     one node reports. If that group is now the cluster (for example after \
+                     `hale restore`), stop this node, move its data directory away and run \
+                     `hale join` with a new token"
                 );
             }
             return refused;
@@ -413,7 +413,7 @@ impl Mirror {
         tracing::warn!(
             term = group.term,
             voters = group.voters.len(),
-            "no node of the ledger's group is reached; others agree on who is in it now"
+            "no known Raft member is reachable; using the membership that other nodes agree on"
         );
         known.hearsay = Hearsay::default();
         known.source = None;
@@ -474,7 +474,7 @@ async fn follow_any(shell: &Shell, sources: &[Peer]) -> bool {
             }
             Ok(false) => {}
             Err(error) => {
-                tracing::debug!(from = %source.node.short(), %error, "not followed");
+                tracing::debug!(from = %source.node.short(), %error, "failed to fetch ledger updates");
                 shell.mirror.lost(&source.node);
             }
         }

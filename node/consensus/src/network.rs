@@ -84,7 +84,7 @@ pub struct Alive {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransportError {
     /// There is no way to it right now: nothing was sent.
-    #[error("{peer} can't be reached: {why}")]
+    #[error("cannot reach {peer}: {why}")]
     Unreachable {
         /// Whom.
         peer: String,
@@ -92,7 +92,7 @@ pub enum TransportError {
         why: String,
     },
     /// The way to it ended before an answer came: it may have been heard.
-    #[error("{peer} gave no answer: {why}")]
+    #[error("no response from {peer}: {why}")]
     Lost {
         /// Who.
         peer: String,
@@ -100,7 +100,7 @@ pub enum TransportError {
         why: String,
     },
     /// It took too long: it may have been heard.
-    #[error("no answer in time")]
+    #[error("request timed out")]
     TimedOut,
 }
 
@@ -188,11 +188,11 @@ pub(crate) struct Followed {
 pub(crate) enum AskError {
     #[error(transparent)]
     Transport(#[from] TransportError),
-    #[error("the peer's bytes are not understood")]
+    #[error("cannot decode the peer's message")]
     Wire(#[from] WireError),
-    #[error("the peer answered something else than it was asked")]
+    #[error("the peer's response does not match the request")]
     Unexpected,
-    #[error("the peer can't: {0}")]
+    #[error("the peer failed the request: {0}")]
     Unable(String),
 }
 

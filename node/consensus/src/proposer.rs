@@ -318,7 +318,7 @@ async fn forward(shell: &Shell, pack: &Pack, by: Instant) -> Forwarded {
         Ok(Reply::NotLeader) => Forwarded::NotTaken,
         Ok(_) => Forwarded::Lost,
         Err(e) => {
-            tracing::debug!(leader = %leader.node.short(), error = %e, "not forwarded");
+            tracing::debug!(leader = %leader.node.short(), error = %e, "failed to forward commands to the leader");
             match e {
                 AskError::Transport(TransportError::Unreachable { .. }) => Forwarded::NotTaken,
                 _ => Forwarded::Lost,
@@ -336,7 +336,7 @@ pub(crate) async fn write_here(shell: &Shell, raft: &Raft, pack: Pack) -> Reply 
     verify_early(&pack);
     match removals::write(shell, raft, pack).await {
         Ok(answers) => Reply::Proposed(answers),
-        Err(RaftError::APIError(_)) => Reply::Unable("the lead was lost meanwhile".into()),
+        Err(RaftError::APIError(_)) => Reply::Unable("leadership was lost during the request".into()),
         Err(RaftError::Fatal(e)) => Reply::Unable(e.to_string()),
     }
 }

@@ -45,31 +45,30 @@ pub enum RecoveryError {
     Store(#[from] StoreError),
     /// There is no log.
     #[error(
-        "{0} holds no ledger of its own: this node is outside the Raft group and only follows it; \
-         type `hale recover` on a node that held a seat (`hale voters` named them), or `hale \
-         restore` with a backup"
+        "{0} has no Raft log: this node is outside the Raft group. Run `hale recover` on a \
+         former voter or learner (as listed by `hale voters`), or `hale restore` with a backup"
     )]
     Outside(PathBuf),
     /// Its log is old.
     #[error(
-        "by its own log this node is not of the group any more, others went on without it; type \
-         `hale recover` on one of them: {0}"
+        "this node's log shows that it left the Raft group; run `hale recover` on one of these \
+         members: {0}"
     )]
     Unseated(String),
     /// It was taken off the roster.
-    #[error("this node was removed from the cluster; it can't go on for it")]
+    #[error("this node was removed from the cluster and cannot recover it")]
     Removed,
     /// Nobody else has a vote.
     #[error(
-        "this node is the group's only voter: nothing is lost; `hale node` runs it, and the seat \
-         planner gives seats to others"
+        "this node is the only voter, so no recovery is needed; start it with `hale node` and \
+         other voters are added automatically"
     )]
     Alone,
     /// The directory is somebody's.
-    #[error("{0} holds a ledger already; restore into an empty directory")]
+    #[error("{0} already contains a ledger; restore into an empty directory")]
     Occupied(PathBuf),
     /// The state can't be gone on from.
-    #[error("the backup's state can't be gone on from by this node")]
+    #[error("this node cannot resume from the backup's state")]
     Refused(#[source] Refusal),
 }
 
@@ -274,7 +273,7 @@ pub(crate) async fn tell(shell: &Shell) -> Result<(), ConsensusError> {
     let unable = |e: &dyn std::fmt::Display| ConsensusError::Recovery(e.to_string());
     let running = shell.running().map_err(|e| unable(&e))?;
     if !files::holds(&running.log, marker.at).map_err(|e| unable(&e))? {
-        tracing::warn!("a recovery was begun here and not done; `hale recover` does it");
+        tracing::warn!("a previous recovery did not finish; run `hale recover` again");
         return Ok(files::forget(dir)?);
     }
     let told = marker.told;
@@ -287,7 +286,7 @@ pub(crate) async fn tell(shell: &Shell) -> Result<(), ConsensusError> {
     let asked = shell.queue.propose(command, shell.config.timeouts.write);
     match asked.await {
         Ok(Answer::Refused(refusal)) => return Err(unable(&refusal)),
-        Ok(_) => tracing::warn!(cause = ?told.cause, "the ledger goes on from this node's copy"),
+        Ok(_) => tracing::warn!(cause = ?told.cause, "ledger recovered from this node's copy"),
         Err(e) => return Err(unable(&e)),
     }
     Ok(files::forget(dir)?)

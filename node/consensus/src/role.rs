@@ -1,4 +1,4 @@
-//! Where this node stands: in the group or outside, who leads, how fresh what it knows is.
+//! This node's Raft role, the current leader, and the freshness of the local ledger.
 
 use crate::network::Followed;
 use crate::shell::{Running, Shell};
@@ -13,26 +13,25 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// A node of the group that heard no leader for so long asks others what happens: it may have lost
-/// its seat without being told.
+/// A member without leader contact for this long queries other nodes: it may have been removed from
+/// the group without notice.
 const SILENCE: Duration = Duration::from_secs(3);
-/// How soon it is noticed that another leads.
+/// Interval between checks for a leader change.
 const LEADER_LOOK: Duration = Duration::from_millis(20);
 
-/// What this node heard of leaders.
+/// Leader contact and leadership flags.
 pub(crate) struct Standing {
     started: Instant,
     heard: Mutex<Option<Instant>>,
-    /// Told that a leader hands over to this node.
+    /// Incremented when a leader transfers leadership to this node.
     pub(crate) take_over: watch::Sender<u64>,
-    /// This node is giving up the lead: it takes no more writes and sends no heartbeats.
+    /// This node is stepping down: it accepts no writes and sends no heartbeats.
     pub(crate) yields: AtomicBool,
-    /// It must not stand for election: it leaves, or its disk takes nothing.
+    /// This node must not campaign: it is leaving, or its disk rejects writes.
     pub(crate) unable: AtomicBool,
-    /// Somebody spoke as a leader or a candidate who is no voter that is known: who is in the group
-    /// is to be asked.
+    /// An unknown voter acted as leader or candidate, so the membership must be queried.
     pub(crate) doubted: AtomicBool,
-    /// What the planner of seats would do next, for people to read.
+    /// The voter planner's next change, for display.
     pub(crate) plan: Mutex<Option<String>>,
 }
 
@@ -51,29 +50,29 @@ impl Default for Standing {
 }
 
 impl Standing {
-    /// A valid leader was answered just now.
+    /// Records contact with a valid leader.
     pub(crate) fn heard_leader(&self) {
         *locked(&self.heard) = Some(Instant::now());
     }
 
-    /// When a leader was last answered.
+    /// Returns the time of the last leader contact.
     pub(crate) fn heard_at(&self) -> Option<Instant> {
         *locked(&self.heard)
     }
 
-    /// For how long no leader was heard.
+    /// Returns the time since the last leader contact, or since startup.
     pub(crate) fn silence(&self) -> Duration {
         self.heard_at().unwrap_or(self.started).elapsed()
     }
 }
 
 impl Running {
-    /// Raft's term.
+    /// Returns the Raft term.
     pub(crate) fn term(&self) -> u64 {
         self.raft.metrics().borrow().current_term
     }
 
-    /// Who leads by this node's own log.
+    /// Returns the leader according to the local log.
     pub(crate) fn leader(&self) -> Option<Peer> {
         let metrics = self.raft.metrics();
         let m = metrics.borrow();
@@ -81,13 +80,13 @@ impl Running {
         membership.get_node(&m.current_leader?).cloned()
     }
 
-    /// Whether a node leads by this node's own log.
+    /// Returns whether `node` is the leader according to the local log.
     pub(crate) fn leads(&self, node: &NodeId) -> bool {
         let leader = self.raft.metrics().borrow().current_leader;
         leader == Some(node.raft_id())
     }
 
-    /// Whether a node votes by this node's own log; nothing if it is not of the group.
+    /// Returns whether `node` is a voter according to the local log; `None` if it is not a member.
     pub(crate) fn seat(&self, node: &NodeId) -> Option<bool> {
         let metrics = self.raft.metrics();
         let m = metrics.borrow();
@@ -96,7 +95,7 @@ impl Running {
         (peer.node == *node).then(|| membership.voter_ids().any(|v| v == id))
     }
 
-    /// Who is in the group by this node's own log.
+    /// Returns the group according to the local log.
     pub(crate) fn group(&self) -> Group {
         let metrics = self.raft.metrics();
         let m = metrics.borrow();
@@ -121,7 +120,7 @@ impl Running {
     }
 }
 
-/// Beside the threads that answer heartbeats: it may be the whole state.
+/// Reads the changes after an index, off the heartbeat threads: they may be the whole state.
 async fn since(running: &Running, after: u64) -> std::io::Result<Followed> {
     let machine = running.machine.clone();
     let told = tokio::task::spawn_blocking(move || machine.since(after)).await;
@@ -129,7 +128,8 @@ async fn since(running: &Running, after: u64) -> std::io::Result<Followed> {
 }
 
 impl Shell {
-    /// Whether this node is of the group and in touch with it: its own log is what counts.
+    /// Returns whether this node is a member in contact with the group, so its log is
+    /// authoritative.
     pub(crate) fn is_seated(&self) -> bool {
         let Ok(running) = self.running() else {
             return false;
@@ -142,7 +142,7 @@ impl Shell {
             || votes && running.group().voters.len() == 1
     }
 
-    /// Who is in the group, as far as is known.
+    /// Returns the best known membership.
     pub(crate) fn group(&self) -> Group {
         let told = self.mirror.group();
         match self.running().map(|r| r.group()) {
@@ -151,7 +151,7 @@ impl Shell {
         }
     }
 
-    /// The node that leads, as far as is known.
+    /// Returns the best known leader.
     pub(crate) fn leader(&self) -> Option<Peer> {
         match self.running() {
             Ok(running) if self.is_seated() => running.leader(),
@@ -159,19 +159,19 @@ impl Shell {
         }
     }
 
-    /// Returns once another leads, or nobody does, as far as is known.
+    /// Waits until `node` is no longer the known leader.
     pub(crate) async fn leader_is_not(&self, node: &NodeId) {
         while self.leader().is_some_and(|l| l.node == *node) {
             tokio::time::sleep(LEADER_LOOK).await;
         }
     }
 
-    /// Whether this node leads.
+    /// Returns whether this node is the leader.
     pub(crate) fn leads(&self) -> bool {
         self.running().is_ok_and(|r| r.leads(&self.me.node))
     }
 
-    /// Whether a leader was confirmed by a quorum, heard, or told of not long ago.
+    /// Returns whether a leader was recently confirmed by a quorum, in contact, or reported.
     pub(crate) fn is_led(&self) -> bool {
         let alone = self.running().is_ok_and(|r| r.group().voters.len() == 1) && self.leads();
         alone || self.age().is_some_and(|age| age < SILENCE)
@@ -190,8 +190,8 @@ impl Shell {
         }
     }
 
-    /// How long ago a quorum had acknowledged this leader. openraft's own measure stands still while
-    /// nothing changes, as on a leader that is cut off.
+    /// Returns the time since a quorum acknowledged this leader. openraft's own metric stops
+    /// advancing while nothing changes, as on a partitioned leader.
     fn since_quorum(&self, running: &Running) -> Option<Duration> {
         let voters = running.group().voters;
         let acks = locked(&self.asker.acks);
@@ -200,14 +200,14 @@ impl Shell {
             .filter_map(|p| acks.get(&p.node).map(Instant::elapsed))
             .collect();
         ago.sort_unstable();
-        // With this node's own voice so many more make a majority.
+        // The number of other voters needed for a majority.
         match voters.len() / 2 {
             0 => Some(Duration::ZERO),
             more => ago.get(more - 1).copied(),
         }
     }
 
-    /// Waits until a log index was applied here, one way or the other.
+    /// Waits until a log index is applied locally, through Raft or the mirror.
     pub(crate) async fn reached(&self, index: u64) -> Result<(), LedgerError> {
         let (mut own, mut told) = (
             self.ledger.watch_applied(),
@@ -224,7 +224,7 @@ impl Shell {
         reached.map_err(|_| self.no_leader())
     }
 
-    /// The ledger as this node knows it best, as bytes.
+    /// Returns the newest local ledger state, encoded.
     pub(crate) fn copy(&self) -> Result<Copy, StateError> {
         if self.mirror.ledger.applied() > self.ledger.applied() {
             return self.mirror.copy();
@@ -242,8 +242,8 @@ impl Shell {
         })
     }
 
-    /// What a node outside the group is told, once there is news or the wait is over; nothing if
-    /// this node is not of the group itself.
+    /// Returns the update for a node outside the group, once the ledger changes or `wait` elapses.
+    /// Returns `None` if this node is not a member.
     pub(crate) async fn tell_follower(
         &self,
         after: u64,
@@ -266,7 +266,7 @@ impl Shell {
                 told.age_ms = age.as_millis() as u64;
                 return Ok(Some(told));
             }
-            // A change of the leader is news too, and shows within this time.
+            // A leader change is also an update; poll for it.
             let look = by.min(tokio::time::Instant::now() + Duration::from_millis(500));
             let _ = tokio::time::timeout_at(look, applied.changed()).await;
             if running.group() != group {
@@ -278,7 +278,7 @@ impl Shell {
         }
     }
 
-    /// Whether it may stand for election.
+    /// Returns whether this node may campaign.
     pub(crate) fn is_able(&self) -> bool {
         !self.standing.unable.load(Ordering::Relaxed)
             && !self.standing.yields.load(Ordering::Relaxed)

@@ -43,7 +43,7 @@ impl SegmentChain {
         let segments = self.segments.read().unwrap_or_else(PoisonError::into_inner);
         segments
             .clone()
-            .ok_or_else(|| io::Error::other("the chain's files are closed"))
+            .ok_or_else(|| io::Error::other("the audit log is closed"))
     }
 
     fn watched<T>(

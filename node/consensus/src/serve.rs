@@ -48,7 +48,7 @@ impl Shell {
         if let Err(why) = self.may_say(&running, &from, &request) {
             let node = from.short();
             self.counters.refused.fetch_add(1, Ordering::Relaxed);
-            tracing::warn!(%node, why, "what a peer says is refused");
+            tracing::warn!(%node, why, "rejected a Raft request");
             return Reply::Unable(format!("refused: node {node} {why}"));
         }
         let unable = |e: &dyn std::error::Error| Reply::Unable(e.to_string());
@@ -78,7 +78,7 @@ impl Shell {
             Request::Group => Reply::Group(self.group()),
             Request::PreVote(last) => Reply::PreVoted(self.would_vote(&running, last)),
             Request::TakeOver if !self.is_able() => {
-                Reply::Unable("this node can't lead now".into())
+                Reply::Unable("this node cannot become leader now".into())
             }
             Request::TakeOver => {
                 self.standing.take_over.send_modify(|n| *n += 1);
@@ -96,20 +96,20 @@ impl Shell {
     ) -> Result<(), &'static str> {
         if let Some(vote) = vote_of(request) {
             if vote.leader_id.node_id != from.raft_id() {
-                return Err("speaks for another node");
+                return Err("sent another node's vote");
             }
             if !voter_filter::is_near(running.term(), &vote) {
-                return Err("claims a term that no election reaches");
+                return Err("claims an implausible term");
             }
         }
         if let Request::Append(rpc) = request
             && !voter_filter::is_in_order(rpc)
         {
-            return Err("sends entries out of order");
+            return Err("sent entries out of order");
         }
         let leads = vote_of(request).is_some() || matches!(request, Request::TakeOver);
         if leads && !self.may_lead(running, from) {
-            return Err("is no voter as far as is known here");
+            return Err("is not a known voter");
         }
         Ok(())
     }
@@ -133,7 +133,7 @@ impl Shell {
         tracing::warn!(
             node = name,
             count,
-            "a peer forwards what it may not say: refused"
+            "rejected commands that the peer may not forward"
         );
         let written = match allowed.0.is_empty() {
             true => Reply::Proposed(vec![]),
@@ -182,12 +182,12 @@ impl Shell {
             .membership()
             .get_node(&vote.leader_id.node_id);
         while self.chain.len() < tip.entries {
-            let sender = sender.ok_or("the snapshot's sender is not in its group")?;
+            let sender = sender.ok_or("the snapshot's sender is not a member of its group")?;
             let from = self.chain.len();
             let entries = self.ask_entries(sender, from, tip.entries).await;
             let entries = entries.map_err(|e| e.to_string())?;
             if entries.is_empty() {
-                return Err(format!("the sender has no entry {from} of the chain"));
+                return Err(format!("the sender does not have audit log entry {from}"));
             }
             running
                 .machine
@@ -214,7 +214,7 @@ impl Shell {
     pub(crate) async fn fetch_entries(&self, range: Range<u64>) -> Result<Vec<Entry>, LedgerError> {
         let group = self.group();
         let mut out: Vec<Entry> = vec![];
-        let mut why = "no node of the group is known".to_owned();
+        let mut why = "no member of the Raft group is known".to_owned();
         for member in group.members().filter(|p| p.node != self.me.node) {
             loop {
                 let from = range.start + out.len() as u64;

@@ -167,8 +167,8 @@ impl Shell {
         }
         let dir = self.config.dir.display();
         Err(LedgerError::Storage(format!(
-            "the disk of {dir} has {free} bytes left and {reserve} are kept free; make room, the \
-             node goes on by itself"
+            "the disk of {dir} has {free} bytes free, below the reserve of {reserve}; free \
+             some space and the node resumes automatically"
         )))
     }
 
@@ -257,7 +257,7 @@ impl Shell {
                     return Ok(());
                 }
                 if metrics.changed().await.is_err() {
-                    return Err(ConsensusError::Raft("it stopped while it started".into()));
+                    return Err(ConsensusError::Raft("it stopped during startup".into()));
                 }
             }
         };
@@ -275,7 +275,7 @@ impl Shell {
         let _ = running.raft.shutdown().await;
         // A disk that hangs must not keep the port's thread.
         if let Err(error) = blocking(|| running.machine.close()) {
-            tracing::warn!(%error, "the applied state could not be stored; the log makes it anew");
+            tracing::warn!(%error, "failed to store the applied state; it will be rebuilt from the Raft log");
         }
         blocking(|| running.log.close());
     }
@@ -302,7 +302,7 @@ impl Shell {
             if self.stopping.load(Ordering::Relaxed) {
                 return;
             }
-            tracing::error!(why, "the ledger stopped: its disk failed; trying again");
+            tracing::error!(why, "Raft stopped after a disk failure; retrying");
             *locked(&self.trouble) = why;
             self.running.send_replace(None);
             self.close(&running).await;
@@ -324,13 +324,13 @@ impl Shell {
             }
             match self.open().await {
                 Ok(running) => {
-                    tracing::info!("the ledger's disk takes writes again");
+                    tracing::info!("the ledger's disk accepts writes again");
                     self.counters.restarts.fetch_add(1, Ordering::Relaxed);
                     self.set_running(running);
                     return true;
                 }
                 Err(error) => {
-                    tracing::error!(%error, "the ledger can't start yet");
+                    tracing::error!(%error, "failed to restart Raft; will retry");
                     *locked(&self.trouble) = error.to_string();
                 }
             }

@@ -47,7 +47,7 @@ impl Pack {
     pub(crate) fn joined(answers: Vec<Answer>, refused: &[usize]) -> Vec<Answer> {
         let mut joined = answers;
         for place in refused {
-            let why = "only another node may say this: its signer, or the leader".into();
+            let why = "only the entry's signer or the leader may propose this command".into();
             let place = (*place).min(joined.len());
             joined.insert(place, Answer::Refused(Refusal::BadEntry(why)));
         }

@@ -1,30 +1,26 @@
-//! Whose word counts in Raft: the members of the cluster are many, the voters few, and only a voter
-//! may lead.
+//! Accepts leader and candidate messages from known voters only.
 //!
-//! Raft's own rule is to hear everyone and to follow whoever has the higher term (§5.1), since a
-//! node whose membership is old must be able to take in the newer one. But here every member of
-//! the cluster can open a connection, and nearly all of them are outside the group: one `Vote` with
-//! a huge term would depose any leader, one `Append` would write anything into the ledger. So what
-//! only a leader or a candidate says is heard from voters alone, by the newest membership that this
-//! node has, committed or not:
+//! Raft accepts messages from any node and follows the highest term (§5.1), so that a node with a
+//! stale membership can learn the new one. Here every cluster member can connect, and nearly all
+//! are outside the group: one `Vote` with a huge term would depose the leader, and one `Append`
+//! could write anything to the ledger. Senders are therefore checked against this node's newest
+//! membership, committed or not:
 //!
-//! - While a leader is heard, its membership is this node's own log's. Nobody else could be elected
-//!   in that time: a majority gives no vote within the leader's lease.
-//! - Without a leader this node may have missed a change. It then also goes by the group as it was
-//!   told ([`crate::mirror`]); outside the group and freshly told, by that alone. Who is refused
-//!   raises a doubt, and a doubt has the members that are known asked who is in the group now. They
-//!   are asked by this node, over connections of its choice; the one that was refused can't answer
-//!   for them.
-//! - A node that knows no group at all hears everyone: it has nothing that could be spoiled.
+//! - While a leader is in contact, the local log's membership applies. No other node can be elected
+//!   meanwhile, because a majority grants no vote during the leader's lease.
+//! - Without a leader, this node may have missed a change, so the group reported to
+//!   [`crate::mirror`] also applies. A node outside the group with a fresh report uses only that.
+//!   A rejected sender triggers a membership query to the known members. This node chooses those
+//!   connections, so the rejected sender cannot respond in their place.
+//! - A node that knows no group accepts any sender: it has no state to corrupt.
 //!
-//! No election is lost by this. A candidate whose membership a voter lacks either wins without that
-//! voter, and the voter is told; or it does not, and then another voter, known to both and with all
-//! that was committed, wins in its place: of two memberships that follow each other each majority
-//! of the one shares a node with each of the other (§6). If that one is gone too, the doubt ends
-//! the wait after a lease and [`crate::mirror`]'s next look.
+//! The filter cannot block an election. A candidate unknown to a voter either wins without that
+//! voter, which then learns the membership, or loses to another voter that both know and that has
+//! every committed entry: majorities of consecutive memberships intersect (§6). If that voter is
+//! gone too, the membership query ends the wait after one lease and [`crate::mirror`]'s next poll.
 //!
-//! A voter that lies is beyond Raft, which trusts its voters. It still can't stop a node: terms that
-//! no election reaches and entries out of order are refused.
+//! Raft trusts its voters and does not tolerate one that lies. Such a voter still cannot stop a
+//! node: implausible terms and out-of-order entries are rejected.
 
 use crate::shell::{Running, Shell};
 use crate::types::{Group, Types, Vote};
@@ -32,13 +28,13 @@ use hale_model::NodeId;
 use openraft::raft::AppendEntriesRequest;
 use std::sync::atomic::Ordering;
 
-/// A term so far beyond the known one comes from no election: at ten a second it takes 13 years.
-/// Without a bound the last term could be claimed, after which nobody could be elected.
+/// No election advances the term this far: at 10 elections per second it takes 13 years. Without a
+/// limit a peer could claim the last term and prevent all further elections.
 const MAX_TERMS_AHEAD: u64 = 1 << 32;
 
 impl Shell {
-    /// Whether this peer may lead, or stand to lead, as far as this node knows. Who may not is
-    /// inquired about.
+    /// Returns whether the peer may act as leader or candidate. If not, requests a membership
+    /// query.
     pub(crate) fn may_lead(&self, running: &Running, peer: &NodeId) -> bool {
         let is_inside = running.seat(&self.me.node).is_some();
         let is_led = self.standing.silence() < self.config.timeouts.election_max;
@@ -57,7 +53,7 @@ impl Shell {
     }
 }
 
-/// Who may lead where no leader is heard.
+/// Returns the nodes that may lead while no leader is in contact.
 fn voices<'a>(
     own: &'a Group,
     told: &'a Group,
@@ -70,13 +66,13 @@ fn voices<'a>(
     own.chain(told).map(|p| p.node)
 }
 
-/// Whether an election may have led from one term to the other.
+/// Returns whether elections could have advanced `known_term` to the vote's term.
 pub(crate) fn is_near(known_term: u64, vote: &Vote) -> bool {
     vote.leader_id.term <= known_term.saturating_add(MAX_TERMS_AHEAD)
 }
 
-/// Whether the entries follow each other, and none is of a later term than its leader: openraft
-/// takes that for granted.
+/// Returns whether the entries are consecutive and none has a later term than its leader. openraft
+/// assumes both.
 pub(crate) fn is_in_order(rpc: &AppendEntriesRequest<Types>) -> bool {
     let mut last = rpc.prev_log_id;
     rpc.entries.iter().all(|entry| {

@@ -8,13 +8,13 @@ use std::time::Duration;
 #[derive(Debug, thiserror::Error)]
 pub enum GatewayError {
     /// The gateway could not be started.
-    #[error("the gateway could not be started: {0}")]
+    #[error("cannot start the RPC gateway: {0}")]
     Start(String),
     /// A second one in this process.
-    #[error("a gateway runs in this process already; its actors would answer for one another")]
+    #[error("an RPC gateway is already running in this process")]
     Second,
     /// The question is over the limit.
-    #[error("a question of {len} bytes is over the limit of {limit}; ask for less at once")]
+    #[error("the request has {len} bytes; the limit is {limit}. Send a smaller request")]
     QuestionTooLarge {
         /// Its size.
         len: usize,
@@ -22,7 +22,7 @@ pub enum GatewayError {
         limit: usize,
     },
     /// The answer is over the limit.
-    #[error("the answer of {} is over the limit of {limit} bytes; ask for less at once", .node.short())]
+    #[error("the response from {} exceeds the limit of {limit} bytes; request less data", .node.short())]
     AnswerTooLarge {
         /// Who was asked.
         node: NodeId,
@@ -30,10 +30,10 @@ pub enum GatewayError {
         limit: usize,
     },
     /// A node asked itself.
-    #[error("a node does not ask itself over the network")]
+    #[error("a node cannot send an RPC to itself")]
     Myself,
     /// No stream to the node came about.
-    #[error("{} can't be reached", .node.short())]
+    #[error("cannot reach {}", .node.short())]
     Unreachable {
         /// Who was asked.
         node: NodeId,
@@ -42,7 +42,7 @@ pub enum GatewayError {
         source: TransportError,
     },
     /// The stream that was opened leads to another node.
-    #[error("asked for {}, and the stream leads to {}", .wanted.short(), .got.short())]
+    #[error("expected node {}, but connected to {}", .wanted.short(), .got.short())]
     WrongPeer {
         /// Who was to be asked.
         wanted: NodeId,
@@ -50,25 +50,25 @@ pub enum GatewayError {
         got: NodeId,
     },
     /// Every session is in use.
-    #[error("{limit} sessions are in use; try again in a moment")]
+    #[error("all {limit} RPC sessions are in use; retry shortly")]
     Full {
         /// How many there may be.
         limit: usize,
     },
     /// The peer has too many questions at once.
-    #[error("{} has too many questions at once; try again in a moment", .node.short())]
+    #[error("{} has too many concurrent requests; retry shortly", .node.short())]
     Busy {
         /// Who was asked.
         node: NodeId,
     },
     /// The peer took the question, and found no answer within its own bound.
-    #[error("{} took the question and found no answer in time; see its log", .node.short())]
+    #[error("{} accepted the request but did not complete it in time; see its log", .node.short())]
     Unanswered {
         /// Who was asked.
         node: NodeId,
     },
     /// No answer came in time.
-    #[error("no answer of {} within {within:?} ({attempts} sessions tried)", .node.short())]
+    #[error("no response from {} within {within:?} ({attempts} sessions tried)", .node.short())]
     TimedOut {
         /// Who was asked.
         node: NodeId,

@@ -35,7 +35,7 @@ impl NodeEventSubscription for Events {
         };
         match remote_of(about.node_id) {
             Some(actor) => {
-                tracing::debug!(peer = %session.peer.short(), "a session for questions is ready");
+                tracing::debug!(peer = %session.peer.short(), "RPC session ready");
                 session.state.send_if_modified(|state| {
                     let is_new = matches!(state, State::Opening);
                     if is_new {

@@ -1,35 +1,38 @@
-//! What a peer may send in a session, judged frame by frame before any actor sees it.
+//! Validates each frame of a session before any actor sees it.
 //!
-//! ractor_cluster believes a peer's name once the cookie fits, mirrors whatever actors and groups
-//! it tells of, and queues without bounds. A member of the cluster that lies or floods must not
-//! get another's session closed, nor make this node grow. So: the name is the one that the
-//! transport has proven; a frame is one of those that a gateway sends, and no larger; calls come
-//! no faster than their answers are taken; answers come only to questions.
+//! ractor_cluster trusts a peer's name once the cookie matches, mirrors every actor and group that
+//! the peer announces, and queues without limit. A member that lies or floods must not be able to
+//! close another node's session or exhaust this node's memory, so the filter requires that:
+//!
+//! - the peer's name is the one that the transport authenticated;
+//! - each frame has a kind and size that a gateway sends;
+//! - requests arrive no faster than the peer reads the responses;
+//! - responses do not outnumber requests.
 
 use crate::config::Limits;
 use crate::proto::{Field, field, only_field};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// How much of a frame is looked at; all that is no question or answer has to fit.
+/// Bytes inspected per frame. Every frame other than a request or response must fit.
 pub(crate) const HEAD_BYTES: usize = 512;
-/// What ractor_cluster adds to a question or an answer, at most.
+/// The maximum overhead that ractor_cluster adds to a request or response.
 const SLACK_BYTES: usize = 256;
-/// Messages of a handshake: three from each end.
+/// Limit on handshake messages; each end sends 3.
 const AUTHS: u32 = 4;
-/// Messages about actors and groups: a gateway tells of one actor in one group.
+/// Limit on actor and group announcements; a gateway announces one actor in one group.
 const STRUCTURES: u32 = 16;
 const STRUCTURE_BYTES: usize = 160;
-/// Pings come once a second at most, and so do the answers to our own.
+/// Rate limit for pings and pongs. Each arrives at most once per second.
 const SIGNS_AT_ONCE: u64 = 32;
 const SIGNS_PER_SECOND: u64 = 4;
 
-/// What was asked and answered on a session, as the bytes that pass tell.
+/// Counts the requests and responses of a session, from the frames that pass.
 #[derive(Debug, Default)]
 pub(crate) struct Flow {
     calls_in: AtomicU64,
     replies_out: AtomicU64,
-    /// Bytes of answers that were given and not written yet.
+    /// Bytes of responses that are queued but not yet written.
     waiting: AtomicU64,
     asked: AtomicU64,
     calls_out: AtomicU64,
@@ -37,12 +40,12 @@ pub(crate) struct Flow {
 }
 
 impl Flow {
-    /// Questions of the peer whose answers it has not taken yet.
+    /// Returns the number of the peer's requests whose responses are not yet written.
     pub(crate) fn owed(&self) -> u64 {
         apart(&self.calls_in, &self.replies_out)
     }
 
-    /// Questions of ours that are not written yet.
+    /// Returns the number of local requests not yet written.
     pub(crate) fn unsent(&self) -> u64 {
         apart(&self.asked, &self.calls_out)
     }
@@ -51,26 +54,26 @@ impl Flow {
         self.waiting.load(Ordering::Relaxed)
     }
 
-    /// A question of ours goes out.
+    /// Records an outgoing request.
     pub(crate) fn ask(&self) {
         self.asked.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// An answer of so many bytes goes out.
+    /// Records a queued response.
     pub(crate) fn give(&self, bytes: usize) {
         self.waiting.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// An answer was written. Answers to questions without a ticket were never given.
+    /// Records a written response. Responses to requests without a ticket were never counted.
     fn took(&self, bytes: u64) {
         let less = |waiting: u64| Some(waiting.saturating_sub(bytes));
-        // It never fails: there always is a next value.
+        // The closure always returns `Some`, so the update cannot fail.
         let _ = self
             .waiting
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
     }
 
-    /// A frame was written: its length and its head.
+    /// Records a written frame, given its length and first bytes.
     pub(crate) fn written(&self, len: usize, head: &[u8]) {
         let node = only_field(len, head).filter(|(kind, ..)| *kind == 2);
         match node.and_then(|(_, len, head)| only_field(len, head)) {
@@ -95,16 +98,16 @@ fn apart(more: &AtomicU64, less: &AtomicU64) -> u64 {
     more.load(Ordering::Relaxed).saturating_sub(less)
 }
 
-/// Why a session is ended.
+/// The reason for closing a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Refusal {
-    /// The peer names itself another than it has proven to be.
+    /// The peer's claimed name differs from its authenticated identity.
     WrongName,
-    /// It sends what it may not, or more than it may.
+    /// The peer sent a forbidden frame or exceeded a limit.
     Frame(&'static str),
 }
 
-/// Judges the frames of one session.
+/// Validates the frames of one session.
 pub(crate) struct Gate {
     /// The only name that the peer may have.
     name: String,
@@ -116,12 +119,12 @@ pub(crate) struct Gate {
     signs: u64,
 }
 
-/// The name of a node among actors: one that follows from what the transport proves.
+/// Returns a node's actor-system name, derived from its authenticated ID.
 pub(crate) fn name_of(node: &hale_model::NodeId) -> String {
     format!("hale@{node}")
 }
 
-/// The largest frame that may come at all.
+/// Returns the size limit for any incoming frame.
 pub(crate) fn max_frame_bytes(limits: &Limits) -> usize {
     let question = limits.question_bytes + crate::ask::HEAD_BYTES;
     question.max(limits.answer_bytes + 1) + 2 * SLACK_BYTES
@@ -133,8 +136,8 @@ impl Gate {
             name: name_of(peer),
             call_bytes: limits.question_bytes + crate::ask::HEAD_BYTES + SLACK_BYTES,
             reply_bytes: limits.answer_bytes + 1 + SLACK_BYTES,
-            // A peer within its limits may ask the next question before we have counted that an
-            // answer was written, and does so when a question has timed out there.
+            // A well-behaved peer may send its next request before the previous response is counted
+            // as written, and does so when a request times out on its side.
             owed: 4 * limits.per_peer as u64,
             auths: 0,
             structures: 0,
@@ -142,8 +145,8 @@ impl Gate {
         }
     }
 
-    /// Judges a frame of `len` bytes by its first [`HEAD_BYTES`], or all if it is shorter, so
-    /// long after the session began.
+    /// Validates a frame of `len` bytes from its first [`HEAD_BYTES`], or all of it if shorter.
+    /// `age` is the time since the session started.
     pub(crate) fn judge(
         &mut self,
         age: Duration,
@@ -155,20 +158,20 @@ impl Gate {
             Some((1, len, head)) => self.auth(len, head),
             Some((2, len, head)) => self.node(len, head, flow),
             Some((3, len, head)) => self.control(age, len, head),
-            _ => Err(Refusal::Frame("not a frame")),
+            _ => Err(Refusal::Frame("malformed frame")),
         }
     }
 
     fn auth(&mut self, len: usize, head: &[u8]) -> Result<(), Refusal> {
         self.auths += 1;
         if head.len() < len || self.auths > AUTHS {
-            return Err(Refusal::Frame("too much of a handshake"));
+            return Err(Refusal::Frame("handshake exceeds its limits"));
         }
         match only_field(len, head) {
-            // The name of who dials, the challenge of who is dialed: both start with the name.
+            // The client's name and the server's challenge both start with the name.
             Some((1 | 4, _, message)) => self.named(message),
             Some((2 | 3 | 5 | 6, ..)) => Ok(()),
-            _ => Err(Refusal::Frame("not a handshake")),
+            _ => Err(Refusal::Frame("malformed handshake")),
         }
     }
 
@@ -179,7 +182,7 @@ impl Gate {
                 Some((1, Field::Bytes(_, name))) if name == self.name.as_bytes() => is_named = true,
                 Some((1, _)) => return Err(Refusal::WrongName),
                 Some(_) => {}
-                None => return Err(Refusal::Frame("not a handshake")),
+                None => return Err(Refusal::Frame("malformed handshake")),
             }
         }
         is_named.then_some(()).ok_or(Refusal::WrongName)
@@ -192,38 +195,38 @@ impl Gate {
                 let is_flood = flow.owed() > self.owed;
                 (!is_flood)
                     .then_some(())
-                    .ok_or(Refusal::Frame("more questions than it takes answers"))
+                    .ok_or(Refusal::Frame("too many outstanding requests"))
             }
             Some((3, len, _)) if len <= self.reply_bytes => {
                 let answers = 1 + flow.replies_in.fetch_add(1, Ordering::Relaxed);
                 (answers <= flow.asked.load(Ordering::Relaxed))
                     .then_some(())
-                    .ok_or(Refusal::Frame("an answer to no question"))
+                    .ok_or(Refusal::Frame("unsolicited response"))
             }
-            Some((2 | 3, ..)) => Err(Refusal::Frame("too large")),
-            _ => Err(Refusal::Frame("neither question nor answer")),
+            Some((2 | 3, ..)) => Err(Refusal::Frame("frame too large")),
+            _ => Err(Refusal::Frame("neither a request nor a response")),
         }
     }
 
     fn control(&mut self, age: Duration, len: usize, head: &[u8]) -> Result<(), Refusal> {
         match only_field(len, head) {
-            // Actors and groups that come and go, and that all were told of.
+            // Actor and group announcements, and the end of the initial list.
             Some((1 | 2 | 5 | 6 | 9, ..)) => {
                 self.structures += 1;
                 (self.structures <= STRUCTURES && len <= STRUCTURE_BYTES)
                     .then_some(())
                     .ok_or(Refusal::Frame("too many actors"))
             }
-            // Signs of life.
+            // Pings and pongs.
             Some((3 | 4, ..)) => {
                 self.signs += 1;
                 let may = SIGNS_AT_ONCE + age.as_secs() * SIGNS_PER_SECOND;
                 (self.signs <= may && len <= STRUCTURE_BYTES)
                     .then_some(())
-                    .ok_or(Refusal::Frame("too many signs of life"))
+                    .ok_or(Refusal::Frame("too many pings"))
             }
-            // Other sessions are nobody's business.
-            _ => Err(Refusal::Frame("not for a gateway")),
+            // Peers may not list or announce other sessions.
+            _ => Err(Refusal::Frame("unsupported control message")),
         }
     }
 }

@@ -143,7 +143,7 @@ impl Gateway {
         old.iter().for_each(|s| inner.end(s));
         match inner.begin(stream, true) {
             Ok(_) => count(&inner.counters.accepted),
-            Err(e) => tracing::debug!(peer = %peer.short(), error = %e, "a session was refused"),
+            Err(e) => tracing::debug!(peer = %peer.short(), error = %e, "rejected an RPC session"),
         }
     }
 
@@ -243,7 +243,7 @@ impl Inner {
                 Refusal::Frame(_) => &self.counters.refused_frames,
             });
             let peer = removed.map(|s| s.peer.short());
-            tracing::warn!(peer, ?why, "a peer's session was ended");
+            tracing::warn!(peer, ?why, "closed a peer's RPC session");
         }
     }
 

@@ -137,7 +137,7 @@ impl<R> Reader<R> {
         let len = usize::try_from(len)
             .ok()
             .filter(|len| *len <= self.max_frame)
-            .ok_or(Refusal::Frame("too large"))?;
+            .ok_or(Refusal::Frame("frame too large"))?;
         Ok(LEN_BYTES + len.min(HEAD_BYTES) - self.head.len())
     }
 

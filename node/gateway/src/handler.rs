@@ -1,5 +1,5 @@
-//! Where peers' questions come in: the only actor of the process that peers can see. It hands on
-//! and never waits; each question is worked on in a task of its own.
+//! Receives requests from peers. This is the only actor that peers can see. It never blocks: each
+//! request runs in its own task.
 
 use crate::ask::{Ask, Status, answer, decode};
 use crate::config::count;
@@ -11,17 +11,17 @@ use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// A question of a peer.
+/// A request from a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Question {
-    /// Who asks: proven by the transport.
+    /// The sender, authenticated by the transport.
     pub from: NodeId,
-    /// What.
+    /// The request body.
     pub bytes: Vec<u8>,
 }
 
-/// Who knows the answers. A question may be put twice if its session breaks, so answering must
-/// change nothing.
+/// Computes responses. A request may be repeated if its session breaks, so it must have no side
+/// effects.
 pub type Answerer = Port<Question, Vec<u8>>;
 
 pub(crate) struct Desk;
@@ -52,7 +52,8 @@ impl Actor for Desk {
     }
 }
 
-/// Every question gets an answer, if only that there is none: what is owed to a peer is counted.
+/// Dispatches a request. Every request gets a response, even if only an error status, because
+/// outstanding responses are counted per peer.
 fn take(inner: Arc<Inner>, ask: Ask) {
     let asked = decode(ask.bytes);
     let session = asked
@@ -85,7 +86,7 @@ fn take(inner: Arc<Inner>, ask: Ask) {
             Status::Answered => &inner.counters.answers_given,
             _ => &inner.counters.unanswered,
         });
-        // First the room, then the answer: with it the peer may ask the next question.
+        // Release the permits first: the response lets the peer send its next request.
         drop((of_session, of_all));
         give(&session, ask.reply, status, bytes);
     });
@@ -93,21 +94,21 @@ fn take(inner: Arc<Inner>, ask: Ask) {
 
 async fn work(inner: &Inner, question: Question, timeout: Duration) -> (Status, Vec<u8>) {
     let (from, answerer) = (question.from, inner.answer.clone());
-    // In a task of its own: if it panics, the peer still gets told.
+    // A separate task, so that the peer gets a response even after a panic.
     let mut work = tokio::spawn(async move { answerer(question).await });
     match tokio::time::timeout(timeout.min(inner.limits.answering), &mut work).await {
         Ok(Ok(bytes)) if bytes.len() <= inner.limits.answer_bytes => (Status::Answered, bytes),
         Ok(Ok(bytes)) => {
-            tracing::warn!(peer = %from.short(), bytes = bytes.len(), "an answer is over the limit");
+            tracing::warn!(peer = %from.short(), bytes = bytes.len(), "RPC response exceeds the size limit");
             (Status::TooLarge, vec![])
         }
         Ok(Err(e)) => {
-            tracing::error!(peer = %from.short(), error = %e, "a question broke its answerer");
+            tracing::error!(peer = %from.short(), error = %e, "RPC handler failed");
             (Status::Unanswered, vec![])
         }
         Err(_) => {
             work.abort();
-            tracing::warn!(peer = %from.short(), "a question was not answered in time");
+            tracing::warn!(peer = %from.short(), "RPC handler timed out");
             (Status::Unanswered, vec![])
         }
     }
@@ -116,6 +117,6 @@ async fn work(inner: &Inner, question: Question, timeout: Duration) -> (Status, 
 fn give(session: &Session, reply: RpcReplyPort<Vec<u8>>, status: Status, bytes: Vec<u8>) {
     let bytes = answer(status, bytes);
     session.flow.give(bytes.len());
-    // It fails only if the session has ended.
+    // Sending fails only if the session has ended.
     drop(reply.send(bytes));
 }

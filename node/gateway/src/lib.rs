@@ -1,11 +1,10 @@
-//! Live questions from one node to another: what does that host measure now, what runs there. A
-//! question is bytes, its answer is bytes, and both ride a call between actors over the QUIC
-//! connections that the nodes have anyway. Sessions are opened when a question needs one and end
-//! when none was asked for a while. Conveniences only: what must not get lost, or must not be
-//! done twice, does not go this way. The only crate that names ractor_cluster.
+//! Node-to-node RPC for live queries, such as a host's current readings or running executions.
+//! Requests and responses are opaque bytes, carried as actor calls over the existing QUIC
+//! connections. Sessions open on demand and close when idle. Delivery is best effort: do not use it
+//! for anything that must not be lost or repeated. This is the only crate that uses ractor_cluster.
 //!
-//! Who a peer is, the transport has proven; what a peer claims inside a session is held against
-//! that, frame by frame, before the actors see it (`gate.rs`).
+//! The transport authenticates the peer. `frame_filter` checks each frame against that identity
+//! before any actor sees it.
 
 mod ask;
 mod config;

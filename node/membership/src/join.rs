@@ -31,8 +31,8 @@ pub struct JoinToken {
 /// Why a text is no token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this is not a join token: it looks like tok_… with a dot and 64 hexadecimal digits; \
-     `hale token create` on a member prints one"
+    "not a join token: expected tok_…, a dot and 64 hexadecimal digits; run `hale token \
+     create` on a member to get one"
 )]
 pub struct NotAToken;
 
@@ -111,7 +111,8 @@ pub struct Welcome {
 pub enum Rejection {
     /// What was said is of another version.
     #[error(
-        "the member speaks version {theirs} of the joining protocol, this binary {ours}; use the same release"
+        "the member uses join protocol version {theirs}, but this binary uses {ours}; use the \
+         same release"
     )]
     Version {
         /// The member's.
@@ -121,23 +122,25 @@ pub enum Rejection {
     },
     /// There is no such token.
     #[error(
-        "token {0} is not known there; `hale token ls` on a member lists them, `hale token create` makes one"
+        "unknown token {0}; on a member, list tokens with `hale token ls` or create one with \
+         `hale token create`"
     )]
     UnknownToken(String),
     /// The secret is not the token's.
     #[error(
-        "the secret is not that of token {0}; copy the whole text that `hale token create` printed"
+        "wrong secret for token {0}; copy the full output of `hale token create`"
     )]
     WrongSecret(String),
     /// It ran out or was revoked.
-    #[error("token {0} has expired or was revoked; make a new one with `hale token create`")]
+    #[error("token {0} has expired or was revoked; create a new one with `hale token create`")]
     Expired(String),
     /// It let in as many as it was made for.
-    #[error("token {0} is used up; make a new one with `hale token create --uses N`")]
+    #[error("token {0} is used up; create a new one with `hale token create --uses N`")]
     UsedUp(String),
     /// The clocks are too far apart.
     #[error(
-        "this host's clock is {seconds} s {direction} the member's; set it (chronyc makestep, timedatectl) and join again"
+        "this host's clock is {seconds} s {direction} the member's; correct it (chronyc \
+         makestep, timedatectl) and join again"
     )]
     Clock {
         /// By how much.
@@ -149,7 +152,7 @@ pub enum Rejection {
     #[error("{0}")]
     Refused(String),
     /// It can't be done now.
-    #[error("the member can't let anyone in now: {0}; try again, or another seed")]
+    #[error("the member cannot accept new nodes now: {0}; retry, or use another seed")]
     Unavailable(String),
 }
 

@@ -1,10 +1,10 @@
-//! Who is alive, as gossip sees it: a hint, never the law.
+//! Gossip-based failure detection. Its results are hints; the ledger is authoritative.
 //!
-//! [`Membership`] is a value: packets, timers and questions go in with the time, effects come out.
-//! It drives foca's SWIM (Das, Gupta, Motivala 2002, with suspicion) and adds what SWIM leaves
-//! open: profiles that ride the gossip, an exchange of everything known at joining and now and
-//! then, and a roster that decides who may be spoken of. Where a node is and which of its lives it
-//! lives is signed by that node, and so never believed of another. It does no I/O and reads no clock.
+//! [`Membership`] is a pure state machine: it takes packets, timers and queries with the current
+//! time and returns effects. It drives foca's SWIM (Das, Gupta, Motivala 2002, with suspicion) and
+//! adds node profiles carried by gossip, a full state exchange on join and periodically, and a
+//! roster that limits which nodes may be gossiped about. Each node signs its own address and
+//! incarnation, so no other node can forge them. The crate does no I/O and reads no clock.
 
 mod codec;
 #[cfg(any(test, fuzzing))]
@@ -29,13 +29,14 @@ pub use tuning::Tuning;
 pub enum MembershipError {
     /// A profile is too large to ride a packet.
     #[error(
-        "the node's profile takes {bytes} bytes, {MAX_PROFILE_BYTES} are allowed: use fewer or shorter tags"
+        "the node's profile has {bytes} bytes; the limit is {MAX_PROFILE_BYTES}. Use fewer or \
+         shorter tags"
     )]
     ProfileTooLarge {
         /// How many it takes.
         bytes: usize,
     },
     /// A value can't be encoded, or bytes are not what they should be.
-    #[error("the bytes of a gossip exchange are not understood")]
+    #[error("cannot decode a gossip exchange")]
     Wire(#[from] hale_model::wire::WireError),
 }

@@ -349,7 +349,7 @@ impl Membership {
         ) -> Result<(), foca::Error>,
     ) {
         if let Err(error) = act(&mut self.foca, &mut self.runtime) {
-            tracing::debug!(%error, "gossip: a packet or timer was not taken");
+            tracing::debug!(%error, "gossip: rejected a packet or timer");
             self.counts.refused_packets += 1;
         }
         while let Some((to, data)) = self.runtime.to_send() {
@@ -491,7 +491,7 @@ impl Membership {
         let most = self.settings.tuning.max_members;
         self.counts.refused_members += theirs.members.len().saturating_sub(most) as u64;
         let Some(news) = self.vouched(theirs.members.into_iter().take(most)) else {
-            tracing::debug!("gossip: an exchange with a forged identity is not looked at");
+            tracing::debug!("gossip: ignored an exchange with a forged identity");
             self.counts.refused_packets += 1;
             return;
         };
@@ -502,7 +502,7 @@ impl Membership {
             self.profiles.take(profile);
             // Whoever gives so many that are wrong is not worth the checking of the rest.
             if self.profiles.refused() - refused > MAX_WRONG_PROFILES {
-                tracing::debug!("gossip: the rest of an exchange is not looked at");
+                tracing::debug!("gossip: too many invalid profiles; ignored the rest of the exchange");
                 break;
             }
         }
@@ -527,7 +527,7 @@ impl Membership {
     fn renew_profile(&mut self, profile: &Profile) {
         let is_waiting = self.unsaid.is_some();
         match self.sign(profile) {
-            Err(error) => tracing::warn!(%error, "gossip goes on with the profile of before"),
+            Err(error) => tracing::warn!(%error, "gossip: failed to update the profile; keeping the previous one"),
             Ok(()) if self.now >= self.quiet_until => self.say_profile(),
             Ok(()) if !is_waiting => self.timers.set(self.quiet_until, Alarm::Profile),
             Ok(()) => {}
@@ -538,7 +538,7 @@ impl Membership {
         if let Some(bytes) = self.unsaid.take() {
             self.quiet_until = self.now + self.settings.tuning.profile_period;
             if let Err(error) = self.foca.add_broadcast(&bytes) {
-                tracing::warn!(%error, "gossip does not take this node's profile");
+                tracing::warn!(%error, "gossip: failed to broadcast this node's profile");
             }
         }
     }

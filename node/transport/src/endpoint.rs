@@ -183,7 +183,7 @@ impl Endpoint {
             Err(TransportError::Unreachable {
                 lane,
                 addr: peer.addr,
-                why: "no answer in time".into(),
+                why: "timed out".into(),
             })
         })?;
         let asked = async {
@@ -376,7 +376,7 @@ impl Inner {
             TransportError::Unreachable { lane, addr, why }
         };
         let Some(client) = self.clients.get(&lane) else {
-            return Err(failed("there is no such lane".into()));
+            return Err(failed("unknown lane".into()));
         };
         let connecting = self
             .quinn
@@ -384,9 +384,9 @@ impl Inner {
             .map_err(|e| failed(e.to_string()))?;
         let connection = tokio::time::timeout(self.config.limits.handshake, connecting)
             .await
-            .map_err(|_| failed("no answer in time".into()))?
+            .map_err(|_| failed("handshake timed out".into()))?
             .map_err(|e| failed(e.to_string()))?;
-        let peer = peer_of(&connection).ok_or_else(|| failed("it showed no certificate".into()))?;
+        let peer = peer_of(&connection).ok_or_else(|| failed("the peer presented no certificate".into()))?;
         count(&self.counters.dialed);
         Ok(self.new_link(connection, peer, lane, self.config.limits.frame_bytes))
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 #[derive(Debug, thiserror::Error)]
 pub enum TransportError {
     /// The address can't be listened on.
-    #[error("UDP {addr} can't be listened on; is another node running here? (`ss -lunp`)")]
+    #[error("cannot listen on UDP {addr}; check for another running node with `ss -lunp`")]
     Bind {
         /// The address.
         addr: SocketAddr,
@@ -18,7 +18,7 @@ pub enum TransportError {
         source: std::io::Error,
     },
     /// The node's key does not make a certificate.
-    #[error("the node's key does not make a certificate: {0}")]
+    #[error("cannot create a certificate from the node key: {0}")]
     Identity(String),
     /// No connection came about.
     #[error("{lane} connection to {addr}: {why}")]
@@ -31,7 +31,7 @@ pub enum TransportError {
         why: String,
     },
     /// A dial failed not long ago.
-    #[error("{addr} was not reached a moment ago; it is tried again in {left:?}")]
+    #[error("a recent connection to {addr} failed; retrying in {left:?}")]
     Pausing {
         /// Where.
         addr: SocketAddr,
@@ -39,18 +39,18 @@ pub enum TransportError {
         left: Duration,
     },
     /// The connection ended.
-    #[error("the connection ended: {0}")]
+    #[error("connection closed: {0}")]
     Lost(String),
     /// What came is not a frame that may come.
-    #[error("a frame was refused")]
+    #[error("invalid frame")]
     Frame(#[from] WireError),
     /// The peer ended the stream without the frame that was waited for.
-    #[error("the peer gave no answer")]
+    #[error("the peer closed the stream without a response")]
     NoAnswer,
     /// It took too long.
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     TimedOut(Duration),
     /// A datagram over the limit.
-    #[error("a datagram of {0} bytes is over the limit of {MAX_DATAGRAM_BYTES}")]
+    #[error("the datagram has {0} bytes; the limit is {MAX_DATAGRAM_BYTES}")]
     DatagramTooLarge(usize),
 }

@@ -1,10 +1,10 @@
-//! How nodes reach each other: one UDP port, QUIC with TLS 1.3, identities pinned to Ed25519 keys.
+//! Node-to-node transport: one UDP port, QUIC with TLS 1.3, identities pinned to Ed25519 keys.
 //!
-//! An [`Endpoint`] dials and accepts; what arrives comes out of [`Arrivals`]. A [`Stream`] carries
-//! frames ([`hale_model::wire`]), a datagram one small message. Lanes keep apart what must not
-//! delay each other: each has connections of its own. Who may talk to us is asked of a roster at
-//! every handshake; nothing is trusted because of a date or an issuer. The only crate that names
-//! quinn.
+//! An [`Endpoint`] dials and accepts connections; incoming traffic is read from [`Arrivals`]. A
+//! [`Stream`] carries frames ([`hale_model::wire`]) and a datagram carries one small message. Each
+//! lane has its own connections, so one class of traffic cannot delay another. Every handshake is
+//! checked against the roster; certificate dates and issuers are ignored. This is the only crate
+//! that uses quinn.
 
 mod config;
 mod counters;

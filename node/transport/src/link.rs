@@ -96,7 +96,7 @@ impl Link {
         let mut out = [0; 32];
         self.connection
             .export_keying_material(&mut out, label, b"")
-            .map_err(|_| TransportError::Lost("its keys can't be exported".into()))?;
+            .map_err(|_| TransportError::Lost("cannot export keying material".into()))?;
         Ok(out)
     }
 

@@ -36,7 +36,7 @@ pub(super) async fn deliver(to: Arc<Arguments>, mut waiting: Waiting) -> Deliver
             Step::Never(why) => return Delivery::Refused(why),
             Step::Append => waiting.command = appended(waiting.command),
             Step::Again(why) => {
-                tracing::warn!(%why, ?pause, "a record waits for the ledger");
+                tracing::warn!(%why, ?pause, "the ledger has not accepted a record yet; will retry");
                 tokio::time::sleep(jittered(pause)).await;
                 pause = longer(pause, &to.retry);
             }
@@ -45,7 +45,7 @@ pub(super) async fn deliver(to: Arc<Arguments>, mut waiting: Waiting) -> Deliver
     tell(&to, &waiting, entry).await;
     // Last: what is removed before it was told is never told.
     while let Err(why) = (to.outbox)(Outbox::Remove { key: key.clone() }).await {
-        tracing::warn!(%why, "a delivered record can't be removed from the outbox");
+        tracing::warn!(%why, "failed to remove a delivered record from the outbox");
         tokio::time::sleep(jittered(to.retry.longest)).await;
     }
     Delivery::Recorded
@@ -62,7 +62,7 @@ fn judge(command: &Command, answer: Result<Answer, LedgerError>) -> Step {
             Step::Again(r.to_string())
         }
         Ok(Answer::Refused(r)) => Step::Never(r.to_string()),
-        Ok(other) => Step::Never(format!("an answer that fits no record: {other:?}")),
+        Ok(other) => Step::Never(format!("unexpected ledger response: {other:?}")),
         Err(e) => Step::Again(e.to_string()),
     }
 }
@@ -88,7 +88,7 @@ async fn tell(to: &Arguments, waiting: &Waiting, entry: Option<EntryRef>) {
         .await
         .is_err()
     {
-        tracing::warn!("whoever is told of recorded records takes too long; going on");
+        tracing::warn!("timed out notifying the subscriber of a committed record; continuing");
     }
 }
 

@@ -149,12 +149,12 @@ pub(super) struct ReadBatch {
 pub(super) fn read_batch(file: &[u8], at: usize) -> Result<ReadBatch, &'static str> {
     let header = file
         .get(at..at + BATCH_HEADER)
-        .ok_or("a batch header is cut short")?;
+        .ok_or("truncated batch header")?;
     let mut f = Fields(header);
     if f.bytes(4) != Some(&BATCH_MAGIC) {
-        return Err("no batch begins here");
+        return Err("missing batch marker");
     }
-    let short = "a batch is cut short";
+    let short = "truncated batch";
     let count = f.number(4).ok_or(short)?;
     let len = f.number(4).ok_or(short)? as usize;
     let first = f.number(8).ok_or(short)?;
@@ -166,9 +166,9 @@ pub(super) fn read_batch(file: &[u8], at: usize) -> Result<ReadBatch, &'static s
     let mut found = vec![];
     for _ in 0..count {
         let offset = (start + body.len() - frames.0.len()) as u64;
-        let head = frames.bytes(FRAME_HEADER).ok_or("a frame is cut short")?;
+        let head = frames.bytes(FRAME_HEADER).ok_or("truncated frame")?;
         heads.extend_from_slice(head);
-        let len = frame_len(head).ok_or("an entry's length is impossible")?;
+        let len = frame_len(head).ok_or("invalid entry length")?;
         let bytes = frames
             .bytes(len)
             .ok_or("a frame is longer than its batch")?;
@@ -198,7 +198,7 @@ pub(super) fn read_frame(offset: u64, head: &[u8], bytes: &[u8]) -> Result<Frame
         return Err("an entry does not match its checksum");
     }
     let entry =
-        Entry::from_bytes(bytes).map_err(|_| "an entry has a form this binary does not know")?;
+        Entry::from_bytes(bytes).map_err(|_| "unsupported entry format")?;
     Ok(Framed {
         offset,
         entry,

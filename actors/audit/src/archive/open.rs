@@ -71,7 +71,7 @@ pub(super) fn load(
         file.read_exact_at(&mut head, 0)
             .map_err(AuditError::io("reading", path))?;
         let header = FileHeader::read(&head).ok_or_else(|| {
-            AuditError::damaged(path, 0, "its header does not match its checksum")
+            AuditError::damaged(path, 0, "the header does not match its checksum")
         })?;
         let expected = FileHeader {
             first: view.frontier.size(),
@@ -79,7 +79,7 @@ pub(super) fn load(
         };
         if header != expected || *first != header.first {
             let what = format!(
-                "it does not go on where entry {} should come",
+                "the segment does not continue the log at entry {}",
                 expected.first
             );
             return Err(AuditError::damaged(path, 0, what));
@@ -89,7 +89,7 @@ pub(super) fn load(
                 return Err(AuditError::damaged(
                     path,
                     at,
-                    "its footer is another file's",
+                    "the footer belongs to another file",
                 ));
             }
             view.tip = footer.tip;
@@ -110,7 +110,7 @@ pub(super) fn load(
             return Err(AuditError::damaged(
                 path,
                 size,
-                "its footer is gone or damaged",
+                "the footer is missing or damaged",
             ));
         }
     }
@@ -195,9 +195,9 @@ pub fn check_segment(path: &Path) -> Result<(), AuditError> {
     let file = File::open(path).map_err(AuditError::io("opening", path))?;
     let bytes = fs::read(path).map_err(AuditError::io("reading", path))?;
     let header = FileHeader::read(&bytes)
-        .ok_or_else(|| AuditError::damaged(path, 0, "its header does not match its checksum"))?;
+        .ok_or_else(|| AuditError::damaged(path, 0, "the header does not match its checksum"))?;
     let (footer, end) = recover::footer(path, &file)?.ok_or_else(|| {
-        AuditError::damaged(path, bytes.len() as u64, "its footer is gone or damaged")
+        AuditError::damaged(path, bytes.len() as u64, "the footer is missing or damaged")
     })?;
     let scan = recover::scan(path, &bytes[..end as usize], header)?;
     if scan.end != end || scan.torn > 0 {
@@ -211,7 +211,7 @@ pub fn check_segment(path: &Path) -> Result<(), AuditError> {
         return Err(AuditError::damaged(
             path,
             end,
-            "its footer does not fit its entries",
+            "the footer does not match the entries",
         ));
     }
     Ok(())

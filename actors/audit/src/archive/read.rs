@@ -78,7 +78,7 @@ impl Entries {
         let head = open.bytes(offset, FRAME_HEADER)?.to_vec();
         let len = format::frame_len(&head);
         let len = len.ok_or_else(|| {
-            AuditError::damaged(&open.path, offset, "an entry's length is impossible")
+            AuditError::damaged(&open.path, offset, "invalid entry length")
         })?;
         let path = open.path.clone();
         let bytes = open.bytes(offset + FRAME_HEADER as u64, len)?;
@@ -86,7 +86,7 @@ impl Entries {
             .map_err(|what| AuditError::damaged(&path, offset, what))?;
         let follows = self.previous.is_none_or(|p| p == framed.entry.previous);
         if framed.entry.index != index || !follows {
-            let what = format!("entry {index} does not follow the one before it");
+            let what = format!("entry {index} does not follow the previous entry");
             return Err(AuditError::damaged(&path, offset, what));
         }
         self.previous = Some(framed.hash);
@@ -118,7 +118,7 @@ impl Open {
             Source::Sealed(path) => {
                 let file = File::open(&path).map_err(AuditError::io("opening", &path))?;
                 let (footer, _) = recover::footer(&path, &file)?
-                    .ok_or_else(|| AuditError::damaged(&path, 0, "its footer is gone"))?;
+                    .ok_or_else(|| AuditError::damaged(&path, 0, "the footer is missing"))?;
                 (path, Arc::new(file), footer.offsets)
             }
         };
@@ -140,7 +140,7 @@ impl Open {
             self.fill(at, len)?;
         }
         let start = (at - self.window_at) as usize;
-        let cut_short = || AuditError::damaged(&self.path, at, "the file is cut short");
+        let cut_short = || AuditError::damaged(&self.path, at, "the file is truncated");
         self.window.get(start..start + len).ok_or_else(cut_short)
     }
 

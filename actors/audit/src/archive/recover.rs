@@ -54,13 +54,13 @@ fn take(path: &Path, header: FileHeader, found: &mut Scan, b: ReadBatch) -> Resu
         return Err(AuditError::damaged(
             path,
             found.end,
-            "a batch is out of its place",
+            "a batch is out of sequence",
         ));
     }
     for framed in b.entries {
         let index = header.first + found.offsets.len() as u64;
         if framed.entry.index != index || framed.entry.previous != found.tip {
-            let what = format!("entry {index} does not follow the one before it");
+            let what = format!("entry {index} does not follow the previous entry");
             return Err(AuditError::damaged(path, framed.offset, what));
         }
         found.offsets.push(framed.offset as u32);

@@ -50,11 +50,11 @@ impl ExportVerifier {
     /// What was found, now that the file has ended.
     pub fn finish(mut self) -> Report {
         if !self.partial.is_empty() || self.skipping {
-            self.fault(self.partial.len(), "the file ends within a line".into());
+            self.fault(self.partial.len(), "the file ends in the middle of a line".into());
         } else if !self.ended {
             self.fault(
                 0,
-                "the file ends without a checkpoint: its end was cut off".into(),
+                "the file is truncated: it ends without a checkpoint".into(),
             );
         }
         self.inner.finish()
@@ -66,7 +66,7 @@ impl ExportVerifier {
         } else if self.partial.len() + bytes.len() > MAX_LINE_BYTES {
             self.fault(
                 MAX_LINE_BYTES,
-                "the line is longer than any line may be".into(),
+                "the line exceeds the length limit".into(),
             );
             self.offset += (self.partial.len() + bytes.len()) as u64;
             self.partial.clear();
@@ -90,14 +90,14 @@ impl ExportVerifier {
 
     fn take(&mut self, line: &[u8]) {
         if self.ended {
-            return self.fault(0, "there is a line after the checkpoint".into());
+            return self.fault(0, "unexpected line after the checkpoint".into());
         }
         match export::read_line(line) {
             Err(bad) => self.fault(bad.column, bad.what),
             Ok(Line::Header(h)) if self.line != 1 || h != export::Header::default() => {
                 self.fault(
                     0,
-                    "it is not a header that this binary knows, in the first line".into(),
+                    "the header is unsupported or not on the first line".into(),
                 );
             }
             Ok(Line::Header(_)) => {}
@@ -119,7 +119,7 @@ impl ExportVerifier {
         let place = self.place(0);
         if entry.hash() != line.hash {
             let what = format!(
-                "its bytes have the hash {}, it says {}",
+                "the contents have hash {}, but the stated hash is {}",
                 entry.hash(),
                 line.hash
             );

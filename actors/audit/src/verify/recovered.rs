@@ -10,7 +10,7 @@ impl Verifier {
     /// which keys to believe, and is told of.
     pub(super) fn recovered(&mut self, entry: &Entry, place: Place) {
         let Some(told) = Recovery::of(&entry.body).filter(|r| r.node == entry.signer) else {
-            let what = "it tells of a recovery by another key than its own".into();
+            let what = "the recovery record does not name its signer as the recovering node".into();
             return self.fault(place, Check::Roster, what);
         };
         let vouched = self.roster.contains(&entry.signer);
@@ -19,7 +19,7 @@ impl Verifier {
             && self.report.entries > 0
             && !self.removed.contains(&entry.signer);
         if !vouched && !restores {
-            let what = format!("it is signed by {}", self.stranger(&entry.signer));
+            let what = format!("signed by {}", self.stranger(&entry.signer));
             return self.fault(place, Check::Roster, what);
         }
         for gone in told.lost.iter().filter(|n| **n != entry.signer) {

@@ -20,5 +20,5 @@ where
     let found = values.len();
     values
         .try_into()
-        .map_err(|_| D::Error::custom(format_args!("{N} values were expected, {found} are there")))
+        .map_err(|_| D::Error::custom(format_args!("expected {N} values, found {found}")))
 }

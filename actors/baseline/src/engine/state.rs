@@ -49,7 +49,7 @@ impl Baseline {
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, BaselineError> {
         let (version, rest) = bytes
             .split_first()
-            .ok_or(BaselineError::Damaged("there are no bytes"))?;
+            .ok_or(BaselineError::Damaged("the data is empty"))?;
         let baseline: Self = match *version {
             STATE_VERSION => wire::decode(rest).map_err(BaselineError::Unreadable)?,
             other => return Err(BaselineError::Version(other)),
@@ -57,7 +57,7 @@ impl Baseline {
         if baseline.is_sound() {
             Ok(baseline)
         } else {
-            Err(BaselineError::Damaged("a value is out of its range"))
+            Err(BaselineError::Damaged("a value is out of range"))
         }
     }
 }

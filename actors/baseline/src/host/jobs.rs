@@ -108,7 +108,7 @@ fn told(name: &str, starts: &VecDeque<Start>, now: Moment) -> Option<String> {
         .find(|(day, at)| *day == today && (0..=TOLD_FOR_S).contains(&(second - at)));
     let since = match today {
         Some((_, at)) => format!("it started {} min ago", (second - at) / 60),
-        None => "today its log has not told of it yet".to_owned(),
+        None => "its log shows no start today".to_owned(),
     };
     Some(format!(
         "`{name}` starts at about {:02}:{:02}, on {} of the last {DAYS} days; {since}",

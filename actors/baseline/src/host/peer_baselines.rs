@@ -1,4 +1,4 @@
-//! What hosts of one role know, for a series that is new here.
+//! Seeds the baseline of a new series from peers with the same role.
 
 use super::{HostBaselines, Series};
 use crate::engine::Baseline;
@@ -6,22 +6,22 @@ use crate::moment::Moment;
 use hale_model::{HostName, SeriesKey};
 use std::time::Duration;
 
-/// A baseline merged of sisters', held against the host's own samples before it is trusted.
+/// A baseline merged from peers, validated against this host's samples before it is used.
 #[derive(Debug)]
 pub(super) struct Trial {
     baseline: Baseline,
     sisters: Vec<HostName>,
     seen: u32,
     fits: u32,
-    /// The host's own values since, and the sum of what was normal by the sisters.
+    /// The range of this host's values during the trial, and the sum of the normal ranges' widths.
     least: f64,
     most: f64,
     widths: f64,
 }
 
 impl Trial {
-    /// Whether the host is like its sisters: its values are normal there, and what is normal there is
-    /// not so wide that anything would be.
+    /// Returns whether this host resembles its peers: its values are in their normal range, and
+    /// that range is not so wide that any value would be.
     fn is_like(&self) -> bool {
         let width = self.widths / f64::from(self.seen.max(1));
         let own = self.most - self.least;
@@ -31,30 +31,28 @@ impl Trial {
     }
 }
 
-/// What is normal for sisters may be as many times as wide as what a host shows in its first values,
-/// or such a share of them.
+/// The peers' normal range may be this many times as wide as the range of this host's first values,
+/// or this fraction of their magnitude.
 const WIDEST: f64 = 30.0;
 const WIDEST_SHARE: f64 = 0.5;
 
-/// So many of the host's own samples are held against what sisters know, and so many of a hundred
-/// have to be normal by it.
+/// The number of samples in a trial, and the percentage that must be in the normal range.
 const TRIED: u32 = 20;
 const FITTING_PERCENT: u32 = 90;
-/// A series that was watched for longer than this has a baseline of its own.
+/// A series observed for this long keeps its own baseline.
 const NEW: Duration = Duration::from_secs(6 * 3600);
-/// One that began from what sisters knew is its host's own after so long, and may be told again.
+/// A seeded baseline counts as this host's own after this long, and may then be shared.
 const OWN_BY_NOW: Duration = Duration::from_secs(7 * 86_400);
-/// The most series that are asked for at once.
+/// The maximum number of series in one request.
 pub const MAX_ASKED: usize = 1000;
-/// The most sisters whose baselines are merged.
+/// The maximum number of peers whose baselines are merged.
 pub const MAX_SISTERS: usize = 5;
 
-/// What sisters know of a series: their names, and their states.
+/// A series with each peer's host name and encoded baseline.
 pub type Known = (SeriesKey, Vec<(HostName, Vec<u8>)>);
 
 impl HostBaselines {
-    /// The series that are new here and have not been asked for yet: what sisters know of them would
-    /// help. They count as asked for then.
+    /// Returns the new series not yet requested from peers, and marks them as requested.
     pub fn newcomers(&mut self) -> Vec<SeriesKey> {
         let is_new = |s: &&mut Box<Series>| {
             !s.asked && s.baseline.step() > Duration::ZERO && s.baseline.age() < NEW
@@ -67,7 +65,7 @@ impl HostBaselines {
         .collect()
     }
 
-    /// Nobody answered for these series: they may be asked for again.
+    /// Marks series as not requested after no peer responded, so that they are retried.
     pub fn not_answered(&mut self, of: &[SeriesKey]) {
         for key in of {
             if let Some(series) = self.series.get_mut(key) {
@@ -76,7 +74,8 @@ impl HostBaselines {
         }
     }
 
-    /// What this host knows of these series, for a sister: those that it has watched for long enough.
+    /// Returns the encoded baselines of those series that this host has observed long enough to
+    /// share.
     pub fn states(&self, of: &[SeriesKey]) -> Vec<(SeriesKey, Vec<u8>)> {
         let known = of.iter().take(MAX_ASKED).filter_map(|key| {
             let series = self.series.get(key)?;
@@ -92,8 +91,7 @@ impl HostBaselines {
         known.collect()
     }
 
-    /// Takes in what sisters know of series that are new here. It is tried on the host's own samples
-    /// first. Returns how many are tried.
+    /// Starts a trial of the peers' baselines for each new series. Returns the number of trials.
     pub fn try_known(&mut self, known: Vec<Known>) -> usize {
         let mut count = 0;
         for (key, sisters) in known {
@@ -112,7 +110,7 @@ impl HostBaselines {
                     }
                     Ok(_) => {}
                     Err(error) => {
-                        tracing::warn!(%host, series = %key, %error, "what a sister knows is left out");
+                        tracing::warn!(%host, series = %key, %error, "skipped an unreadable peer baseline");
                     }
                 }
             }
@@ -136,7 +134,7 @@ impl HostBaselines {
 }
 
 impl Series {
-    /// Holds the sample against what sisters know too, and begins from that if the host is like them.
+    /// Scores the sample against the trial baseline, and adopts that baseline if the trial passes.
     pub(super) fn try_sisters(&mut self, now: Moment) {
         let Some(trial) = &mut self.trial else { return };
         let Some(measured) = trial.baseline.measure(&self.sample, now) else {
@@ -232,8 +230,8 @@ mod tests {
             round(&mut new, "web-02", start + 1, level + value(start + 1));
             let asked = new.newcomers();
             assert_eq!(asked, [SeriesKey::new("system.cpu_percent")]);
-            assert_eq!(new.newcomers(), [], "it is asked for once");
-            assert_eq!(new.states(&asked), [], "it knows nothing to tell yet");
+            assert_eq!(new.newcomers(), [], "a series is requested once");
+            assert_eq!(new.states(&asked), [], "the series is too new to share");
             let told = old.states(&asked);
             assert_eq!(told.len(), 1);
             let known = told

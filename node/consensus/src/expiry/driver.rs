@@ -1,5 +1,5 @@
-//! The shell around [`crate::expiry`]: tells it when this node leads and what the ledger did, and
-//! proposes what it says.
+//! Drives [`crate::expiry`]: feeds it leadership changes and ledger events, and proposes the
+//! commands it returns.
 
 use crate::clock::Clock;
 use crate::expiry::{self, Effect, Event, Expiry};
@@ -15,7 +15,7 @@ use tokio::sync::broadcast::{self, error::RecvError};
 
 const IDLE: Duration = Duration::from_secs(3600);
 
-/// Runs for as long as the node does, over every restart of its Raft.
+/// Runs until the node stops, across Raft restarts.
 pub(crate) async fn run(shell: Arc<Shell>, mut news: broadcast::Receiver<News>) {
     let clock = Clock::start();
     let mut runs = shell.watch_running();
@@ -30,7 +30,7 @@ pub(crate) async fn run(shell: Arc<Shell>, mut news: broadcast::Receiver<News>) 
     }
 }
 
-/// Until this Raft ends.
+/// Runs until this Raft instance stops.
 async fn keep(
     shell: &Arc<Shell>,
     running: &Running,
@@ -64,7 +64,7 @@ async fn keep(
             },
             one = news.recv() => match one {
                 Ok(one) => expiry::events_of(&one),
-                // Too much happened at once: begin anew from what is open.
+                // Events were dropped: rebuild the timers from the ledger.
                 Err(RecvError::Lagged(_)) => {
                     leads_in = None;
                     vec![]
@@ -82,7 +82,7 @@ async fn keep(
     }
 }
 
-/// What is not taken now is proposed again by the machine.
+/// Proposes the effect's command. The state machine retries commands that fail.
 async fn perform(shell: &Shell, effect: Effect) {
     let command = match &effect {
         Effect::Propose(command)
@@ -99,9 +99,9 @@ async fn perform(shell: &Shell, effect: Effect) {
     };
     let patience = shell.config.timeouts.write;
     match shell.queue.propose(command, patience).await {
-        Ok(answer) => tracing::debug!(?effect, ?answer, "ran out"),
+        Ok(answer) => tracing::debug!(?effect, ?answer, "expiry committed"),
         Err(LedgerError::Stopping) => {}
-        Err(error) => tracing::warn!(?effect, %error, "it ran out, but that can't be written yet"),
+        Err(error) => tracing::warn!(?effect, %error, "failed to commit expiry; will retry"),
     }
 }
 
@@ -134,7 +134,7 @@ fn closing(shell: &Shell, id: &ApprovalId) -> Option<Command> {
     })
 }
 
-/// The node can't say how it ended: this one says that it is not known.
+/// Builds the command that closes a removed node's grant with an unknown outcome.
 fn abandoning(shell: &Shell, fence: Fence) -> Option<Command> {
     let lease = shell.ledger.read().lease(fence).cloned()?;
     let reason = "its node was removed from the cluster; how far it came is not known";

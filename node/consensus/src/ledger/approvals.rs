@@ -17,11 +17,11 @@ impl Ledger {
         if ask.plan.len() > limits::MAX_PLAN_BYTES {
             let (len, limit) = (ask.plan.len(), limits::MAX_PLAN_BYTES);
             return Err(Refusal::BadEntry(format!(
-                "a plan of {len} bytes, {limit} are allowed"
+                "the plan has {len} bytes; the limit is {limit}"
             )));
         }
         if ask.state != ApprovalState::Waiting || ask.answered_by.is_some() {
-            return Err(Refusal::BadEntry("a question is asked unanswered".into()));
+            return Err(Refusal::BadEntry("a new approval request must be undecided".into()));
         }
         if ask.entry.signer != ask.node {
             return Err(Refusal::BadSignature);
@@ -129,7 +129,7 @@ impl Ledger {
     ) -> Result<Applied, Refusal> {
         if !matches!(state, ApprovalState::Expired | ApprovalState::Superseded) {
             return Err(Refusal::BadEntry(
-                "an approval is closed as expired or superseded".into(),
+                "an approval can only be closed as expired or superseded".into(),
             ));
         }
         self.check(&entry, EntryKind::Approval)?;

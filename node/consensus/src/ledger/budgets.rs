@@ -120,7 +120,7 @@ impl Ledger {
         }
         if known.is_none() && self.budgets.len() >= limits::MAX_BUDGETS {
             return Err(Refusal::Full {
-                what: "budgets; `hale budget drop` makes room".into(),
+                what: "budgets (remove one with `hale budget drop`)".into(),
                 limit: limits::MAX_BUDGETS as u64,
             });
         }
@@ -206,7 +206,7 @@ impl Ledger {
         }
         if !services.is_sorted_by(|a, b| a < b) {
             return Err(Refusal::BadEntry(
-                "services are told sorted, each once".into(),
+                "services must be sorted and unique".into(),
             ));
         }
         if self.services(&node) != services {
@@ -224,10 +224,10 @@ impl Ledger {
 fn check_limit(limit: BudgetLimit) -> Result<(), Refusal> {
     let what = match limit {
         BudgetLimit::Percent(p) if !(1..=100).contains(&p) => {
-            format!("{p} %, 1 to 100 are allowed")
+            format!("{p} % is not between 1 and 100 %")
         }
         BudgetLimit::PerHour(n) if n > limits::MAX_PER_HOUR => {
-            format!("{n} an hour, {} are allowed", limits::MAX_PER_HOUR)
+            format!("{n} per hour exceeds the limit of {}", limits::MAX_PER_HOUR)
         }
         BudgetLimit::AtMost(_) | BudgetLimit::Percent(_) | BudgetLimit::PerHour(_) => return Ok(()),
     };

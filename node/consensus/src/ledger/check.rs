@@ -12,7 +12,7 @@ pub(super) fn text(what: &str, text: &str, limit: usize) -> Result<(), Refusal> 
         return Ok(());
     }
     Err(Refusal::BadEntry(format!(
-        "{what} has {} bytes, {limit} are allowed",
+        "{what} has {} bytes; the limit is {limit}",
         text.len()
     )))
 }
@@ -24,7 +24,7 @@ pub(super) fn ttl(ttl_ms: u64, range: &RangeInclusive<u64>) -> Result<(), Refusa
     }
     let (from, to) = (range.start(), range.end());
     Err(Refusal::BadEntry(format!(
-        "a ttl of {ttl_ms} ms is not between {from} and {to} ms"
+        "a TTL of {ttl_ms} ms is not between {from} and {to} ms"
     )))
 }
 
@@ -57,7 +57,7 @@ impl Ledger {
     ) -> Result<T, Refusal> {
         self.check(signed, kind)?;
         serde_json::from_slice(&signed.body)
-            .map_err(|e| Refusal::BadEntry(format!("its body is no {}: {e}", kind.as_str())))
+            .map_err(|e| Refusal::BadEntry(format!("the body is not a valid {} entry: {e}", kind.as_str())))
     }
 
     /// As [`Ledger::check`], whoever the signer is.
@@ -77,14 +77,14 @@ fn bare(signed: &Signed, kind: EntryKind) -> Result<(), Refusal> {
     if signed.kind != kind {
         let (wanted, found) = (kind.as_str(), signed.kind.as_str());
         return Err(Refusal::BadEntry(format!(
-            "its kind is {found}, {wanted} was expected"
+            "expected entry kind {wanted}, found {found}"
         )));
     }
     if signed.body.len() > MAX_BODY_BYTES {
         let len = signed.body.len();
         return Err(Refusal::BadEntry(format!(
-            "{len} bytes, {MAX_BODY_BYTES} are allowed"
+            "the body has {len} bytes; the limit is {MAX_BODY_BYTES}"
         )));
     }
-    canonical("its body", &signed.body)
+    canonical("the body", &signed.body)
 }

@@ -1,4 +1,4 @@
-//! What a command did, for whoever asked and whoever listens.
+//! The result of applying a command, and the events it emits.
 
 use hale_model::chain::Entry;
 use hale_model::ledger::{
@@ -8,14 +8,14 @@ use hale_model::{
     ApprovalId, ExecutionId, Fence, HostName, IncidentId, NodeId, OutcomeStatus, TokenId,
 };
 
-/// What became of one command.
+/// The result of one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Applied {
-    /// For whoever asked.
+    /// The response to the proposer.
     pub answer: Answer,
-    /// What it put at the end of the chain.
+    /// The entries appended to the audit log.
     pub entries: Vec<Entry>,
-    /// What changed, for whoever listens.
+    /// The events for subscribers.
     pub news: Vec<News>,
 }
 
@@ -28,23 +28,23 @@ impl Applied {
         }
     }
 
-    /// Nothing was to be done.
+    /// Returns the result of a command that changed nothing.
     pub(super) fn nothing() -> Self {
         Self::done(Answer::Done { entry: None })
     }
 }
 
-/// Something changed in the ledger.
+/// A change in the ledger.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum News {
-    /// A node is on the roster.
+    /// A node was registered.
     Enrolled {
         /// Its key.
         node: NodeId,
         /// Its host.
         host: HostName,
     },
-    /// A node is not on the roster any more.
+    /// A node was removed from the roster.
     Removed {
         /// Its key.
         node: NodeId,
@@ -53,97 +53,97 @@ pub enum News {
     },
     /// A lease was granted.
     Granted(Lease),
-    /// A lease runs for another ttl.
+    /// A lease was renewed for another TTL.
     Renewed(Lease),
-    /// A lease ran out; its grant waits to be closed.
+    /// A lease expired; its grant is still open.
     Expired(Lease),
-    /// The node of an open grant was removed: another closes it, once it can't act any more.
+    /// The holder of an open grant was removed. Another node closes the grant once the holder can
+    /// no longer act.
     Orphaned(Lease),
     /// A grant was closed.
     Closed {
-        /// What it was.
+        /// The closed lease.
         lease: Lease,
-        /// How.
+        /// How it was closed.
         disposition: Disposition,
         /// How the run ended.
         outcome: OutcomeStatus,
     },
-    /// An execution waits for its lease, or asked again.
+    /// An execution was queued for its lease, or repeated its request.
     Waits(Waiting),
-    /// An execution does not wait any more.
+    /// An execution left the queue.
     WaitEnded(ExecutionId),
-    /// Somebody looks at a scope.
+    /// A shared lease was granted.
     Looks(SharedLease),
-    /// Nobody looks under this fence any more.
+    /// A shared lease ended.
     LookEnded(Fence),
-    /// An approval was asked for, answered, used, or no longer waits.
+    /// An approval was requested, decided, used or closed.
     Approval {
-        /// Which.
+        /// The approval's ID.
         id: ApprovalId,
-        /// For which incident.
+        /// The incident it belongs to.
         incident: IncidentId,
         /// The node that will run it.
         node: NodeId,
-        /// Where it stands now.
+        /// Its current state.
         state: ApprovalState,
-        /// Who answered.
+        /// The operator who decided.
         by: Option<String>,
-        /// How long it may stand there, in milliseconds, by the leader's clock.
+        /// How long it may stay in this state, in milliseconds on the leader's clock.
         ttl_ms: u64,
     },
-    /// A join token was made, used, revoked, or expired.
+    /// A join token was created, used, revoked or expired.
     Token {
-        /// Which.
+        /// The token's ID.
         id: TokenId,
         /// How many nodes may still join with it.
         uses_left: u32,
         /// Whether it may be used.
         live: bool,
-        /// How long it lives from when it was made, in milliseconds, by the leader's clock; none if
-        /// it was not made just now.
+        /// Its lifetime in milliseconds on the leader's clock; `None` unless it was just created.
         made_for_ms: Option<u64>,
     },
     /// A budget was set or dropped.
     Budget {
-        /// Which.
+        /// The budget's name.
         name: String,
-        /// Whether there is one now.
+        /// Whether it now exists.
         exists: bool,
     },
-    /// A grant left its mark on an hourly budget.
+    /// A grant was charged to an hourly budget.
     Marked {
-        /// Which budget.
+        /// The budget's name.
         budget: String,
         /// The grant.
         fence: Fence,
     },
-    /// A mark was taken back.
+    /// A charge was returned to an hourly budget.
     Refilled {
-        /// Which budget.
+        /// The budget's name.
         budget: String,
-        /// The grant that had left it.
+        /// The grant that was charged.
         fence: Fence,
     },
-    /// Execution was frozen or thawed.
+    /// Remediation was paused or resumed.
     Frozen {
-        /// Stopped or allowed.
+        /// Whether it is now paused.
         frozen: bool,
-        /// By whom.
+        /// The operator.
         by: String,
-        /// Why.
+        /// The operator's reason.
         reason: String,
     },
-    /// The ledger follows these rules from now on.
+    /// A new version of the ledger rules took effect.
     Rules(u32),
-    /// The chain grew.
+    /// An entry was appended to the audit log.
     Appended {
-        /// Where the entry stands.
+        /// The entry's position.
         entry: EntryRef,
-        /// What it tells.
+        /// The entry's kind.
         kind: EntryKind,
-        /// Who says it.
+        /// The node that signed it.
         signer: NodeId,
     },
-    /// The state was replaced as a whole by a newer one: what changed in between is not told.
+    /// The whole state was replaced by a newer one; intermediate events are not emitted.
     Replaced,
 }

@@ -230,11 +230,11 @@ impl Ledger {
             return Err(Refusal::BadSignature);
         }
         if outcome == OutcomeStatus::Success && disposition != Disposition::Done {
-            return Err(Refusal::BadEntry("a success is closed as done".into()));
+            return Err(Refusal::BadEntry("a successful execution must be closed as done".into()));
         }
         let stays = planted::is(Mistake::ClosedTwice);
         if self.written_before(&entry).is_some() && !stays {
-            return Err(Refusal::BadEntry("this record was written before".into()));
+            return Err(Refusal::BadEntry("this record was already written".into()));
         }
         let lease = lease.clone();
         if !stays {

@@ -134,14 +134,14 @@ impl Ledger {
         }
         let refused = |why: &str| Err(Refusal::BadEntry(why.to_owned()));
         if self.environment(&entry.signer) != Some(&change.environment) {
-            return refused("a node tells of levels in its own environment alone");
+            return refused("a node can only change autonomy levels in its own environment");
         }
         if self.edition(playbook) != Some(change.digest) {
-            return refused("the ledger counts for another text of this playbook");
+            return refused("the ledger tracks a different version of this playbook");
         }
         let counted = self.history_in(playbook, service, &change.environment);
         if counted != change.evidence || signed.is_some_and(|level| level != change.from) {
-            return refused("its evidence or its former level is not what the ledger knows");
+            return refused("the evidence or previous level does not match the ledger");
         }
         let place = (change.playbook, change.service);
         self.earned_at(&place, change.environment)?.level = Some(change.to);

@@ -28,7 +28,7 @@ impl Ledger {
                 };
                 if *known != as_started {
                     return Err(Refusal::BadEntry(
-                        "it differs from the stored window".into(),
+                        "the maintenance window differs from the stored one".into(),
                     ));
                 }
             }

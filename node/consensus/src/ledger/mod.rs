@@ -139,7 +139,7 @@ pub fn rules_for(command: &Command) -> u32 {
 
 /// What is said to a command whose rules are not in force yet.
 pub(crate) fn too_early() -> Refusal {
-    let why = "it needs every node to run this release; `hale members` shows their versions";
+    let why = "every node must run this release first; `hale members` shows their versions";
     Refusal::BadEntry(why.into())
 }
 

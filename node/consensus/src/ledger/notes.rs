@@ -47,7 +47,7 @@ impl Ledger {
     fn make_room_for(&mut self, note: &Note, signer: &NodeId) -> Result<(), Refusal> {
         if self.roster.get(signer) != Some(&note.host) {
             return Err(Refusal::BadEntry(
-                "a node opens notes of its own host alone".into(),
+                "a node can only open notes for its own host".into(),
             ));
         }
         let full = |limit: usize| Refusal::Full {

@@ -27,7 +27,7 @@ impl Ledger {
         let place = self.place_of(&ask.execution);
         match place.and_then(|p| self.waiting.get(&p)) {
             Some(w) if w.holder != ask.holder => Err(Refusal::BadEntry(format!(
-                "execution {} is waited for by node {}",
+                "execution {} is already queued by node {}",
                 w.execution,
                 w.holder.short()
             ))),
@@ -125,7 +125,7 @@ impl Ledger {
             })
         };
         if self.waiting.len() >= limits::MAX_WAITING {
-            return full("executions that wait for a lease", limits::MAX_WAITING);
+            return full("executions waiting for a lease", limits::MAX_WAITING);
         }
         let own = self
             .waiting
@@ -134,7 +134,7 @@ impl Ledger {
             .count();
         if own >= limits::MAX_WAITING_PER_NODE {
             return full(
-                "executions of one node that wait for a lease",
+                "executions of one node waiting for a lease",
                 limits::MAX_WAITING_PER_NODE,
             );
         }

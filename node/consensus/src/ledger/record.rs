@@ -161,13 +161,13 @@ impl Ledger {
         self.may_tell(&node, RULES_WITH_EDITIONS)?;
         if editions.len() > MAX_EDITIONS {
             return Err(Refusal::Full {
-                what: "texts of playbooks in one command".into(),
+                what: "playbook versions in one command".into(),
                 limit: MAX_EDITIONS as u64,
             });
         }
         if !editions.is_sorted_by(|a, b| a.0 < b.0) {
             return Err(Refusal::BadEntry(
-                "texts of playbooks are told sorted, each once".into(),
+                "playbook versions must be sorted and unique".into(),
             ));
         }
         for (playbook, digest) in editions {

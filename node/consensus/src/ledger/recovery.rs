@@ -80,13 +80,13 @@ impl Ledger {
 fn tells(entry: &Signed, by: NodeId, lost: &[NodeId]) -> Result<(), Refusal> {
     let bad = |what: &str| Err(Refusal::BadEntry(what.into()));
     let Some(told) = Recovery::of(&entry.body) else {
-        return bad("its body tells of no recovery");
+        return bad("the body is not a recovery record");
     };
     if told.node != by || entry.signer != by {
-        return bad("a recovery is told by the node whose copy it is, and by no other");
+        return bad("a recovery must be signed by the node that performed it");
     }
     if lost.contains(&by) || !told.lost.iter().eq(lost) {
-        return bad("its body does not name the nodes that are lost, in order and without its own");
+        return bad("the body must list the lost nodes in order, without the recovering node");
     }
     Ok(())
 }

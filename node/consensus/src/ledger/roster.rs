@@ -24,7 +24,7 @@ impl Ledger {
         self.check_newcomer(&node, &host).map_err(|e| match e {
             Refusal::HostTaken { host, node } => {
                 let other = node.short();
-                Refusal::BadEntry(format!("host {host} is node {other} already"))
+                Refusal::BadEntry(format!("host {host} is already registered as node {other}"))
             }
             other => other,
         })?;
@@ -61,7 +61,7 @@ impl Ledger {
         }
         if self.roster.len() >= limits::MAX_NODES && !self.is_enrolled(node) {
             return Err(Refusal::Full {
-                what: "nodes on the roster".into(),
+                what: "registered nodes".into(),
                 limit: limits::MAX_NODES as u64,
             });
         }
@@ -202,7 +202,7 @@ fn names(node: NodeId, named: Option<NodeId>) -> Result<(), Refusal> {
     }
     let node = node.short();
     Err(Refusal::BadEntry(format!(
-        "its body does not name node {node}"
+        "the body does not name node {node}"
     )))
 }
 

@@ -64,24 +64,24 @@ pub enum Row {
 #[derive(Debug, thiserror::Error)]
 pub enum StateError {
     /// They are none, or cut short.
-    #[error("these bytes are not a ledger's state")]
+    #[error("the data is not a ledger state")]
     NotAState,
     /// Another version wrote them.
     #[error(
-        "the ledger's state has version {0}, this binary knows {VERSION}; use the newer binary"
+        "the ledger state has version {0}, but this binary supports {VERSION}; use a newer binary"
     )]
     Version(u8),
     /// It follows rules that this binary does not know.
-    #[error("the ledger follows rules {0}, this binary knows {RULES}; use the newer binary")]
+    #[error("the ledger uses rules version {0}, but this binary supports {RULES}; use a newer binary")]
     Rules(u32),
     /// They changed since they were written.
-    #[error("the ledger's state does not match its checksum")]
+    #[error("the ledger state does not match its checksum")]
     Checksum,
     /// A row can't be read.
-    #[error("a row of the ledger's state can't be read")]
+    #[error("cannot decode a row of the ledger state")]
     Row(#[source] wire::WireError),
     /// The state can't be written.
-    #[error("a row of the ledger's state can't be written")]
+    #[error("cannot encode a row of the ledger state")]
     Encode(#[source] wire::WireError),
 }
 

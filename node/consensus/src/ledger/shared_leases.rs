@@ -1,6 +1,6 @@
-//! Shared leases: whoever looks at a scope keeps others from acting on it for some seconds, and is kept
-//! from looking while somebody acts there or waits to. Nothing of it is on the chain, and none of it
-//! gives a right to change anything.
+//! Shared leases. A node that probes a scope blocks exclusive leases on it for a few seconds, and
+//! is itself refused while an exclusive lease is held or queued. Shared leases are not written to
+//! the audit log and permit no changes.
 
 use super::{Applied, Ledger, News, RULES_WITH_LOOKS, Row, check, limits};
 use hale_model::ledger::{Acquire, Answer, Look, Refusal, Scope, SharedLease, Waiting, WaitsFor};
@@ -8,7 +8,7 @@ use hale_model::planted::{self, Mistake};
 use hale_model::{ExecutionId, Fence, NodeId};
 
 impl Ledger {
-    /// Shares that are held, by fence.
+    /// Returns the held shared leases, ordered by fencing token.
     pub fn looks(&self) -> impl Iterator<Item = &SharedLease> {
         self.looks.values()
     }
@@ -29,7 +29,7 @@ impl Ledger {
                 Ok(granted(known))
             } else {
                 Err(Refusal::BadEntry(format!(
-                    "{} looks at something else",
+                    "{} already holds a different shared lease",
                     look.id
                 )))
             };
@@ -47,14 +47,14 @@ impl Ledger {
         Ok(out)
     }
 
-    /// Who acts on the scope, or waits to.
+    /// Returns a refusal if an exclusive lease on the scope is held or queued.
     fn acted_on(&self, scope: &Scope) -> Option<Refusal> {
         let mut acting = self.grants.values();
         if let Some(lease) = acting.find(|l| self.excludes(l) && l.scope.conflicts(scope)) {
             return Some(super::grants::held(lease));
         }
-        // Who waits for a budget alone acts on nothing soon; refused because of a look, it waits for
-        // the scope from then on, with the place that it has.
+        // An execution that waits only for a budget will not act soon. Once a shared lease blocks
+        // it, it waits for the scope and keeps its queue position.
         let waits_for_it =
             |w: &&Waiting| w.waits_for == WaitsFor::Scope && w.scope.conflicts(scope);
         let ahead: Vec<_> = self.waiting.values().filter(waits_for_it).collect();
@@ -65,7 +65,7 @@ impl Ledger {
         })
     }
 
-    /// Who looks at what somebody wants to act on.
+    /// Returns a refusal if a shared lease conflicts with the requested exclusive lease.
     pub(super) fn kept_by_looks(&self, ask: &Acquire) -> Option<Refusal> {
         let mut looks = self.looks.values();
         let keeps = |l: &&SharedLease| {
@@ -94,7 +94,7 @@ impl Ledger {
         })
     }
 
-    /// Its holder gives it back. One that has ended is as good as given back.
+    /// Releases a shared lease for its holder. Releasing one that has ended succeeds.
     pub(super) fn end_look(&mut self, node: &NodeId, id: &ExecutionId) -> Result<Applied, Refusal> {
         let mut out = Applied::nothing();
         let share = self.looks.values().find(|l| l.look.id == *id);
@@ -114,7 +114,7 @@ impl Ledger {
         Ok(out)
     }
 
-    /// All that a node looks at.
+    /// Releases all shared leases of a node.
     pub(super) fn end_looks_of(&mut self, node: &NodeId, out: &mut Applied) {
         let own = self.looks.values().filter(|l| l.look.node == *node);
         let own: Vec<Fence> = own.map(|l| l.fence).collect();

@@ -26,7 +26,7 @@ impl Ledger {
         if !limits::TOKEN_USES.contains(&token.uses) {
             let (from, to) = (limits::TOKEN_USES.start(), limits::TOKEN_USES.end());
             return Err(Refusal::BadEntry(format!(
-                "{} uses of a token, {from} to {to} are allowed",
+                "a token for {} uses is not in the range {from} to {to}",
                 token.uses
             )));
         }
@@ -36,7 +36,7 @@ impl Ledger {
                 return Ok(Applied::nothing());
             }
             let id = &token.id;
-            return Err(Refusal::BadEntry(format!("token {id} was made before")));
+            return Err(Refusal::BadEntry(format!("token {id} already exists")));
         }
         let mut out = Applied::nothing();
         self.make_room_for_a_token()?;
@@ -59,7 +59,7 @@ impl Ledger {
         let oldest = ended.min_by_key(|made| (made.since, &made.token.id));
         let Some(oldest) = oldest.map(|made| made.token.id.clone()) else {
             return Err(Refusal::Full {
-                what: "live join tokens; `hale token revoke` ends one".into(),
+                what: "active join tokens (revoke one with `hale token revoke`)".into(),
                 limit: limits::MAX_TOKENS as u64,
             });
         };

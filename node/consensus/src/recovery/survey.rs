@@ -143,7 +143,7 @@ fn look(
         return Err(RecoveryError::Outside(dir.to_owned()));
     };
     if ends.last < progress.last {
-        let what = "it ends before what the state beside it was applied up to";
+        let what = "the log ends before the last applied entry";
         return Err(StoreError::damaged(&path, what).into());
     }
     machine::fits(dir, &ledger, chain)?;
@@ -166,7 +166,7 @@ fn look(
     let seen = chain.len();
     if seen > replay.ledger.tip().entries {
         let what = format!(
-            "the chain has {seen} entries, the log leads to {}",
+            "the audit log has {seen} entries, but the Raft log yields {}",
             replay.ledger.tip().entries
         );
         return Err(StoreError::ChainMismatch { path, what }.into());
@@ -267,7 +267,7 @@ impl Replay<'_> {
             None => Ok(false),
             Some(there) if there == entry => Ok(true),
             Some(_) => Err(io::Error::other(format!(
-                "the chain's entry {} is not the one the log leads to",
+                "audit log entry {} does not match the Raft log",
                 entry.index
             ))),
         }

@@ -124,7 +124,7 @@ impl LogStore {
     }
 
     fn wal(&self) -> io::Result<Arc<Wal>> {
-        let closed = || io::Error::other(format!("the log in {} is closed", self.path.display()));
+        let closed = || io::Error::other(format!("the Raft log in {} is closed", self.path.display()));
         locked(&self.wal).clone().ok_or_else(closed)
     }
 
@@ -137,7 +137,7 @@ impl LogStore {
             wal.sync(Some(Box::new(move |result| drop(done.send(result)))))?;
         }
         wait.await
-            .map_err(|_| io::Error::other("the log's writer stopped"))?
+            .map_err(|_| io::Error::other("the Raft log writer stopped"))?
     }
 
     /// What was noted and waits to be written goes with the next entry, or alone if none comes.

@@ -203,7 +203,7 @@ impl Machine {
             return Ok(());
         }
         let (there, known) = (self.chain.len(), tip.entries);
-        let what = format!("the chain has {there} entries, the log leads to {known}");
+        let what = format!("the audit log has {there} entries, but the Raft log yields {known}");
         Err(StoreError::ChainMismatch {
             path: self.dir.join("log"),
             what,
@@ -221,7 +221,7 @@ impl Machine {
         if !log.has_vote() {
             return Err(StoreError::damaged(
                 &path,
-                "it holds no vote, the state beside it does",
+                "the log has no vote, but the applied state has one",
             ));
         }
         let alone = progress.membership.membership().voter_ids().count() <= 1;
@@ -229,7 +229,7 @@ impl Machine {
         if alone && last < Some(applied) {
             let last = last.map_or_else(|| "nothing".into(), |id| id.to_string());
             let what =
-                format!("it ends at {last}, the state beside it was applied up to {applied}");
+                format!("the log ends at {last}, but the state was applied up to {applied}");
             return Err(StoreError::damaged(&path, what));
         }
         Ok(())
@@ -249,7 +249,7 @@ impl Machine {
     /// The chain first, then the state: the state on disk is never ahead of the chain.
     fn checkpoint(&self, inner: &mut Inner) -> io::Result<()> {
         let Some(state) = &inner.state else {
-            return Err(io::Error::other("the ledger's state is closed"));
+            return Err(io::Error::other("the ledger state is closed"));
         };
         self.chain.sync()?;
         let changes = self.ledger.write().take_touched()?;
@@ -331,7 +331,7 @@ impl Machine {
         {
             let (from, to) = (from.index, to.index);
             return Err(io::Error::other(format!(
-                "the chain's entries {from} to {to} are not those the log leads to"
+                "audit log entries {from} to {to} do not match the Raft log"
             )));
         }
         if new.is_empty() {
@@ -347,7 +347,7 @@ impl Machine {
         if self.chain.len() < tip.entries {
             let (there, wanted) = (self.chain.len(), tip.entries);
             return Err(io::Error::other(format!(
-                "the chain has {there} of the {wanted} entries that the snapshot stands on"
+                "the audit log has {there} of the {wanted} entries that the snapshot requires"
             )));
         }
         fits(&self.dir, &ledger, self.chain.as_ref()).map_err(io::Error::other)?;
@@ -358,7 +358,7 @@ impl Machine {
             membership: meta.last_membership.clone(),
         };
         let Some(state) = &inner.state else {
-            return Err(io::Error::other("the ledger's state is closed"));
+            return Err(io::Error::other("the ledger state is closed"));
         };
         state.replace(ledger.take_all()?, &progress)?;
         let applied = progress.last.map_or(0, |id| id.index);
@@ -405,7 +405,7 @@ pub(crate) fn fits(dir: &Path, ledger: &Ledger, chain: &dyn ChainStore) -> Resul
     if chain.len() < tip.entries {
         let (there, known) = (chain.len(), tip.entries);
         return Err(mismatch(format!(
-            "the chain has {there} entries, the ledger knows {known}"
+            "the audit log has {there} entries, but the ledger expects {known}"
         )));
     }
     let Some(last) = tip.entries.checked_sub(1) else {
@@ -417,7 +417,7 @@ pub(crate) fn fits(dir: &Path, ledger: &Ledger, chain: &dyn ChainStore) -> Resul
     match found.first() {
         Some(entry) if entry.hash() == tip.hash => Ok(()),
         _ => Err(mismatch(format!(
-            "entry {last} of the chain is not the one the ledger knows"
+            "audit log entry {last} does not match the ledger"
         ))),
     }
 }

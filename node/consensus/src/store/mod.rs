@@ -31,7 +31,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The directory can't be used at all.
-    #[error("{path} can't be used; check its owner and the disk's free space")]
+    #[error("cannot access {path}; check its owner and the free disk space")]
     Io {
         /// Where.
         path: PathBuf,
@@ -47,8 +47,8 @@ pub enum StoreError {
     },
     /// It belongs to another node or cluster.
     #[error(
-        "{path} belongs to {found}, this node is {expected}; start with the key and configuration \
-         it was made with, or with an empty data directory"
+        "{path} belongs to {found}, but this is {expected}; start with the key and \
+         configuration that created it, or with an empty data directory"
     )]
     Foreign {
         /// The marker file.
@@ -59,7 +59,7 @@ pub enum StoreError {
         expected: String,
     },
     /// A newer binary wrote it.
-    #[error("{path} has the format `{found}`, this binary knows `{FORMAT}`; use the newer binary")]
+    #[error("{path} has format `{found}`, but this binary supports `{FORMAT}`; use a newer binary")]
     Newer {
         /// The marker file.
         path: PathBuf,
@@ -77,9 +77,9 @@ pub enum StoreError {
     },
     /// What is there was changed after it was written.
     #[error(
-        "{path} is damaged ({what}). The node does not start, so that nothing acknowledged is \
-         silently lost: put the data directory back from a backup, or move it away and join as a \
-         new node; keep the damaged files for `hale audit verify`"
+        "{path} is damaged ({what}). The node will not start, to avoid losing acknowledged \
+         writes. Restore the data directory from a backup, or move it away and join as a new \
+         node; keep the damaged files for `hale audit verify`"
     )]
     Damaged {
         /// Which file or directory.
@@ -88,7 +88,7 @@ pub enum StoreError {
         what: String,
     },
     /// The chain can't be used.
-    #[error("the audit chain can't be used")]
+    #[error("cannot access the audit log")]
     Chain {
         /// Why.
         #[source]
@@ -96,8 +96,8 @@ pub enum StoreError {
     },
     /// The chain and the ledger's state don't belong together.
     #[error(
-        "the audit chain and {path} don't fit ({what}). The node does not start, so that nothing \
-         acknowledged is silently lost: put the whole data directory back from one backup"
+        "the audit log does not match {path} ({what}). The node will not start, to avoid \
+         losing acknowledged writes. Restore the whole data directory from a single backup"
     )]
     ChainMismatch {
         /// The ledger's directory.

@@ -51,10 +51,10 @@ pub(crate) fn bytes(meta: &SnapshotMeta, state: &[u8]) -> io::Result<Vec<u8>> {
 
 /// What such a file holds.
 pub(crate) fn parse(path: &Path, bytes: &[u8]) -> Result<(SnapshotMeta, Vec<u8>), StoreError> {
-    let short = || StoreError::damaged(path, "it is cut short");
+    let short = || StoreError::damaged(path, "the file is truncated");
     let (head, rest) = bytes.split_at_checked(HEADER_BYTES).ok_or_else(short)?;
     if head[..4] != MAGIC {
-        return Err(StoreError::damaged(path, "it is no snapshot"));
+        return Err(StoreError::damaged(path, "the file is not a snapshot"));
     }
     if head[4] != VERSION {
         let found = format!("snapshot {}", head[4]);
@@ -64,7 +64,7 @@ pub(crate) fn parse(path: &Path, bytes: &[u8]) -> Result<(SnapshotMeta, Vec<u8>)
         });
     }
     if Digest::of(rest).as_bytes() != &head[5..] {
-        return Err(StoreError::damaged(path, "it does not match its checksum"));
+        return Err(StoreError::damaged(path, "checksum mismatch"));
     }
     let (len, rest) = rest.split_first_chunk::<4>().ok_or_else(short)?;
     let len = u32::from_be_bytes(*len) as usize;

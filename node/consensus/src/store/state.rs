@@ -50,7 +50,7 @@ impl StateStore {
             }
             Ok(Err(sled::Error::Io(e))) => return Err(StoreError::io(path)(e)),
             Ok(Err(e)) => return Err(StoreError::damaged(path, e)),
-            Err(_) => return Err(StoreError::damaged(path, "its pages do not fit together")),
+            Err(_) => return Err(StoreError::damaged(path, "inconsistent database pages")),
         };
         let store = Self {
             path: path.to_owned(),
@@ -74,7 +74,7 @@ impl StateStore {
             }
         }
         if progress == Progress::default() && !rows.is_empty() {
-            return Err(damaged("it does not say how far it was applied".into()));
+            return Err(damaged("the last applied index is missing".into()));
         }
         let ledger = Ledger::from_rows(rows).map_err(|e| damaged(e.to_string()))?;
         Ok((progress, ledger))

@@ -132,7 +132,7 @@ impl InFlight {
 impl Drop for InFlight {
     fn drop(&mut self) {
         if !self.is_answered {
-            let why = "the log's writer stopped".to_owned();
+            let why = "the Raft log writer stopped".to_owned();
             self.syncs
                 .answered(self.number, Some((io::ErrorKind::Other, why)));
         }

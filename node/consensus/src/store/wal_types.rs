@@ -1,4 +1,4 @@
-//! The log's words for log ids and votes, as they stand on the disk.
+//! On-disk representations of log IDs and votes.
 
 use crate::types::{LogId, Vote};
 use openraft::CommittedLeaderId;

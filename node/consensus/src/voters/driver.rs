@@ -1,5 +1,5 @@
-//! The shell around [`crate::voters::planner`]: on the leader, looks at who is alive and caught up, asks the
-//! plan for the next change of seats, and has openraft make it. One change at a time.
+//! Drives [`crate::voters::planner`] on the leader: collects liveness and replication progress, and
+//! applies the planned membership changes through openraft, one at a time.
 
 use crate::network::Alive;
 use crate::shell::{Running, Shell};
@@ -12,14 +12,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How often the seats are looked at.
+/// Interval between planner runs.
 const LOOK: Duration = Duration::from_millis(500);
-/// A change that takes longer is asked for again.
+/// A change that takes longer is retried.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// So many entries behind the leader is caught up.
+/// A node at most this many entries behind the leader is caught up.
 const CAUGHT_UP: u64 = 200;
 
-/// Runs for as long as the node does.
+/// Runs until the node stops.
 pub(crate) async fn run(shell: Arc<Shell>) {
     let mut leads_since = None;
     while !shell.is_stopping() {
@@ -41,11 +41,11 @@ pub(crate) async fn run(shell: Arc<Shell>) {
         let next = next(&shell, &running, &alive, since.elapsed());
         *locked(&shell.standing.plan) = next.as_ref().map(ToString::to_string);
         let Some(change) = next else { continue };
-        tracing::info!(%change, "the seats of the group change");
+        tracing::info!(%change, "changing Raft membership");
         match tokio::time::timeout(PATIENCE, make(&running, &change, &alive)).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(%change, error, "the seats could not be changed yet"),
-            Err(_) => tracing::warn!(%change, "the seats were not changed within {PATIENCE:?}"),
+            Ok(Err(error)) => tracing::warn!(%change, error, "failed to change Raft membership; will retry"),
+            Err(_) => tracing::warn!(%change, "Raft membership change timed out after {CHANGE_TIMEOUT:?}"),
         }
     }
 }
@@ -65,7 +65,7 @@ fn next(
         .last()
         .map(|half| half.iter().filter_map(node_of).collect())
         .unwrap_or_default();
-    // What is not committed yet is not changed again.
+    // Wait until the previous change is committed.
     if metrics.membership_config.log_id().map(|id| id.index)
         > metrics.last_applied.map(|id| id.index)
     {
@@ -128,7 +128,7 @@ async fn make(
     match change {
         Change::AddLearner(node) => {
             let peer = alive.get(node).map(|a| a.peer.clone());
-            let peer: Peer = peer.ok_or("it is not alive any more")?;
+            let peer: Peer = peer.ok_or("the node is no longer alive")?;
             let added = running.raft.add_learner(node.raft_id(), peer, false).await;
             added.map(drop).map_err(|e| text(&e))
         }

@@ -1,60 +1,60 @@
-//! Who votes: from the group as it is and what is known of each node, the one next change, or none.
-//! Pure; the leader asks again once a change is done, and carries out what is answered.
+//! Plans the next Raft membership change from the current group and the state of each node. The
+//! planner is pure; the leader applies one change and then calls it again.
 //!
-//! Liveness is counted with care: a node counts as live only if gossip and Raft agree on it, and as
-//! failed only if they agree on that. In between nothing is done on its account.
+//! A node is live only if gossip and Raft both say so, and failed only if both say so. While they
+//! disagree, the node causes no change.
 
 use hale_model::NodeId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Only nodes that are alive for so long are moved for balance alone.
+/// Minimum uptime before a node is moved only to improve the zone balance.
 const SETTLED: Duration = Duration::from_secs(60);
 
-/// What is known of a node on the roster.
+/// The state of a registered node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
-    /// Who it is.
+    /// The node's ID.
     pub node: NodeId,
-    /// What fails together, as the operator named it.
+    /// The failure domain, as configured by the operator.
     pub zone: String,
-    /// For how long gossip has called it alive; nothing if it does not.
+    /// How long gossip has reported it alive; `None` if it does not.
     pub alive_for: Option<Duration>,
-    /// How long ago Raft itself last heard it acknowledge, counted from when this node began to
-    /// lead if it has not since. Nothing: it is not in the group.
+    /// Time since its last Raft acknowledgement, or since this node became leader if that is more
+    /// recent. `None` if it is not in the group.
     pub silent_for: Option<Duration>,
     /// Whether its log ends close to the leader's.
     pub caught_up: bool,
-    /// Whether its disk has room and its version fits.
+    /// Whether it has free disk space and a compatible version.
     pub fit: bool,
 }
 
-/// The Raft group as it is.
+/// The current Raft group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
-    /// Who votes. While joint: the older half.
+    /// The voters; during joint consensus, the old configuration.
     pub voters: BTreeSet<NodeId>,
-    /// Who follows without a vote.
+    /// The non-voting members.
     pub learners: BTreeSet<NodeId>,
-    /// Who leads, and plans.
+    /// The leader, which runs the planner.
     pub leader: NodeId,
-    /// Whether a change of voters is half done (Raft §6).
+    /// Whether the group is in joint consensus (Raft §6).
     pub is_joint: bool,
-    /// The newer half, while joint.
+    /// The new configuration, during joint consensus.
     pub joint_target: BTreeSet<NodeId>,
 }
 
-/// What the group should look like.
+/// The desired shape of the group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Policy {
     /// 3 or 5.
     pub max_voters: usize,
-    /// Learners that stand by when all voters' seats are filled.
+    /// Spare learners to keep once all voter positions are filled.
     pub learners: usize,
-    /// A node is alive for so long before it gets a seat.
+    /// Minimum uptime before a node joins the group.
     pub stable_for: Duration,
-    /// A member has failed once it is not alive and silent for so long.
+    /// A member has failed once gossip reports it down and Raft has had no contact for this long.
     pub failed_after: Duration,
 }
 
@@ -70,7 +70,7 @@ impl Default for Policy {
 }
 
 impl Policy {
-    /// How many should vote when so many nodes are on the roster.
+    /// Returns the desired number of voters for `enrolled` registered nodes.
     pub fn target(&self, enrolled: usize) -> usize {
         match enrolled {
             0..=2 => 1,
@@ -81,17 +81,17 @@ impl Policy {
     }
 }
 
-/// One change of the group.
+/// One membership change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// Replicate to a node that has no seat yet.
+    /// Start replicating to a node outside the group.
     AddLearner(NodeId),
     /// Stop replicating to a learner.
     RemoveLearner(NodeId),
-    /// Make exactly these the voters; each is a voter or a learner now. A voter that is not named
-    /// may leave the group or stay as a learner: the next plan makes either right.
+    /// Replace the voter set. Each node is currently a voter or a learner. An omitted voter may
+    /// leave the group or become a learner; the next plan handles both.
     SetVoters(BTreeSet<NodeId>),
-    /// Finish a change of voters that a leader before this one left half done.
+    /// Complete a joint consensus change that a previous leader started.
     FinishJoint(BTreeSet<NodeId>),
 }
 
@@ -102,13 +102,13 @@ impl std::fmt::Display for Change {
             names.join(", ")
         };
         match self {
-            Self::AddLearner(node) => write!(f, "{} stands by", node.short()),
-            Self::RemoveLearner(node) => write!(f, "{} stands by no more", node.short()),
-            Self::SetVoters(voters) => write!(f, "{} vote", names(voters)),
+            Self::AddLearner(node) => write!(f, "add learner {}", node.short()),
+            Self::RemoveLearner(node) => write!(f, "remove learner {}", node.short()),
+            Self::SetVoters(voters) => write!(f, "set voters to {}", names(voters)),
             Self::FinishJoint(voters) => {
                 write!(
                     f,
-                    "a change left half done is finished: {} vote",
+                    "complete the interrupted change to voters {}",
                     names(voters)
                 )
             }
@@ -116,8 +116,8 @@ impl std::fmt::Display for Change {
     }
 }
 
-/// The next change, or nothing when the group is as it should be or can't be changed now. `roster`
-/// holds every enrolled node, also those that are down.
+/// Returns the next change, or `None` if none is needed or possible. `roster` lists every
+/// registered node, including those that are down.
 pub fn plan(group: &Group, roster: &[Candidate], policy: &Policy) -> Option<Change> {
     let nodes = roster.iter().map(|c| (c.node, c)).collect();
     let view = View {
@@ -148,7 +148,7 @@ struct View<'a> {
     policy: &'a Policy,
 }
 
-/// What is known of one node.
+/// Node state.
 impl View<'_> {
     fn is_alive_for(&self, node: NodeId, least: Duration) -> bool {
         let known = self.nodes.get(&node).and_then(|c| c.alive_for);
@@ -164,18 +164,18 @@ impl View<'_> {
         self.nodes.get(&node).is_some_and(|c| c.fit)
     }
 
-    /// No longer on the roster: it is shut out everywhere.
+    /// Returns whether the node was removed from the roster; every member then rejects it.
     fn has_left(&self, node: NodeId) -> bool {
         !self.nodes.contains_key(&node)
     }
 
-    /// It can be counted on to acknowledge the change itself.
+    /// Returns whether the node can be expected to acknowledge the change.
     fn is_live(&self, node: NodeId) -> bool {
         let is_heard = self.is_silent(node) == Some(false);
         node == self.group.leader || is_heard && self.is_alive_for(node, Duration::ZERO)
     }
 
-    /// Never on gossip alone, never on silence alone.
+    /// Returns whether both gossip and Raft consider the node down.
     fn has_failed(&self, node: NodeId) -> bool {
         let is_dead = !self.is_alive_for(node, Duration::ZERO);
         node != self.group.leader && is_dead && self.is_silent(node) == Some(true)
@@ -185,7 +185,7 @@ impl View<'_> {
         self.group.voters.contains(&node) || self.group.learners.contains(&node)
     }
 
-    /// A learner that may vote right away.
+    /// Returns whether a learner can be promoted now.
     fn is_ready(&self, node: NodeId) -> bool {
         let is_caught_up = self.nodes.get(&node).is_some_and(|c| c.caught_up);
         let is_stable = self.is_alive_for(node, self.policy.stable_for);
@@ -197,8 +197,8 @@ impl View<'_> {
         learners.copied().filter(|l| self.is_ready(*l))
     }
 
-    /// How many of `set` share the node's zone, itself included if it is one of them. Who left the
-    /// roster has no zone.
+    /// Counts the nodes of `set` in the node's zone, including the node itself. A removed node has
+    /// no zone.
     fn crowd(&self, set: &BTreeSet<NodeId>, node: NodeId) -> usize {
         let zone = |n: &NodeId| self.nodes.get(n).map(|c| &c.zone);
         let mine = zone(&node);
@@ -206,7 +206,7 @@ impl View<'_> {
         set.iter().filter(same).count()
     }
 
-    /// Larger is better: more zones, then fewer voters in the fullest.
+    /// Scores the zone spread. Larger is better: more zones, then fewer voters in the largest zone.
     fn spread(&self, set: &BTreeSet<NodeId>) -> (usize, Reverse<usize>) {
         let mut zones = BTreeMap::<&str, usize>::new();
         for node in set.iter().filter_map(|n| self.nodes.get(n)) {
@@ -217,7 +217,7 @@ impl View<'_> {
     }
 }
 
-/// The voters.
+/// Voter changes.
 impl View<'_> {
     fn target(&self) -> usize {
         self.policy.target(self.nodes.len())
@@ -228,14 +228,15 @@ impl View<'_> {
         live > voters.len() / 2
     }
 
-    /// The one door to a new set: never even, never without a live quorum.
+    /// Builds every new voter set, rejecting an even size or a set without a live quorum.
     fn set_voters(&self, voters: BTreeSet<NodeId>) -> Option<Change> {
         let is_odd = voters.len() % 2 == 1;
         let is_safe = is_odd && self.has_live_quorum(&voters) && voters != self.group.voters;
         is_safe.then_some(Change::SetVoters(voters))
     }
 
-    /// No other change can be made before, and going back needs the newer half's quorum too.
+    /// Completes a joint change. It blocks all other changes, and reverting it would also need the
+    /// new configuration's quorum.
     fn finish_joint(&self) -> Option<Change> {
         let target = &self.group.joint_target;
         self.has_live_quorum(target)
@@ -247,8 +248,8 @@ impl View<'_> {
         is_over.then(|| self.shrink())?
     }
 
-    /// To the next odd number below: who left goes first, then who failed, then who may not be
-    /// live, then who shares a zone with most. An enrolled leader stays.
+    /// Shrinks to the next lower odd size. Drops removed nodes first, then failed ones, then those
+    /// not known to be live, then those in the largest zone. A registered leader stays.
     fn shrink(&self) -> Option<Change> {
         let mut voters = self.group.voters.clone();
         let odd = voters.len().checked_sub(1)?.saturating_sub(1) | 1;
@@ -267,7 +268,7 @@ impl View<'_> {
         self.set_voters(voters)
     }
 
-    /// Swaps one such voter for a ready learner: of all pairs, the one that spreads best.
+    /// Swaps a voter matching `is_out` for a ready learner, choosing the pair with the best spread.
     fn replace(&self, is_out: impl Fn(NodeId) -> bool) -> Option<Change> {
         let voters = &self.group.voters;
         let out = voters.iter().copied().filter(|v| is_out(*v));
@@ -286,7 +287,7 @@ impl View<'_> {
         voters
     }
 
-    /// A voter left, or the number is even, and nobody is on the way to fill the seat.
+    /// Shrinks if a voter was removed or the count is even, and no replacement is expected.
     fn shrink_for_want_of_nodes(&self) -> Option<Change> {
         let voters = &self.group.voters;
         let has_left = |v: &NodeId| self.has_left(*v) && *v != self.group.leader;
@@ -294,8 +295,8 @@ impl View<'_> {
         (is_uneasy && !self.is_help_on_the_way()).then(|| self.shrink())?
     }
 
-    /// Whether a node without a vote is alive, fit, and reached by Raft if it is a learner: it will
-    /// be ready soon.
+    /// Returns whether a non-voter will be ready soon: alive, fit and, if a learner, reachable by
+    /// Raft.
     fn is_help_on_the_way(&self) -> bool {
         let is_coming = |node: &NodeId| {
             let is_reached = self.is_silent(*node) != Some(true);
@@ -305,8 +306,7 @@ impl View<'_> {
         self.nodes.keys().any(is_coming)
     }
 
-    /// To the next odd number above, once there are learners for all its seats: the least crowded
-    /// zone first.
+    /// Grows to the next odd size once enough learners are ready, smallest zone first.
     fn grow(&self) -> Option<Change> {
         let mut voters = self.group.voters.clone();
         if voters.len() >= self.target() {
@@ -321,7 +321,7 @@ impl View<'_> {
         self.set_voters(voters)
     }
 
-    /// A learner in a zone that no voter is in takes the seat of one whose zone has more.
+    /// Promotes a learner from a zone without voters in place of a voter from a zone with several.
     fn add_a_zone(&self) -> Option<Change> {
         let voters = &self.group.voters;
         let is_settled = |node: &NodeId| self.is_alive_for(*node, SETTLED);
@@ -333,7 +333,7 @@ impl View<'_> {
         self.set_voters(self.swapped((out, into)))
     }
 
-    /// A leader that left the roster hands its seat on when nothing else is to be done.
+    /// Replaces a leader that was removed from the roster, once no other change is pending.
     fn let_the_leader_go(&self) -> Option<Change> {
         let leader = self.group.leader;
         if !self.has_left(leader) || !self.group.voters.contains(&leader) {
@@ -344,10 +344,10 @@ impl View<'_> {
     }
 }
 
-/// The learners.
+/// Learner changes.
 impl View<'_> {
-    /// One for each seat that is still to come, and the stand-bys: at least as many as there are
-    /// voters to replace.
+    /// Returns the desired learner count: one per missing voter, plus the spares. There are at
+    /// least as many spares as voters to replace.
     fn wanted_learners(&self) -> usize {
         let voters = &self.group.voters;
         let is_open = |v: &&NodeId| self.has_left(**v) || self.has_failed(**v);
@@ -356,14 +356,14 @@ impl View<'_> {
         to_come + open.max(self.policy.learners)
     }
 
-    /// Those who hold a seat now and can keep it.
+    /// Returns the members that have not failed.
     fn seated(&self) -> BTreeSet<NodeId> {
         let members = self.group.voters.union(&self.group.learners);
         members.copied().filter(|m| !self.has_failed(*m)).collect()
     }
 
-    /// Learners that left or failed; then those beyond what is wanted: the unfit first, then who
-    /// shares its zone with another member.
+    /// Removes learners that left or failed, then surplus ones: unfit first, then those that share
+    /// a zone with another member.
     fn dismiss(&self) -> Option<Change> {
         let learners = || self.group.learners.iter().copied();
         let is_gone = |l: &NodeId| self.has_left(*l) || self.has_failed(*l);
@@ -381,8 +381,8 @@ impl View<'_> {
         learners().max_by_key(rank).map(Change::RemoveLearner)
     }
 
-    /// As many useful learners as are wanted, the least crowded zone first. When there are enough,
-    /// still one from a zone that nobody is in, if another learner can be spared for it.
+    /// Adds learners up to the desired count, smallest zone first. Beyond that count, adds one from
+    /// an unrepresented zone if another learner is redundant.
     fn recruit(&self) -> Option<Change> {
         let seated = self.seated();
         let learners = &self.group.learners;

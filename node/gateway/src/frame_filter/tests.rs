@@ -55,7 +55,7 @@ fn a_peer_has_the_name_that_it_has_proven() {
         let judged = judge(&mut gate(), &name(claim), &flow);
         assert_eq!(judged, Err(Refusal::WrongName), "{claim}");
     }
-    // Of two names the last one would count; none would be the empty one.
+    // With 2 names the last would win; with none, the name would be empty.
     let both = [
         wrap(1, name_of(&peer()).as_bytes()),
         wrap(1, other.as_bytes()),
@@ -88,7 +88,7 @@ fn only_what_a_gateway_sends_passes() {
         wrap(3, &wrap(7, b"who else is there")),
         wrap(3, &wrap(8, b"these are")),
         wrap(3, &wrap(1, &[0; STRUCTURE_BYTES + 1])),
-        // A second message behind the one that is looked at.
+        // A second message after the inspected one.
         [wrap(3, &wrap(9, &[])), wrap(2, &wrap(1, b"a cast"))].concat(),
         wrap(2, &[wrap(2, b"call"), wrap(1, b"a cast")].concat()),
     ] {

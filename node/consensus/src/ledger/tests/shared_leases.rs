@@ -46,9 +46,9 @@ fn many_look_at_once_and_nobody_acts_until_the_last_is_done() {
     assert_eq!(
         ledger.tip().entries,
         entries,
-        "nothing of it is on the chain"
+        "shared leases are not in the audit log"
     );
-    // The service, the host that it is on; another service of the host is free.
+    // The service and its host are blocked; another service on the host is not.
     let act = |on, run| Command::Acquire(ask_for(0, on, run, None));
     for (on, run) in [(2, 1), (0, 2)] {
         let why = refused(&mut ledger, 12, act(on, run));
@@ -93,7 +93,7 @@ fn who_waits_for_a_budget_keeps_nobody_from_looking() {
     assert!(matches!(why, Refusal::BudgetSpent { .. }), "{why}");
     share(&mut ledger, 13, at(0, 2, 1));
     done(&mut ledger, 14, close(elsewhere, 0, "done"));
-    // It waits for the scope now: nobody else begins to look before it has acted.
+    // The execution now waits for the scope, which blocks new shared leases until it has run.
     let why = refused(&mut ledger, 15, Command::Acquire(ask_for(1, 2, 2, None)));
     assert!(matches!(why, Refusal::LookedAt { .. }), "{why}");
     let why = refused(&mut ledger, 16, Command::Look(at(0, 2, 2)));
@@ -121,7 +121,7 @@ fn asking_twice_gives_the_one_share_and_ending_twice_is_no_harm() {
         Refusal::BadEntry(_)
     ));
     let why = refused(&mut ledger, 13, end(1, 1));
-    assert_eq!(why, Refusal::StaleFence(fence), "it is another's");
+    assert_eq!(why, Refusal::StaleFence(fence), "another node holds it");
     done(&mut ledger, 14, end(1, 0));
     done(&mut ledger, 15, end(1, 0));
     assert_eq!(ledger.looks().count(), 0);

@@ -185,7 +185,7 @@ pub(super) fn scan(bytes: &[u8], segment: u64, first: Option<u64>) -> Result<Sca
         while let Some((number, body)) = frame_at(bytes, segment, scan.end) {
             if next.is_some_and(|next| next != number) {
                 let next = next.unwrap_or_default();
-                return Err(format!("frame {number} is where frame {next} should be"));
+                return Err(format!("expected frame {next}, found frame {number}"));
             }
             scan.first.get_or_insert(number);
             next = Some(number + 1);
@@ -207,7 +207,7 @@ pub(super) fn scan(bytes: &[u8], segment: u64, first: Option<u64>) -> Result<Sca
         // The one that should come next stands where the scan stopped, if anywhere.
         if may_be && (at > scan.end || !has_header) && frame_at(bytes, segment, at).is_some() {
             return Err(format!(
-                "the bytes at {} are not what was written, and what comes after them at {at} is",
+                "corrupt data at byte {}, followed by a valid frame at byte {at}",
                 scan.end
             ));
         }
@@ -227,7 +227,7 @@ pub(super) fn records(body: &[u8]) -> Result<Vec<(Record<'_>, usize)>, String> {
         let begins = reader.at;
         let record = reader.record();
         let record =
-            record.ok_or_else(|| format!("no record can be read at {begins} of a frame"))?;
+            record.ok_or_else(|| format!("invalid record at offset {begins} of a frame"))?;
         let payload = match &record {
             Record::Entry(_, payload) => reader.at - payload.len(),
             _ => begins,

@@ -45,7 +45,7 @@ impl Index {
     pub(super) fn follows(&self, id: &WalId) -> Result<(), String> {
         match self.last() {
             Some(last) if last.index.checked_add(1) != Some(id.index) || last.term > id.term => {
-                Err(format!("entry {id:?} can't follow {last:?}"))
+                Err(format!("entry {id:?} cannot follow {last:?}"))
             }
             _ => Ok(()),
         }
@@ -210,7 +210,7 @@ impl Index {
         let begins = purged.map_or(0, |p| p.index.saturating_add(1));
         match first {
             Some(first) if first.index != begins => Err(format!(
-                "the first entry is {}, and should be {begins}",
+                "the first entry is {}, expected {begins}",
                 first.index
             )),
             _ => Ok(()),

@@ -122,7 +122,7 @@ impl Wal {
         let mut state = locked(&self.shared.state);
         match &state.failed {
             Some(failed) => Err(failure(failed)),
-            None if state.is_closing => Err(io::Error::other("the log is closed")),
+            None if state.is_closing => Err(io::Error::other("the Raft log is closed")),
             None => f(&mut state),
         }
     }
@@ -228,7 +228,7 @@ impl Wal {
     pub(super) fn sync_and_wait(&self) -> io::Result<()> {
         let (done, wait) = mpsc::channel();
         self.sync(Some(Box::new(move |result| drop(done.send(result)))))?;
-        let stopped = |_| io::Error::other("the log's writer stopped");
+        let stopped = |_| io::Error::other("the Raft log writer stopped");
         wait.recv().map_err(stopped)?
     }
 

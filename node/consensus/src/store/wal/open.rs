@@ -112,14 +112,14 @@ fn read(dir: &Path) -> Result<(Index, u64, u64), OpenError> {
         let path = path(dir, *segment);
         let damaged = |what: String| OpenError::Damaged(path.clone(), what);
         if before.is_some_and(|before| before + 1 != *segment) {
-            return Err(damaged("the segment before it is missing".to_owned()));
+            return Err(damaged("the previous segment is missing".to_owned()));
         }
         before = Some(*segment);
         let bytes = fs::read(&path)?;
         let scan = frame::scan(&bytes, *segment, next).map_err(damaged)?;
         let is_last = Some(segment) == numbers.last();
         if !is_last && (!scan.ends_clean || scan.frames.is_empty()) {
-            let what = format!("the bytes at {} are not what was written", scan.end);
+            let what = format!("corrupt data at byte {}", scan.end);
             return Err(damaged(what));
         }
         for body in &scan.frames {
@@ -135,7 +135,7 @@ fn read(dir: &Path) -> Result<(Index, u64, u64), OpenError> {
         };
         if !scan.ends_clean {
             let (path, at) = (path.display(), scan.end);
-            tracing::warn!(%path, at, "what a crash cut short is dropped from the Raft log's end");
+            tracing::warn!(%path, at, "dropped an incomplete write from the end of the Raft log");
         }
         if is_last {
             settle(dir, &path, &bytes[..scan.end], scan.frames.is_empty())?;

@@ -86,7 +86,7 @@ fn run(shared: &Shared) {
         }
         if let Err(e) = delete(&shared.dir, &mut gone) {
             // They are in nobody's way, and go with the next, or when the log is opened next.
-            tracing::warn!(error = %e, "purged segments of the Raft log can't be deleted");
+            tracing::warn!(error = %e, "failed to delete purged Raft log segments");
         }
         if job.bytes.capacity() <= MOST_SPARE_BYTES {
             spare = job.bytes;
@@ -188,7 +188,7 @@ fn create(dir: &Path, job: &Job) -> io::Result<Current> {
     match fallocate(&file, FallocateFlags::empty(), 0, room) {
         Ok(()) => {}
         // Without the room it works too, only slower; whether there is any, the write will tell.
-        Err(e) => tracing::debug!(error = %e, "no room is reserved for the Raft log"),
+        Err(e) => tracing::debug!(error = %e, "failed to preallocate space for the Raft log"),
     }
     file.write_all_at(&frame::header(job.segment), 0)?;
     file.write_all_at(&job.bytes, job.at)?;
@@ -243,7 +243,7 @@ pub(super) fn payload(
     file.read_exact_at(&mut bytes, slot.at - 4)?;
     if !frame::payload_is_whole(&bytes) {
         let why = format!(
-            "entry {} in {} is not what was written",
+            "entry {} in {} is corrupt",
             slot.id.index,
             path(dir, slot.segment).display()
         );

@@ -2,27 +2,27 @@ use super::*;
 use expect_test::{Expect, expect};
 use proptest::prelude::*;
 
-/// What is true of a node, besides its place in the group.
+/// A node's actual condition, apart from its Raft role.
 #[derive(Debug, Clone, Copy, Default)]
 struct Truth {
     /// Gossip does not see it.
     unseen: bool,
-    /// Raft does not hear it.
+    /// Raft gets no acknowledgements from it.
     silent: bool,
     unfit: bool,
     /// Never catches up.
     lags: bool,
-    /// For how long it is alive, in seconds.
+    /// Uptime in seconds.
     age: u64,
 }
 
-/// A group that changes as the plan says.
+/// A group that applies the planned changes.
 #[derive(Debug, Clone)]
 struct World {
     nodes: BTreeMap<NodeId, (String, Truth)>,
     group: Group,
     policy: Policy,
-    /// Whether a voter that loses its seat stays as a learner, as openraft offers.
+    /// Whether a demoted voter stays as a learner, which openraft supports.
     retain: bool,
 }
 
@@ -100,7 +100,7 @@ impl World {
         plan(&self.group, &self.roster(), &self.policy)
     }
 
-    /// Acknowledges what the leader sends. Who is off the roster is shut out.
+    /// Returns whether the node acknowledges the leader. Removed nodes are rejected.
     fn answers(&self, id: &NodeId) -> bool {
         let known = self.nodes.get(id);
         *id == self.group.leader || known.is_some_and(|(_, t)| !t.silent && !t.unseen)
@@ -111,7 +111,7 @@ impl World {
         answering > voters.len() / 2
     }
 
-    /// Carries out a change, as openraft does, and checks what must hold of each.
+    /// Applies a change as openraft does and checks its invariants.
     fn apply(&mut self, change: &Change) {
         assert!(self.quorum_answers(&self.group.voters), "{change:?}");
         let group = &mut self.group;
@@ -142,11 +142,11 @@ impl World {
                     self.group.leader = next.unwrap();
                 }
             }
-            Change::FinishJoint(_) => panic!("nothing is joint"),
+            Change::FinishJoint(_) => panic!("the group is not in joint consensus"),
         }
     }
 
-    /// Plans until nothing is left to do, and tells each step.
+    /// Plans until no change remains and returns the steps.
     fn settle(&mut self) -> Vec<String> {
         let mut steps = vec![];
         while let Some(change) = self.plan() {
@@ -157,7 +157,7 @@ impl World {
                 Change::FinishJoint(voters) => format!("finish {}", text(voters)),
             });
             self.apply(&change);
-            assert!(steps.len() <= 60, "no end: {steps:?} {self:?}");
+            assert!(steps.len() <= 60, "does not converge: {steps:?} {self:?}");
         }
         steps
     }
@@ -230,7 +230,7 @@ fn a_failed_voter_without_a_replacement_keeps_its_seat() {
     check("A/a B/b C/c!", "ABC", "", expect![" = ABC|"]);
     check("A/a B/b C/c! D/cu", "ABC", "D", expect![" = ABC|D"]);
     check("A/a B/b C/c! D/cl", "ABC", "D", expect![" = ABC|D"]);
-    // In a quiet group a learner that is not heard looks caught up for ever.
+    // In an idle group, an unreachable learner appears caught up indefinitely.
     check("A/a B/b C/c! D/cs", "ABC", "D", expect![" = ABC|D"]);
     check("A/a B/b C/c! D/cy", "ABC", "D", expect![" = ABC|D"]);
 }
@@ -256,13 +256,13 @@ fn without_a_live_quorum_nothing_changes() {
 fn who_left_the_roster_leaves_the_group() {
     // C left, and D is ready.
     check("A/a B/b D/c E/a", "ABC", "D", expect!["ABD +E = ABD|E"]);
-    // D is on its way: worth waiting for.
+    // D is catching up, so the planner waits.
     check("A/a B/b D/cl", "ABC", "", expect!["+D = ABC|D"]);
-    // D is down: nobody comes.
+    // D is down, so no replacement is expected.
     check("A/a B/b D/c!", "ABC", "D", expect!["A -D +B = A|B"]);
     // A learner that left.
     check("A/a B/b C/c", "ABC", "D", expect!["-D = ABC|"]);
-    // Of two seats to give, that of who left comes first.
+    // A removed voter is replaced before a failed one.
     check(
         "A/a B/b C/c! D/d E/e F/f",
         "ABCGD",
@@ -277,7 +277,7 @@ fn a_smaller_roster_has_fewer_voters() {
     check("A/a B/a C/b", "ABCDE", "", expect!["ABC = ABC|"]);
     check("A/a B/b", "ABC", "", expect!["A +B = A|B"]);
     check("A/a", "ABC", "", expect![" = ABC|"]);
-    // The dead go first, whatever zone that costs.
+    // Failed voters go first, even if that loses a zone.
     check("A/a B/a C/b! D/c", "ABCDE", "", expect!["ABD = ABD|"]);
 }
 
@@ -293,14 +293,14 @@ fn a_new_zone_is_worth_a_move_only_among_the_settled() {
     check("A/a B/a C/b D/c", "ABC", "D", expect!["ACD +B = ACD|B"]);
     check("A/a B/a C/b D/cm", "ABC", "D", expect![" = ABC|D"]);
     check("A/a B/am C/b D/c", "ABC", "D", expect![" = ABC|D"]);
-    // Balance within the same zones is not.
+    // Rebalancing within the same zones causes no change.
     check(
         "A/a B/a C/a D/a E/b F/b",
         "ABCDE",
         "F",
         expect![" = ABCDE|F"],
     );
-    // All stand-bys are taken by zones that have voters.
+    // All spare learners are in zones that have voters.
     check(
         "A/a B/a C/a D/a E/a F/a G/a H/b",
         "ABCDE",
@@ -340,7 +340,7 @@ fn a_joint_group_is_finished_and_nothing_else() {
     world.group.joint_target = set("ABD");
     assert_eq!(world.plan(), Some(Change::FinishJoint(set("ABD"))));
     world.group.joint_target = set("ACZ");
-    assert_eq!(world.plan(), None, "it can't be finished yet");
+    assert_eq!(world.plan(), None, "the new configuration has no quorum");
     world.group.joint_target = set("");
     assert_eq!(world.plan(), None);
 }
@@ -359,7 +359,7 @@ fn truths() -> impl Strategy<Value = Truth> {
     )
 }
 
-/// Up to eleven nodes; some are enrolled, some have a seat, most are well.
+/// Generates up to 11 nodes: some registered, some in the group, most healthy.
 fn worlds() -> impl Strategy<Value = World> {
     let one = (prop::bool::weighted(0.85), 0u8..4, "[abc]", truths());
     let policy = (prop_oneof![Just(3usize), Just(5)], 0usize..4, any::<bool>());
@@ -387,8 +387,8 @@ fn worlds() -> impl Strategy<Value = World> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
-    /// `apply` checks each step: odd, a live quorum before and after, nobody unready promoted, no
-    /// enrolled leader removed. `settle` checks that there is an end.
+    /// `apply` checks each step: an odd size, a live quorum before and after, only ready learners
+    /// promoted, no registered leader removed. `settle` checks termination.
     #[test]
     fn every_start_comes_to_rest(mut world in worlds()) {
         world.settle();
@@ -422,7 +422,7 @@ proptest! {
             set.map(|n| world.nodes[n].0.clone()).collect::<BTreeSet<_>>().len()
         };
         let all = zones(&mut world.nodes.keys());
-        // A learner is what brings a new zone in.
+        // A new zone enters the group through a learner.
         if world.policy.learners > 0 {
             prop_assert_eq!(zones(&mut voters.iter()), all.min(target));
         }
