@@ -1,10 +1,10 @@
 //! All series of a host: their baselines, what of them is anomalous, and what is to be saved.
 
 mod jobs;
-mod sisters;
+mod peer_baselines;
 mod surprised;
 
-pub use sisters::{Known, MAX_ASKED, MAX_SISTERS};
+pub use peer_baselines::{Known, MAX_ASKED, MAX_SISTERS};
 
 use crate::config::{BaselineConfig, Sensitivity, Tags, matches};
 use crate::detect::{self, AlertState, judge};
@@ -18,8 +18,8 @@ use hale_model::{
     Severity, Timestamp,
 };
 use jobs::Jobs;
+use peer_baselines::Trial;
 use serde::{Deserialize, Serialize};
-use sisters::Trial;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::time::Duration;
 use surprised::{LEAST_SURPRISED, Surprised};
@@ -474,7 +474,7 @@ impl HostBaselines {
         for (key, series) in self.series.iter_mut().filter(|(_, s)| s.unsaved) {
             match series.baseline.to_bytes() {
                 Ok(bytes) => rows.push((name(key), Some(bytes))),
-                Err(error) => tracing::warn!(series = %key, %error, "a baseline can't be saved"),
+                Err(error) => tracing::warn!(series = %key, %error, "failed to encode a baseline"),
             }
             series.unsaved = false;
         }
@@ -513,7 +513,7 @@ impl HostBaselines {
                 (key, result) => {
                     unreadable += 1;
                     if let Err(error) = result {
-                        tracing::warn!(%error, "a saved baseline is left out");
+                        tracing::warn!(%error, "skipped an unreadable saved baseline");
                     }
                     self.gone.extend(key);
                 }

@@ -2,11 +2,11 @@
 
 use crate::ask::{Ask, Status, encode, read_answer};
 use crate::config::{Counters, Counts, Limits, count};
-use crate::desk::{Answerer, Desk};
 use crate::error::GatewayError;
 use crate::events::{Events, GROUP, SCOPE};
-use crate::gate::{Gate, Refusal, max_frame_bytes, name_of};
+use crate::frame_filter::{Gate, Refusal, max_frame_bytes, name_of};
 use crate::halves::Gated;
+use crate::handler::{Answerer, Desk};
 use crate::listener;
 use crate::sessions::{Peer, Session, Stale, State, Table};
 use hale_model::{Digest, NodeId};
@@ -143,7 +143,7 @@ impl Gateway {
         old.iter().for_each(|s| inner.end(s));
         match inner.begin(stream, true) {
             Ok(_) => count(&inner.counters.accepted),
-            Err(e) => tracing::debug!(peer = %peer.short(), error = %e, "a session was refused"),
+            Err(e) => tracing::debug!(peer = %peer.short(), error = %e, "rejected an RPC session"),
         }
     }
 
@@ -243,7 +243,7 @@ impl Inner {
                 Refusal::Frame(_) => &self.counters.refused_frames,
             });
             let peer = removed.map(|s| s.peer.short());
-            tracing::warn!(peer, ?why, "a peer's session was ended");
+            tracing::warn!(peer, ?why, "closed a peer's RPC session");
         }
     }
 

@@ -1,7 +1,7 @@
 //! A stream's two halves as ractor_cluster gets them: what comes in passes the gate, what goes out
 //! is counted, and both end at once when the plug is pulled.
 
-use crate::gate::{Flow, Gate, HEAD_BYTES, Refusal};
+use crate::frame_filter::{Flow, Gate, HEAD_BYTES, Refusal};
 use ractor_cluster::{BoxRead, BoxWrite, ClusterBidiStream};
 use std::io;
 use std::pin::Pin;
@@ -137,7 +137,7 @@ impl<R> Reader<R> {
         let len = usize::try_from(len)
             .ok()
             .filter(|len| *len <= self.max_frame)
-            .ok_or(Refusal::Frame("too large"))?;
+            .ok_or(Refusal::Frame("frame too large"))?;
         Ok(LEN_BYTES + len.min(HEAD_BYTES) - self.head.len())
     }
 

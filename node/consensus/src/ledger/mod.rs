@@ -7,25 +7,25 @@ mod authority;
 mod breaker;
 mod budgets;
 mod check;
+mod events;
 mod grants;
 mod levels;
 pub mod limits;
-mod looks;
 mod maintenance;
-mod news;
 mod notes;
 mod queue;
 mod record;
 mod recovery;
 mod roster;
 mod rows;
+mod shared_leases;
 #[cfg(test)]
 mod tests;
 mod tokens;
 
 pub use authority::may_forward;
+pub use events::{Applied, News};
 use levels::Earned;
-pub use news::{Applied, News};
 use record::{Outcomes, Place, Sightings};
 pub use rows::{Change, Row, StateError};
 
@@ -139,7 +139,7 @@ pub fn rules_for(command: &Command) -> u32 {
 
 /// What is said to a command whose rules are not in force yet.
 pub(crate) fn too_early() -> Refusal {
-    let why = "it needs every node to run this release; `hale members` shows their versions";
+    let why = "every node must run this release first; `hale members` shows their versions";
     Refusal::BadEntry(why.into())
 }
 

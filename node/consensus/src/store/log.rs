@@ -1,9 +1,8 @@
 //! The Raft log on disk, as openraft wants it: entries, the vote, how far was committed.
 
-use super::legacy;
 use super::syncs::Syncs;
 use super::wal::{OpenError, Wal};
-use super::words::{WalId, WalVote};
+use super::wal_types::{WalId, WalVote};
 use super::{StoreError, fatal, locked};
 use crate::types::{LogEntry, LogId, StorageError, Types, Vote};
 use hale_model::wire;
@@ -69,7 +68,6 @@ impl LogStore {
     /// acknowledged and is dropped; any other damage is an error. `me` is whose log it is.
     pub(crate) fn open(path: &Path, me: u64) -> Result<Self, StoreError> {
         fs::create_dir_all(path).map_err(StoreError::io(path))?;
-        legacy::move_over(path)?;
         let wal = Arc::new(Wal::open(path).map_err(|e| open_error(path, e))?);
         Ok(Self {
             path: path.to_owned(),
@@ -126,7 +124,7 @@ impl LogStore {
     }
 
     fn wal(&self) -> io::Result<Arc<Wal>> {
-        let closed = || io::Error::other(format!("the log in {} is closed", self.path.display()));
+        let closed = || io::Error::other(format!("the Raft log in {} is closed", self.path.display()));
         locked(&self.wal).clone().ok_or_else(closed)
     }
 
@@ -139,7 +137,7 @@ impl LogStore {
             wal.sync(Some(Box::new(move |result| drop(done.send(result)))))?;
         }
         wait.await
-            .map_err(|_| io::Error::other("the log's writer stopped"))?
+            .map_err(|_| io::Error::other("the Raft log writer stopped"))?
     }
 
     /// What was noted and waits to be written goes with the next entry, or alone if none comes.
@@ -207,9 +205,12 @@ impl LogStore {
     }
 }
 
-pub(super) fn open_error(path: &Path, error: OpenError) -> StoreError {
+fn open_error(path: &Path, error: OpenError) -> StoreError {
     match error {
         OpenError::InUse => StoreError::InUse {
+            path: path.to_owned(),
+        },
+        OpenError::OldFormat => StoreError::OldLogFormat {
             path: path.to_owned(),
         },
         OpenError::Io(e) => StoreError::io(path)(e),

@@ -8,7 +8,6 @@
 //! the chain, the log is never purged past the state, and a crash costs the re-application of the
 //! log's end, which makes the very same entries again.
 
-mod legacy;
 pub(crate) mod log;
 pub(crate) mod machine;
 pub(crate) mod snapshot;
@@ -17,7 +16,7 @@ pub(crate) mod syncs;
 #[cfg(test)]
 mod tests;
 mod wal;
-mod words;
+mod wal_types;
 
 use crate::ledger::StateError;
 use hale_model::NodeId;
@@ -32,7 +31,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The directory can't be used at all.
-    #[error("{path} can't be used; check its owner and the disk's free space")]
+    #[error("cannot access {path}; check its owner and the free disk space")]
     Io {
         /// Where.
         path: PathBuf,
@@ -48,8 +47,8 @@ pub enum StoreError {
     },
     /// It belongs to another node or cluster.
     #[error(
-        "{path} belongs to {found}, this node is {expected}; start with the key and configuration \
-         it was made with, or with an empty data directory"
+        "{path} belongs to {found}, but this is {expected}; start with the key and \
+         configuration that created it, or with an empty data directory"
     )]
     Foreign {
         /// The marker file.
@@ -60,18 +59,27 @@ pub enum StoreError {
         expected: String,
     },
     /// A newer binary wrote it.
-    #[error("{path} has the format `{found}`, this binary knows `{FORMAT}`; use the newer binary")]
+    #[error("{path} has format `{found}`, but this binary supports `{FORMAT}`; use a newer binary")]
     Newer {
         /// The marker file.
         path: PathBuf,
         /// What it says.
         found: String,
     },
+    /// The Raft log has the format of a release before 0.5.0.
+    #[error(
+        "cannot open the Raft log in {path}: it was written by a release before 0.5.0; start the \
+         node once with Hale 0.5.0, which converts it, then upgrade"
+    )]
+    OldLogFormat {
+        /// The log directory.
+        path: PathBuf,
+    },
     /// What is there was changed after it was written.
     #[error(
-        "{path} is damaged ({what}). The node does not start, so that nothing acknowledged is \
-         silently lost: put the data directory back from a backup, or move it away and join as a \
-         new node; keep the damaged files for `hale audit verify`"
+        "{path} is damaged ({what}). The node will not start, to avoid losing acknowledged \
+         writes. Restore the data directory from a backup, or move it away and join as a new \
+         node; keep the damaged files for `hale audit verify`"
     )]
     Damaged {
         /// Which file or directory.
@@ -80,7 +88,7 @@ pub enum StoreError {
         what: String,
     },
     /// The chain can't be used.
-    #[error("the audit chain can't be used")]
+    #[error("cannot access the audit log")]
     Chain {
         /// Why.
         #[source]
@@ -88,8 +96,8 @@ pub enum StoreError {
     },
     /// The chain and the ledger's state don't belong together.
     #[error(
-        "the audit chain and {path} don't fit ({what}). The node does not start, so that nothing \
-         acknowledged is silently lost: put the whole data directory back from one backup"
+        "the audit log does not match {path} ({what}). The node will not start, to avoid \
+         losing acknowledged writes. Restore the whole data directory from a single backup"
     )]
     ChainMismatch {
         /// The ledger's directory.
@@ -116,7 +124,7 @@ impl StoreError {
 }
 
 pub(crate) const FORMAT: &str = "hale consensus 2";
-/// The one before, whose log was another's: it is taken over.
+/// The marker of releases before 0.5.0. Their log files are rejected when the log is opened.
 const FORMAT_BEFORE: &str = "hale consensus 1";
 
 /// Makes the directory, or checks that it is this node's, of this cluster, of a known format. It is

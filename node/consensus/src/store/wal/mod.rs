@@ -17,7 +17,7 @@ mod writer;
 use self::frame::Record;
 use self::index::Index;
 use super::locked;
-use super::words::{WalId, WalVote};
+use super::wal_types::{WalId, WalVote};
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, mpsc};
 use std::thread::JoinHandle;
 
-pub(super) use self::open::{OpenError, has_first, replace};
+pub(super) use self::open::OpenError;
 
 /// Room for this many bytes is taken at once; a frame may go beyond.
 const SEGMENT_BYTES: u64 = 8 << 20;
@@ -122,7 +122,7 @@ impl Wal {
         let mut state = locked(&self.shared.state);
         match &state.failed {
             Some(failed) => Err(failure(failed)),
-            None if state.is_closing => Err(io::Error::other("the log is closed")),
+            None if state.is_closing => Err(io::Error::other("the Raft log is closed")),
             None => f(&mut state),
         }
     }
@@ -228,7 +228,7 @@ impl Wal {
     pub(super) fn sync_and_wait(&self) -> io::Result<()> {
         let (done, wait) = mpsc::channel();
         self.sync(Some(Box::new(move |result| drop(done.send(result)))))?;
-        let stopped = |_| io::Error::other("the log's writer stopped");
+        let stopped = |_| io::Error::other("the Raft log writer stopped");
         wait.recv().map_err(stopped)?
     }
 
