@@ -119,7 +119,7 @@ fn the_committed_schema_is_in_step_with_the_language() {
 
 #[test]
 fn the_example_of_the_readme_is_without_findings() {
-    let readme = include_str!("../README.md");
+    let readme = include_str!("../../docs/playbooks.md");
     let example = readme
         .split("```yaml\n")
         .nth(1)
