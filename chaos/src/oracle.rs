@@ -79,7 +79,9 @@ pub enum Violation {
         index: u64,
     },
     /// Two hosts' chains differ.
-    #[error("at {at_ms} ms host {host} has an entry {index} that differs from the first one written")]
+    #[error(
+        "at {at_ms} ms host {host} has an entry {index} that differs from the first one written"
+    )]
     ChainsDiffer {
         /// When.
         at_ms: u64,

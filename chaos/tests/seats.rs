@@ -31,9 +31,9 @@ fn one_seed_is_one_run() {
 #[test]
 fn worlds_are_not_empty() {
     let mut words: BTreeSet<&str> = [
-        "stands by",
-        "stands by no more",
-        "a change left half done",
+        "add learner",
+        "remove learner",
+        "interrupted change",
         "5 voters",
         "3 voters",
         "2 learners",

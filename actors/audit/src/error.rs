@@ -98,7 +98,9 @@ pub enum AuditError {
     #[error("invalid proof: {0}")]
     BadProof(String),
     /// The actor has too much waiting.
-    #[error("{0} records are already waiting for the ledger; retry when it is available (`hale status`)")]
+    #[error(
+        "{0} records are already waiting for the ledger; retry when it is available (`hale status`)"
+    )]
     Busy(usize),
     /// The outbox does not take the record.
     #[error("cannot store the record in the outbox: {0}")]

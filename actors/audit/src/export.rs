@@ -180,8 +180,8 @@ pub struct BadLine {
 /// If it is not exactly what would be written for what it says.
 pub fn read_line(bytes: &[u8]) -> Result<Line, BadLine> {
     let bad = |column: usize, what: String| BadLine { column, what };
-    let text = std::str::from_utf8(bytes)
-        .map_err(|e| bad(e.valid_up_to(), "invalid UTF-8".into()))?;
+    let text =
+        std::str::from_utf8(bytes).map_err(|e| bad(e.valid_up_to(), "invalid UTF-8".into()))?;
     let not_json = |e: serde_json::Error| bad(e.column().saturating_sub(1), e.to_string());
     let (read, again) = if text.starts_with("{\"checkpoint\"") {
         let l: CheckpointLine = serde_json::from_str(text).map_err(not_json)?;
@@ -198,8 +198,5 @@ pub fn read_line(bytes: &[u8]) -> Result<Line, BadLine> {
         return Ok(read);
     }
     let column = again.iter().zip(bytes).take_while(|(a, b)| a == b).count();
-    Err(bad(
-        column,
-        "the line is not in canonical form".into(),
-    ))
+    Err(bad(column, "the line is not in canonical form".into()))
 }

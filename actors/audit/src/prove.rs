@@ -222,7 +222,9 @@ impl Proof {
             }
         }
         if !roster.contains(&self.checkpoint.signer) {
-            return bad("the checkpoint is signed by a key that is not enrolled in this proof".into());
+            return bad(
+                "the checkpoint is signed by a key that is not enrolled in this proof".into(),
+            );
         }
         if !about
             .iter()

@@ -250,10 +250,7 @@ impl Verifier {
     fn check_link(&mut self, entry: &Entry, place: Place) {
         let expected = self.report.entries;
         if entry.index != expected {
-            let what = format!(
-                "expected entry {expected}, found entry {}",
-                entry.index
-            );
+            let what = format!("expected entry {expected}, found entry {}", entry.index);
             self.fault(place, Check::Chain, what);
         }
         if entry.previous != self.tip {
@@ -289,11 +286,7 @@ impl Verifier {
                 self.roster.insert(node);
                 self.removed.remove(&node);
             }
-            Some(None) => self.fault(
-                place,
-                Check::Roster,
-                "the enrolment names no key".into(),
-            ),
+            Some(None) => self.fault(place, Check::Roster, "the enrolment names no key".into()),
             None => {}
         }
     }
@@ -330,9 +323,8 @@ impl Verifier {
             EntryKind::Intent => self.open_grant(entry, place),
             EntryKind::Record if fence != 0 => {
                 if self.open.remove(&fence).is_none() {
-                    let what = format!(
-                        "closes grant {fence}, which was already closed or never granted"
-                    );
+                    let what =
+                        format!("closes grant {fence}, which was already closed or never granted");
                     self.fault(place, Check::Grants, what);
                 }
                 let said = body_of(&entry.body)

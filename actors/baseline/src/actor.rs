@@ -113,7 +113,9 @@ impl Actor for BaselineActor {
                 let (found, unreadable) = (rows.len(), host.restore(rows));
                 tracing::info!(found, unreadable, "baselines restored");
             }
-            Ok(Err(error)) => tracing::warn!(error, "failed to restore baselines; learning from scratch"),
+            Ok(Err(error)) => {
+                tracing::warn!(error, "failed to restore baselines; learning from scratch")
+            }
             Err(_) => tracing::warn!("timed out restoring baselines; learning from scratch"),
         }
         // The task ends with the actor.
@@ -134,7 +136,9 @@ impl Actor for BaselineActor {
                     .await
                     .is_err()
                 {
-                    tracing::warn!("dropped a collection cycle: the receiver did not accept it in time");
+                    tracing::warn!(
+                        "dropped a collection cycle: the receiver did not accept it in time"
+                    );
                 }
                 answer(reply, ());
             }
@@ -194,10 +198,7 @@ impl State {
                 Ok(Err(failure)) => failure,
                 Err(_) => "the store timed out".to_owned(),
             };
-            tracing::warn!(
-                failure,
-                "failed to save baselines; will retry"
-            );
+            tracing::warn!(failure, "failed to save baselines; will retry");
             self.host.not_saved(&rows[n * ROWS..]);
             return Err(failure);
         }

@@ -253,7 +253,7 @@ mod tests {
         check(json!({}), expect!["fine"]);
         check(
             json!({"window_days": 0}),
-            expect!["baseline.window_days: 0 is out of range; write a value from 1 to 60"],
+            expect!["baseline.window_days: 0 is out of range; use a value from 1 to 60"],
         );
         check(
             json!({"sensitivty": "low"}),
@@ -264,19 +264,19 @@ mod tests {
         check(
             json!({"overrides": [{"sensitivity": "low"}]}),
             expect![[
-                r#"baseline.overrides[0]: it names nothing; write series = "system.disk_*", labels, service or tags, or set baseline.sensitivity for all"#
+                r#"baseline.overrides[0]: the override selects no series; set series = "system.disk_*", labels, service or tags, or set baseline.sensitivity for all series"#
             ]],
         );
         check(
             json!({"overrides": [{"series": "a.*"}]}),
             expect![[
-                r#"baseline.overrides[0]: it changes nothing; write sensitivity = "low", "medium" or "high", profile = "balanced" or "novelty", or ignore = true"#
+                r#"baseline.overrides[0]: the override has no effect; set sensitivity = "low", "medium" or "high", profile = "balanced" or "novelty", or ignore = true"#
             ]],
         );
         check(
             json!({"timezone": "Mars/Olympus"}),
             expect![
-                "baseline.timezone: `Mars/Olympus` is no time zone; write a name like `Europe/Berlin`, `UTC` or `system`, and see that the package tzdata is installed"
+                "baseline.timezone: unknown time zone `Mars/Olympus`; use a name such as `Europe/Berlin`, `UTC` or `system`, and check that the tzdata package is installed"
             ],
         );
     }

@@ -13,7 +13,7 @@ use std::time::Duration;
 /// A trend that reaches its limit within this is a warning; at a third of it and less, critical.
 pub const ETA_HORIZON_S: f64 = 6.0 * 3600.0;
 /// More than that much urgency says nothing more.
-const MOST_URGENT: f64 = 10.0;
+const MAX_URGENCY: f64 = 10.0;
 /// So far out of the ordinary a value must be for its trend to matter…
 const HIGH_SIGMA: f64 = 3.0;
 /// …or so far, when the limit is minutes away and the series is too young to know better.
@@ -25,7 +25,7 @@ const YOUNG_S: u64 = 300;
 /// Readings below this share of the threshold are clearly normal.
 const CALM_SHARE: f64 = 2.0 / 3.0;
 const CALM_READINGS: u32 = 3;
-const MOST_FLAPS: u32 = 4;
+const MAX_FLAPS: u32 = 4;
 /// Rounds are not taken to the millisecond.
 const JITTER: Duration = Duration::from_secs(1);
 const FLAPPING: Duration = Duration::from_secs(3600);
@@ -93,7 +93,7 @@ impl AlertState {
                 .cleared_at
                 .is_some_and(|t| reading.at.since(t) < FLAPPING);
             self.flaps = if again {
-                (self.flaps + 1).min(MOST_FLAPS)
+                (self.flaps + 1).min(MAX_FLAPS)
             } else {
                 0
             };
@@ -115,7 +115,7 @@ impl AlertState {
 /// that is near.
 pub fn score(sigma: f64, harm: Harm, seconds_to_limit: Option<f64>, age_seconds: u64) -> f64 {
     let urgency = urgent(sigma, harm, seconds_to_limit, age_seconds);
-    toward_harm(sigma, harm).max(urgency.min(MOST_URGENT))
+    toward_harm(sigma, harm).max(urgency.min(MAX_URGENCY))
 }
 
 /// How much the limit that a reading is on its way to matters, as a surprise: 1 at the horizon,

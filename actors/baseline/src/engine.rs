@@ -31,12 +31,12 @@ use std::time::Duration;
 /// Samples that have to be learned before anything is judged.
 pub const LEAST_SAMPLES: u64 = 5;
 /// Sigma is cut here: beyond it, more says nothing more.
-pub const MOST_SIGMA: f64 = 1000.0;
+pub const MAX_SIGMA: f64 = 1000.0;
 /// From this many spreads on a sample is not learned as normal: a warning.
 const SUSPICIOUS: f64 = 3.0;
 /// A surprise alone warns at most, unless a week was seen and nothing like it, twice in a row: the next
 /// value of a wild series is often the greatest yet.
-const MOST_SURPRISED: f64 = 4.9;
+const MAX_SURPRISE_SIGMA: f64 = 4.9;
 const EXPERIENCED_S: u64 = 7 * 86_400;
 /// A limit further off than this is none.
 const FARTHEST_LIMIT_S: f64 = 30.0 * 86_400.0;
@@ -104,9 +104,9 @@ impl Measured {
         self.views = views;
         self.surprise = profile.surprise(&views, self.distance);
         let most = if views.is_unheard_of && self.baseline.age_seconds >= EXPERIENCED_S {
-            MOST_SIGMA
+            MAX_SIGMA
         } else {
-            MOST_SURPRISED
+            MAX_SURPRISE_SIGMA
         };
         // What is no number is no surprise.
         let size = if self.surprise.is_finite() {
@@ -338,7 +338,7 @@ impl Baseline {
         };
         let raw = distance(d.abs(), reach, normal.unit);
         let calm = self.learning.calm(d >= 0.0);
-        let size = (raw * calm).min(MOST_SIGMA);
+        let size = (raw * calm).min(MAX_SIGMA);
         let sigma = if starting { 0.0 } else { size.copysign(d) };
         // So that value = expected + sigma · spread, as operators expect it.
         let spread = if size > 1e-9 && d != 0.0 {

@@ -195,17 +195,18 @@ mod tests {
             baseline.measure(&sample, Moment::utc(at))
         };
         let first = Explanation::of(&measure(0, 71.0).unwrap());
-        expect!["too few samples were learned to judge it yet"].assert_eq(&first.why.join("\n"));
+        expect!["too few samples to evaluate this series yet"].assert_eq(&first.why.join("\n"));
         for n in 1..20_000 {
             measure(n, 71.0 + (n * 7919 % 100) as f64 / 100.0);
         }
         let told = Explanation::of(&measure(20_000, 92.0).unwrap());
         expect![[r#"
-            92 is 19.4σ above the 71.46 expected at this time of the week, where 71 to 71.99 is normal
-            no value near it was seen in the last weeks, or only in the last hours
-            it moved away from its level of the last samples further than on an ordinary day
-            this time of the day has not shown such a value in the last two weeks
-            for now it is not learned as normal"#]].assert_eq(&told.why.join("\n"));
+            92 is 19.4σ above the 71.46 expected at this time of the week (normal range 71 to 71.99)
+            no similar value was seen in recent weeks, except possibly in the last few hours
+            the change from the recent level is larger than on a typical day
+            no similar value was seen at this time of day in the last 2 weeks
+            the value is excluded from the baseline for now"#]]
+        .assert_eq(&told.why.join("\n"));
         assert!(told.false_alerts_per_week < 0.01 && told.phase == Phase::Seasonal);
     }
 }

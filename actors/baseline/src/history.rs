@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
 /// The most points that a host keeps of all its series together: 32 bytes each.
-pub const MOST_POINTS: usize = 250_000;
+pub const MAX_POINTS: usize = 250_000;
 
 /// One reading as it was then.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]

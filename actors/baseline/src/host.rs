@@ -4,14 +4,14 @@ mod jobs;
 mod peer_baselines;
 mod surprised;
 
-pub use peer_baselines::{Known, MAX_ASKED, MAX_SISTERS};
+pub use peer_baselines::{Known, MAX_REQUESTED_SERIES, MAX_SISTERS};
 
 use crate::config::{BaselineConfig, Sensitivity, Tags, matches};
 use crate::detect::{self, AlertState, judge};
 use crate::engine::{Baseline, Measured, Phase};
 use crate::error::BaselineError;
 use crate::explain::Explanation;
-use crate::history::{Episode, History, MOST_POINTS, Point};
+use crate::history::{Episode, History, MAX_POINTS, Point};
 use crate::moment::{LocalTime, Moment};
 use hale_model::{
     Anomaly, Batch, Bounds, Harm, HostName, Observed, Sample, SeriesKey, SeriesKind, ServiceName,
@@ -251,7 +251,7 @@ impl HostBaselines {
         let Some(mut measured) = series.baseline.measure(&series.sample, now) else {
             return;
         };
-        series.try_sisters(now);
+        series.advance_trial(now);
         let is_alone = measured.surprise < LEAST_SURPRISED
             || series.sensitivity.is_none()
             || !self.surprised.note(&series.sample.series.metric, now.at);
@@ -304,7 +304,7 @@ impl HostBaselines {
     fn most_points(&self) -> usize {
         self.config
             .history_points
-            .min(MOST_POINTS / self.series.len().max(1))
+            .min(MAX_POINTS / self.series.len().max(1))
     }
 
     /// All that is known of one series.

@@ -67,9 +67,8 @@ pub(crate) fn scenarios() -> String {
 
 /// Whether everything held.
 pub(crate) fn run(asked: &Real) -> Result<bool, Box<dyn Error>> {
-    let seconds = |s: f64| {
-        Duration::try_from_secs_f64(s).map_err(|_| format!("{s} is not a valid duration"))
-    };
+    let seconds =
+        |s: f64| Duration::try_from_secs_f64(s).map_err(|_| format!("{s} is not a valid duration"));
     let (time, pause) = (seconds(asked.minutes * 60.0)?, seconds(asked.pause)?);
     if asked.dry_run {
         return show_schedule(asked, time, pause).map(|()| true);

@@ -156,12 +156,12 @@ fn every_kind_of_violation_is_found() {
         ),
         (
             vec![granted(3, 1), acted(1, false), acted(1, false)],
-            "may not",
+            "not repeatable",
         ),
         (vec![granted(3, 1), closed(3), closed(3)], "was not open"),
         (vec![granted(3, 1), What::Quiet], "never closed"),
-        (vec![looks(3), granted(4, 1)], "one to look"),
-        (vec![granted(3, 1), looks(4)], "one to look"),
+        (vec![looks(3), granted(4, 1)], "one shared"),
+        (vec![granted(3, 1), looks(4)], "one shared"),
         (vec![looks(3), look_ended(3)], "ended after 0 ms"),
         (vec![looks(3), What::Quiet], "never ended"),
         (vec![looks(3), looks(3)], "granted after"),
@@ -172,7 +172,7 @@ fn every_kind_of_violation_is_found() {
                 index: 0,
                 hash: Digest::ZERO,
             }],
-            "not on the chain",
+            "not in the audit log",
         ),
         (
             vec![What::Frozen { frozen: true }, granted(3, 1)],
@@ -195,9 +195,9 @@ fn every_kind_of_violation_is_found() {
         (vec![renewed(3)], "was renewed"),
         (
             vec![entry(0, Digest::ZERO), copied(0, b"other")],
-            "has another entry",
+            "differs from the first",
         ),
-        (vec![copied(0, b"e")], "has another entry"),
+        (vec![copied(0, b"e")], "differs from the first"),
         (vec![leads(0, 3), leads(1, 4), leads(2, 4)], "which had"),
         (
             vec![
@@ -208,7 +208,7 @@ fn every_kind_of_violation_is_found() {
                     entries: 0,
                 },
             ],
-            "0 of the chain's 1",
+            "0 of the audit log's 1",
         ),
         (
             vec![waits(2, 1, None), waits(1, 2, None), granted(3, 1)],

@@ -62,7 +62,7 @@ impl Host {
             addr,
         };
         let (path, text) = (host.file("toml"), host.configuration());
-        let what = format!("{} can't be written", path.display());
+        let what = format!("cannot write {}", path.display());
         fs::write(&path, text).map_err(RealError::io(what))?;
         Ok(host)
     }
@@ -137,9 +137,9 @@ impl Host {
         }
         let log = File::options().create(true).append(true).open(self.log());
         let log = log.and_then(|log| Ok((log.try_clone()?, log)));
-        let (one, two) = log.map_err(RealError::io("the log can't be written"))?;
+        let (one, two) = log.map_err(RealError::io("cannot write the log"))?;
         let spawned = self.hale(&args).stdout(one).stderr(two).spawn();
-        let what = format!("{} can't be run", self.hale.display());
+        let what = format!("cannot run {}", self.hale.display());
         self.child = Some(spawned.map_err(RealError::io(what))?);
         Ok(())
     }
@@ -151,7 +151,7 @@ impl Host {
     }
 
     fn pid(&self) -> Result<i32, String> {
-        let child = self.child.as_ref().ok_or("it does not run")?;
+        let child = self.child.as_ref().ok_or("the host is not running")?;
         i32::try_from(child.id()).map_err(|e| e.to_string())
     }
 

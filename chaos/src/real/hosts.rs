@@ -90,15 +90,15 @@ impl Hosts {
         let dir = plan.dir.clone();
         // It is removed in the end, so nobody else's files may be in it.
         if std::fs::read_dir(&dir).is_ok_and(|mut files| files.next().is_some()) {
-            let why = format!("{} is not empty: name another directory", dir.display());
+            let why = format!("{} is not empty; choose another directory", dir.display());
             return Err(RealError::NotReady(why));
         }
         disk::sweep();
         let made = fs::create_dir_all(dir.join("playbooks"));
-        made.map_err(RealError::io(format!("{} can't be made", dir.display())))?;
+        made.map_err(RealError::io(format!("cannot create {}", dir.display())))?;
         let shared = disk::Shared::make(&dir);
         let (network, loopback) = match plan.loopback {
-            true => (None, Some("as asked".to_owned())),
+            true => (None, Some("as requested".to_owned())),
             false => match Network::make(plan.hosts) {
                 Ok(network) => (Some(network), None),
                 Err(why) => (None, Some(why)),
@@ -128,12 +128,12 @@ impl Hosts {
             this.all.push(host);
         }
         if let Some(Err(why)) = this.all.first().map(|h| h.disk.as_ref()) {
-            tell(&format!("hosts without disks of their own: {why}"));
+            tell(&format!("hosts share one file system: {why}"));
         }
         let first = &mut this.all[0];
         let mut init = first.hale(&["init"]);
         let status = init.stdout(Stdio::null()).status();
-        let status = status.map_err(RealError::io("`hale init` can't be run"))?;
+        let status = status.map_err(RealError::io("cannot run `hale init`"))?;
         if !status.success() {
             let why = format!("`hale init` ended with {status}");
             return Err(RealError::NotReady(why));
@@ -143,7 +143,7 @@ impl Hosts {
         let asked = json!({ "uses": 500, "by": "hale-chaos" });
         let made = this.client(0).post("/v1/tokens", &asked).await;
         let token = made.and_then(|m| Some(m["token"].as_str()?.to_owned()));
-        let no_token = || RealError::NotReady("the first host made no token".into());
+        let no_token = || RealError::NotReady("the first host created no token".into());
         this.token = token.ok_or_else(no_token)?;
         for n in 1..plan.hosts {
             this.let_join(n)?;
@@ -266,7 +266,7 @@ impl Hosts {
                 }
             }
             if began.elapsed() > READY {
-                let why = format!("nobody could remove {name} within {READY:?}");
+                let why = format!("failed to remove {name} within {READY:?}");
                 return Err(RealError::NotReady(why));
             }
         }

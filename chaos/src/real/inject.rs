@@ -29,7 +29,7 @@ impl Hosts {
         fault: &RealFault,
         leader: Option<usize>,
     ) -> Result<String, String> {
-        let leads = || leader.ok_or_else(|| "nobody leads".to_owned());
+        let leads = || leader.ok_or_else(|| "there is no leader".to_owned());
         match fault {
             RealFault::Kill(whom) => {
                 let (n, who) = self.find(*whom, leader)?;
@@ -37,13 +37,10 @@ impl Hosts {
                 Ok(format!("SIGKILL of {who}"))
             }
             RealFault::KillHolder => {
-                let nobody = || "nobody holds a lease".to_owned();
+                let nobody = || "no lease is held".to_owned();
                 let holder = self.holder().await.ok_or_else(nobody)?;
                 self.kill(holder);
-                Ok(format!(
-                    "SIGKILL of a lease's holder, {}",
-                    self.name(holder)
-                ))
+                Ok(format!("SIGKILL of a lease holder, {}", self.name(holder)))
             }
             RealFault::KillTwo(host) => {
                 let (one, two) = (leads()?, self.other_than(*host, leader));
@@ -54,7 +51,7 @@ impl Hosts {
             }
             RealFault::KillAll => {
                 (0..self.all.len()).for_each(|host| self.kill(host));
-                Ok("SIGKILL of all".to_owned())
+                Ok("SIGKILL of all hosts".to_owned())
             }
             RealFault::Stop(whom) => {
                 let (n, who) = self.find(*whom, leader)?;
@@ -69,7 +66,7 @@ impl Hosts {
             RealFault::MuteLeader => {
                 let (n, who) = self.find(Whom::Leader, leader)?;
                 self.part(&[n], false)?;
-                Ok(format!("nobody hears {who}"))
+                Ok(format!("all packets from {who} are dropped"))
             }
             RealFault::Partition(host) => {
                 let all = self.all.len();
@@ -77,7 +74,7 @@ impl Hosts {
                 self.part(&inside, true)?;
                 let names: Vec<&str> = inside.iter().map(|n| self.name(*n)).collect();
                 Ok(format!(
-                    "nothing gets between {} and the others",
+                    "partition between {} and the other hosts",
                     names.join(", ")
                 ))
             }
@@ -92,7 +89,7 @@ impl Hosts {
                 } = BAD_LINE;
                 let lost = lost_per_mille / 10;
                 Ok(format!(
-                    "a bad line to {who}: {delay:?} and up to {jitter:?} more each way, {lost} % lost"
+                    "degraded link to {who}: delay {delay:?}, jitter {jitter:?} each way, {lost} % loss"
                 ))
             }
             RealFault::RollingRestart => {
@@ -128,7 +125,7 @@ impl Hosts {
                         "could not be replaced"
                     }
                 };
-                Ok(format!("{name} lost everything and {how}"))
+                Ok(format!("{name} lost all data and {how}"))
             }
             _ => self.begin_on_host(fault, leader),
         }
@@ -151,7 +148,7 @@ impl Hosts {
             | RealFault::LittleCpu(whom)
             | RealFault::LittleMemory(whom) => *whom,
             RealFault::DiskReadOnly(host) => Whom::Follower(*host),
-            _ => return Err("no fault of one host".into()),
+            _ => return Err("not a single-host fault".into()),
         };
         let (n, who) = self.find(whom, leader)?;
         let at = &mut self.all[n];
@@ -162,7 +159,7 @@ impl Hosts {
             }
             RealFault::DiskStuck(_) => {
                 at.freeze_disk()?;
-                Ok(format!("the disk of {who} answers nothing"))
+                Ok(format!("the disk of {who} hangs"))
             }
             RealFault::DiskFails(_) => {
                 at.fail_disk()?;
@@ -171,11 +168,11 @@ impl Hosts {
             RealFault::PowerLoss(_) => {
                 at.fail_disk()?;
                 at.kill();
-                Ok(format!("{who} loses power, and what was not synced"))
+                Ok(format!("{who} loses power and its unsynced writes"))
             }
             RealFault::DiskReadOnly(_) => {
                 at.start_read_only()?;
-                Ok(format!("{who} starts on a disk that can only be read"))
+                Ok(format!("{who} starts on a read-only disk"))
             }
             RealFault::SlowSync(_) => {
                 at.inject(Syncs::Late(LATE))?;
@@ -194,12 +191,14 @@ impl Hosts {
             }
             RealFault::LittleCpu(_) => {
                 at.cap_cpu(LITTLE_CPU)?;
-                Ok(format!("{who} gets {LITTLE_CPU} thousandths of a core"))
+                Ok(format!("{who} is limited to {LITTLE_CPU} millicores"))
             }
             _ => {
                 at.cap_memory(LITTLE_MEMORY)?;
                 let mib = LITTLE_MEMORY >> 20;
-                Ok(format!("{who} gets no more than {mib} MiB of memory more"))
+                Ok(format!(
+                    "{who} is limited to {mib} MiB of additional memory"
+                ))
             }
         }
     }
@@ -227,7 +226,7 @@ impl Hosts {
     fn find(&self, whom: Whom, leader: Option<usize>) -> Result<(usize, String), String> {
         match whom {
             Whom::Leader => {
-                let n = leader.ok_or("nobody leads")?;
+                let n = leader.ok_or("there is no leader")?;
                 Ok((n, format!("the leader, {}", self.name(n))))
             }
             Whom::Follower(host) => {

@@ -89,7 +89,7 @@ pub async fn run(
 ) -> Result<(Report, Vec<Happened>), RealError> {
     let mut hosts = Hosts::make(plan, &mut tell).await?;
     let began = Instant::now();
-    tell("clients begin to write and to contend for leases");
+    tell("clients start writing and contending for leases");
     let workload = Workload::start(&hosts);
     let (mut done, mut left_out) = (vec![], vec![]);
     for step in scenario::plan(plan.seed, plan.hosts, plan.pause, plan.scenario) {
@@ -103,7 +103,7 @@ pub async fn run(
             Ok(told) => told,
             Err(why) => {
                 let at = from_ms as f64 / 1000.0;
-                tell(&format!("{at:>6.1} s  left out, {why}: {:?}", step.fault));
+                tell(&format!("{at:>6.1} s  skipped ({why}): {:?}", step.fault));
                 left_out.push((step.fault, why));
                 hosts.end()?;
                 continue;
@@ -122,7 +122,7 @@ pub async fn run(
             told,
         });
     }
-    tell("the faults are over: everything has time to end");
+    tell("fault injection finished; waiting for the cluster to settle");
     hosts.all_up().await?;
     let seen = workload.end().await;
     let mut verdict = verdict::of(&hosts, &seen, began).await?;

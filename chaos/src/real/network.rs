@@ -39,9 +39,8 @@ impl Network {
             hosts,
             bad: None,
         };
-        this.build().map_err(|why| {
-            format!("no network namespaces could be made (root is needed): {why}")
-        })?;
+        this.build()
+            .map_err(|why| format!("cannot create network namespaces (requires root): {why}"))?;
         Ok(this)
     }
 

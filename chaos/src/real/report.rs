@@ -194,10 +194,7 @@ pub fn markdown(report: &Report) -> String {
             "faults injected, skipped",
             format!("{}, {}", report.faults.len(), report.left_out.len()),
         ),
-        (
-            "leader kills",
-            report.leader_kills.to_string(),
-        ),
+        ("leader kills", report.leader_kills.to_string()),
         ("writes acknowledged", report.acknowledged.to_string()),
         (
             "writes rejected or without response",

@@ -34,38 +34,38 @@ impl Scenario {
         (
             Self::Mixed,
             "mixed",
-            "every kind of fault, the leader killed in three of ten",
+            "all fault kinds; 3 in 10 faults kill the leader",
         ),
         (Self::Each, "each", "every kind of fault once"),
         (
             Self::Processes,
             "processes",
-            "does the cluster go on when processes die or hang?",
+            "availability when processes die or hang",
         ),
         (
             Self::Network,
             "network",
-            "do minorities stand still, and does nobody act twice?",
+            "minorities stop writing, and no action runs twice",
         ),
         (
             Self::Disks,
             "disks",
-            "is what was acknowledged still there after a disk's worst day?",
+            "acknowledged writes survive disk failures",
         ),
         (
             Self::Clocks,
             "clocks",
-            "do leases and expiry keep to monotonic time?",
+            "leases and expiry follow monotonic time",
         ),
         (
             Self::Resources,
             "resources",
-            "does a starved host step aside?",
+            "a host short of CPU or memory steps down",
         ),
         (
             Self::Operations,
             "operations",
-            "can hosts be restarted, upgraded and replaced under load?",
+            "restarts, upgrades and host replacement under load",
         ),
     ];
 

@@ -47,7 +47,9 @@ pub(super) async fn of(hosts: &Hosts, seen: &Seen, began: Instant) -> Result<Ver
             digest(&entry["hash"]),
             digest(&entry["previous"]),
         ) else {
-            return Err(RealError::NotReady(format!("invalid audit log entry: {entry}")));
+            return Err(RealError::NotReady(format!(
+                "invalid audit log entry: {entry}"
+            )));
         };
         tell(What::Appended {
             index,

@@ -9,7 +9,7 @@ use serde::Serialize;
 /// A network card of 1 Gbit/s.
 const CARD_BYTES: f64 = 125e6;
 /// No cluster is looked at beyond.
-const MOST: usize = 10_000_000;
+const MAX_CLUSTER_SIZE: usize = 10_000_000;
 
 /// Something that gives.
 #[derive(Debug, Clone, Serialize)]
@@ -80,10 +80,10 @@ pub(super) fn all(measured: &Measured<'_>) -> Vec<Limit> {
 
 /// The smallest size at which it is so.
 fn first(gives: impl Fn(usize) -> bool) -> Option<usize> {
-    if !gives(MOST) {
+    if !gives(MAX_CLUSTER_SIZE) {
         return None;
     }
-    let (mut below, mut from) = (1, MOST);
+    let (mut below, mut from) = (1, MAX_CLUSTER_SIZE);
     while below + 1 < from {
         let middle = below + (from - below) / 2;
         match gives(middle) {

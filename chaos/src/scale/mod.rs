@@ -27,10 +27,10 @@ const BASE: [usize; 2] = [500, 5_000];
 #[derive(Debug, thiserror::Error)]
 pub enum ScaleError {
     /// A made-up input is not what a product's part takes.
-    #[error("the study's own input is wrong: {0}")]
+    #[error("invalid benchmark input: {0}")]
     Input(&'static str),
     /// A ledger refused a command.
-    #[error("the ledger refused a command that it should take")]
+    #[error("the ledger rejected a valid command")]
     Refused(#[source] hale_model::ledger::Refusal),
     /// A ledger's state.
     #[error(transparent)]

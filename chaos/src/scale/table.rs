@@ -47,8 +47,8 @@ fn tell(out: &mut String, report: &Report) -> std::fmt::Result {
     )?;
     writeln!(
         out,
-        "\nTimes are medians of five, and the longest; packets and bytes are each node's, without \
-         headers; each node takes part in an exchange about {:.0} times a minute.\n",
+        "\nTimes are the median and maximum of 5 samples. Packets and bytes are per node, \
+         without headers. Each node takes part in about {:.0} exchanges per minute.\n",
         report
             .gossip
             .last()
@@ -58,8 +58,8 @@ fn tell(out: &mut String, report: &Report) -> std::fmt::Result {
     let a = &report.assumed;
     writeln!(
         out,
-        "## The leader, in a second\n\n{} incidents of each host in an hour; a run holds its lease \
-         for {} s and renews it every {} s; {} nodes in the group.\n",
+        "## Leader load per second\n\n{} incidents per host per hour; a run holds its lease \
+         for {} s and renews it every {} s; {} nodes in the Raft group.\n",
         a.incidents_per_hour, a.run_seconds, a.renew_seconds, a.group
     )?;
     rows(
@@ -79,7 +79,7 @@ fn tell(out: &mut String, report: &Report) -> std::fmt::Result {
             "ledger",
             "gossip",
             "port",
-            "disk's syncs",
+            "disk syncs",
             "snapshot",
             "roster",
         ],

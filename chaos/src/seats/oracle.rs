@@ -18,7 +18,7 @@ const MAX_CHANGES: usize = 24;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
     /// A change was begun before the one before it had ended.
-    #[error("at {at_ms} ms `{change}` was begun beside another change")]
+    #[error("at {at_ms} ms `{change}` started during another change")]
     TwoAtOnce {
         /// When.
         at_ms: u64,
@@ -26,7 +26,7 @@ pub enum Violation {
         change: String,
     },
     /// A change would leave, or has left, no majority of those who vote.
-    #[error("at {at_ms} ms {up} of the voters {voters:?} could be counted on")]
+    #[error("at {at_ms} ms only {up} of the voters {voters:?} were live")]
     NoQuorum {
         /// When.
         at_ms: u64,
@@ -36,7 +36,7 @@ pub enum Violation {
         up: usize,
     },
     /// More have a seat than the policy gives, or an even number votes.
-    #[error("at {at_ms} ms {voters} vote and {learners} stand by")]
+    #[error("at {at_ms} ms the group has {voters} voters and {learners} learners")]
     Seats {
         /// When.
         at_ms: u64,
@@ -46,7 +46,7 @@ pub enum Violation {
         learners: usize,
     },
     /// Somebody has a seat who is not on the roster.
-    #[error("at {at_ms} ms node {node} was given a seat and is not on the roster")]
+    #[error("at {at_ms} ms node {node} joined the Raft group but is not on the roster")]
     SeatedStranger {
         /// When.
         at_ms: u64,
@@ -54,7 +54,7 @@ pub enum Violation {
         node: usize,
     },
     /// In the end the seats are not those that the nodes that live could fill.
-    #[error("in the end {voters:?} vote, of {wanted} that should, and {dead:?} of them are down")]
+    #[error("the final voters are {voters:?}; {wanted} are expected, and {dead:?} are down")]
     NotConverged {
         /// Who votes.
         voters: Nodes,
@@ -64,7 +64,7 @@ pub enum Violation {
         dead: Nodes,
     },
     /// In the end the voters are in fewer zones than they could be.
-    #[error("in the end the voters are in {zones} zones, and could be in {possible}")]
+    #[error("the final voters span {zones} zones of {possible} possible")]
     NotSpread {
         /// In how many.
         zones: usize,
@@ -72,7 +72,7 @@ pub enum Violation {
         possible: usize,
     },
     /// The group does not come to rest though nothing happens.
-    #[error("{changes} changes since it is quiet, the last {rest_ms} ms before the end")]
+    #[error("{changes} changes after the last fault, the last {rest_ms} ms before the end")]
     Restless {
         /// How many.
         changes: usize,
@@ -80,7 +80,7 @@ pub enum Violation {
         rest_ms: u64,
     },
     /// A node that was removed is back.
-    #[error("at {at_ms} ms node {node} is back, which was removed")]
+    #[error("at {at_ms} ms removed node {node} rejoined")]
     CameBack {
         /// When.
         at_ms: u64,
@@ -88,7 +88,7 @@ pub enum Violation {
         node: usize,
     },
     /// A token let in more than it may.
-    #[error("at {at_ms} ms token {token} let in number {used}, {uses} are allowed")]
+    #[error("at {at_ms} ms token {token} was used {used} times; the limit is {uses}")]
     TokenOverused {
         /// When.
         at_ms: u64,
@@ -100,7 +100,7 @@ pub enum Violation {
         uses: u32,
     },
     /// A node was let in that had no right to come.
-    #[error("at {at_ms} ms node {node} was let in, and nobody has invited it")]
+    #[error("at {at_ms} ms node {node} joined without a token")]
     Uninvited {
         /// When.
         at_ms: u64,

@@ -15,7 +15,7 @@ pub(super) const STEP_MS: u64 = 500;
 /// After the faults, all has this long to come to rest.
 const QUIET_MS: u64 = 400_000;
 /// The most nodes that ever come.
-const MOST_NODES: u64 = 12;
+const MAX_NODES: u64 = 12;
 
 /// A node.
 pub(super) struct Node {
@@ -94,7 +94,7 @@ impl World {
             ..Policy::default()
         };
         let zones = rng.within(1, 5);
-        let count = rng.within(3, MOST_NODES + 1);
+        let count = rng.within(3, MAX_NODES + 1);
         let mut nodes = vec![];
         for n in 0..count {
             let mut bytes = [5; 32];

@@ -19,9 +19,9 @@ use tokio::task::spawn_blocking;
 pub(crate) const MAX_ENTRIES: u64 = 512;
 const MAX_ENTRIES_BYTES: usize = MAX_FRAME_BYTES / 2;
 /// Entries read at a time, until the response is full.
-const READ_AT_ONCE: u64 = 64;
+const READ_BATCH_ENTRIES: u64 = 64;
 /// Concurrent range reads per peer; further requests wait.
-const READS: usize = 2;
+const MAX_READS: usize = 2;
 /// Concurrent follow requests per peer. A follower sends one at a time, but abandoned ones may
 /// linger. Further requests are rejected, because each is a separate long poll.
 const MAX_FOLLOWS: usize = 4;
@@ -30,56 +30,56 @@ const MAX_WAIT: Duration = Duration::from_secs(30);
 
 /// Per-peer concurrency limits. Idle peers are dropped.
 #[derive(Default)]
-pub(crate) struct Turns {
+pub(crate) struct PeerLimits {
     follows: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
     reads: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
 }
 
-fn turns_of(
+fn semaphore_for(
     all: &Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
     node: NodeId,
-    most: usize,
+    permits: usize,
 ) -> Arc<Semaphore> {
     let mut all = locked(all);
-    all.retain(|_, turns| Arc::strong_count(turns) > 1);
-    let turns = all
+    all.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
+    let semaphore = all
         .entry(node)
-        .or_insert_with(|| Arc::new(Semaphore::new(most)));
-    Arc::clone(turns)
+        .or_insert_with(|| Arc::new(Semaphore::new(permits)));
+    Arc::clone(semaphore)
 }
 
-impl Turns {
+impl PeerLimits {
     fn follow(&self, node: NodeId) -> Option<OwnedSemaphorePermit> {
-        let turns = turns_of(&self.follows, node, MAX_FOLLOWS);
-        turns.try_acquire_owned().ok()
+        let semaphore = semaphore_for(&self.follows, node, MAX_FOLLOWS);
+        semaphore.try_acquire_owned().ok()
     }
 
     async fn read(&self, node: NodeId) -> Option<OwnedSemaphorePermit> {
-        let turns = turns_of(&self.reads, node, READS);
-        turns.acquire_owned().await.ok()
+        let semaphore = semaphore_for(&self.reads, node, MAX_READS);
+        semaphore.acquire_owned().await.ok()
     }
 }
 
 impl Shell {
     /// Serves a follow request from a node outside the group.
-    pub(crate) async fn tell_news(&self, to: NodeId, after: u64, wait_ms: u32) -> Reply {
-        let Some(_turn) = self.turns.follow(to) else {
+    pub(crate) async fn serve_follow(&self, to: NodeId, after: u64, wait_ms: u32) -> Reply {
+        let Some(_permit) = self.peer_limits.follow(to) else {
             self.counters.refused.fetch_add(1, Ordering::Relaxed);
             return Reply::Unable("refused: too many concurrent follow requests".into());
         };
         let wait = Duration::from_millis(u64::from(wait_ms)).min(MAX_WAIT);
-        match self.tell_follower(after, wait).await {
-            Ok(Some(told)) => Reply::Followed(Box::new(told)),
+        match self.follower_update(after, wait).await {
+            Ok(Some(update)) => Reply::Followed(Box::new(update)),
             Ok(None) => Reply::Group(self.group()),
             Err(e) => Reply::Unable(e.to_string()),
         }
     }
 
     /// Serves a range of the audit log.
-    pub(crate) async fn tell_entries(&self, to: NodeId, first: u64, end: u64) -> Reply {
-        let _turn = self.turns.read(to).await;
+    pub(crate) async fn serve_entries(&self, to: NodeId, first: u64, end: u64) -> Reply {
+        let _permit = self.peer_limits.read(to).await;
         let chain = Arc::clone(&self.chain);
-        let read = spawn_blocking(move || stretch(chain.as_ref(), first, end)).await;
+        let read = spawn_blocking(move || read_range(chain.as_ref(), first, end)).await;
         match read {
             Ok(Ok(entries)) => Reply::Entries(entries),
             Ok(Err(e)) => Reply::Unable(e.to_string()),
@@ -88,11 +88,11 @@ impl Shell {
     }
 }
 
-fn stretch(chain: &dyn ChainStore, first: u64, end: u64) -> std::io::Result<Vec<Vec<u8>>> {
+fn read_range(chain: &dyn ChainStore, first: u64, end: u64) -> std::io::Result<Vec<Vec<u8>>> {
     let end = end.min(first.saturating_add(MAX_ENTRIES));
     let (mut out, mut bytes, mut next) = (vec![], 0, first);
     while next < end {
-        let until = end.min(next.saturating_add(READ_AT_ONCE));
+        let until = end.min(next.saturating_add(READ_BATCH_ENTRIES));
         let entries = chain.read(next..until)?;
         let is_end = entries.len() < (until - next) as usize;
         for entry in entries.iter().map(Entry::to_bytes) {

@@ -46,7 +46,7 @@ async fn stand(shell: &Arc<Shell>, running: &Running) {
     let seed = (crate::clock::jitter() * 1e9) as u64 ^ shell.me.node.raft_id();
     let mut campaign = Campaign::new(settings, seed);
     let mut server = running.raft.server_metrics();
-    let mut take_over = shell.standing.take_over.subscribe();
+    let mut take_over = shell.role.take_over.subscribe();
     take_over.mark_unchanged();
     let (send, mut answers) = mpsc::channel::<PreVoted>(ANSWERS);
     let (mut heard, mut leads, mut able) = (None, None, None);
@@ -84,7 +84,7 @@ async fn stand(shell: &Arc<Shell>, running: &Running) {
             events.push(Event::Able(now_able));
         }
         let mut effects = vec![];
-        let last_heard = shell.standing.heard_at().filter(|at| *at >= began);
+        let last_heard = shell.role.heard_at().filter(|at| *at >= began);
         if last_heard != heard
             && let Some(at) = last_heard
         {
@@ -127,9 +127,7 @@ async fn perform(
 ) {
     match effect {
         Effect::Elect => {
-            tracing::info!(
-                "no contact with a leader and pre-vote succeeded; starting an election"
-            );
+            tracing::info!("no contact with a leader and pre-vote succeeded; starting an election");
             if let Err(error) = running.raft.trigger().elect().await {
                 tracing::warn!(%error, "failed to start an election");
             }
@@ -166,6 +164,6 @@ impl Shell {
         let lease = self.config.timeouts.election_max;
         // A leader that lost its quorum is none any more.
         let leads = self.leads() && self.age().is_some_and(|age| age < lease);
-        !leads && self.standing.silence() >= lease && last >= running.log.last()
+        !leads && self.role.silence() >= lease && last >= running.log.last()
     }
 }

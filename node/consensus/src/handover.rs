@@ -56,12 +56,12 @@ pub(crate) async fn transfer(
         return give_the_vote(shell, &running, to).await;
     }
     let successor = successor(shell, &running, to)?;
-    if shell.standing.yields.swap(true, Ordering::Relaxed) {
+    if shell.role.stepping_down.swap(true, Ordering::Relaxed) {
         return Err(HandoverError::GoesOn);
     }
     let handed = hand_over(shell, &running, &successor).await;
     running.raft.runtime_config().heartbeat(true);
-    shell.standing.yields.store(false, Ordering::Relaxed);
+    shell.role.stepping_down.store(false, Ordering::Relaxed);
     handed.map(|()| successor.node)
 }
 
@@ -182,13 +182,13 @@ pub(crate) async fn watch_the_disk(shell: Arc<Shell>) {
             Some(why) if others && !silent && shell.leads() => {
                 tracing::error!(why, "stepping down as leader");
                 silent = true;
-                shell.standing.yields.store(true, Ordering::Relaxed);
+                shell.role.stepping_down.store(true, Ordering::Relaxed);
                 running.raft.runtime_config().heartbeat(false);
             }
             None if silent => {
                 tracing::info!("the Raft log's disk accepts writes again");
                 silent = false;
-                shell.standing.yields.store(false, Ordering::Relaxed);
+                shell.role.stepping_down.store(false, Ordering::Relaxed);
                 running.raft.runtime_config().heartbeat(true);
             }
             _ => {}

@@ -364,12 +364,12 @@ impl Consensus {
 
     /// From now on this node does not stand for election: it is about to leave.
     pub fn stand_down(&self) {
-        self.shell.standing.unable.store(true, Ordering::Relaxed);
+        self.shell.role.unable.store(true, Ordering::Relaxed);
     }
 
     /// It does not leave after all.
     pub fn stand_again(&self) {
-        self.shell.standing.unable.store(false, Ordering::Relaxed);
+        self.shell.role.unable.store(false, Ordering::Relaxed);
     }
 
     /// Stops, with everything stored.

@@ -23,28 +23,30 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// How long a report stays valid.
-const HOLDS: Duration = Duration::from_secs(60);
+const REPORT_TTL: Duration = Duration::from_secs(60);
 /// Reports of larger groups are ignored: a real group has only a few members.
 const MAX_VOTERS: usize = 32;
 
 /// The latest report from each node.
 #[derive(Debug, Default)]
-pub(crate) struct Hearsay(BTreeMap<NodeId, (Instant, Group)>);
+pub(crate) struct MembershipHints(BTreeMap<NodeId, (Instant, Group)>);
 
-fn names(group: &Group) -> BTreeSet<NodeId> {
+fn voter_ids(group: &Group) -> BTreeSet<NodeId> {
     group.voters.iter().map(|p| p.node).collect()
 }
 
 /// Returns whether `reported` differs from the known group and could be its successor.
-fn is_later(told: &Group, known: &Group) -> bool {
-    told.term > known.term && !told.voters.is_empty() && names(told) != names(known)
+fn is_later(reported: &Group, known: &Group) -> bool {
+    reported.term > known.term
+        && !reported.voters.is_empty()
+        && voter_ids(reported) != voter_ids(known)
 }
 
-impl Hearsay {
+impl MembershipHints {
     /// Records a node's report. Returns `false` if it is ignored.
-    pub(crate) fn hear(&mut self, now: Instant, from: NodeId, group: Group) -> bool {
+    pub(crate) fn record(&mut self, now: Instant, from: NodeId, group: Group) -> bool {
         self.0
-            .retain(|_, (at, _)| now.saturating_duration_since(*at) < HOLDS);
+            .retain(|_, (at, _)| now.saturating_duration_since(*at) < REPORT_TTL);
         let is_small = group.members().count() <= MAX_VOTERS;
         if is_small {
             self.0.insert(from, (now, group));
@@ -55,15 +57,15 @@ impl Hearsay {
     /// Returns the group that replaces the known one, if any. Only the voters and the term are set;
     /// the group itself reports its leader.
     pub(crate) fn agreed(&self, now: Instant, known: &Group) -> Option<Group> {
-        let mut told: BTreeMap<BTreeSet<NodeId>, Vec<&Group>> = BTreeMap::new();
+        let mut reported: BTreeMap<BTreeSet<NodeId>, Vec<&Group>> = BTreeMap::new();
         for (at, group) in self.0.values() {
-            if now.saturating_duration_since(*at) < HOLDS && is_later(group, known) {
-                told.entry(names(group)).or_default().push(group);
+            if now.saturating_duration_since(*at) < REPORT_TTL && is_later(group, known) {
+                reported.entry(voter_ids(group)).or_default().push(group);
             }
         }
-        let second = told.into_values().filter_map(|mut alike| {
-            alike.sort_by_key(|g| std::cmp::Reverse(g.term));
-            alike.get(1).copied()
+        let second = reported.into_values().filter_map(|mut matching| {
+            matching.sort_by_key(|g| std::cmp::Reverse(g.term));
+            matching.get(1).copied()
         });
         let group = second.max_by_key(|g| g.term)?;
         Some(Group {
@@ -74,14 +76,18 @@ impl Hearsay {
     }
 
     /// Returns whether any node reports a later group.
-    pub(crate) fn is_doubtful(&self, known: &Group) -> bool {
-        self.0.values().any(|(_, told)| is_later(told, known))
+    pub(crate) fn has_later_group(&self, known: &Group) -> bool {
+        self.0
+            .values()
+            .any(|(_, reported)| is_later(reported, known))
     }
 
     /// Discards all reports after the known group responded. Returns how many named a later group.
-    pub(crate) fn forget(&mut self, known: &Group) -> u64 {
-        let told = std::mem::take(&mut self.0);
-        let later = told.values().filter(|(_, told)| is_later(told, known));
+    pub(crate) fn clear(&mut self, known: &Group) -> u64 {
+        let reported = std::mem::take(&mut self.0);
+        let later = reported
+            .values()
+            .filter(|(_, reported)| is_later(reported, known));
         later.count() as u64
     }
 }
@@ -109,68 +115,68 @@ mod tests {
     }
 
     /// Returns the group accepted by a node that knows voters 1, 2 and 3 in term 5.
-    fn believed(told: &[(u8, u64, &[u8])]) -> Option<(u64, Vec<u8>)> {
-        let (mut hearsay, now) = (Hearsay::default(), Instant::now());
-        for (from, term, voters) in told {
-            hearsay.hear(now, node(*from), group(*term, voters));
+    fn accepted(reported: &[(u8, u64, &[u8])]) -> Option<(u64, Vec<u8>)> {
+        let (mut hints, now) = (MembershipHints::default(), Instant::now());
+        for (from, term, voters) in reported {
+            hints.record(now, node(*from), group(*term, voters));
         }
-        let agreed = hearsay.agreed(now, &group(5, &[1, 2, 3]))?;
+        let agreed = hints.agreed(now, &group(5, &[1, 2, 3]))?;
         let voters = agreed.voters.iter().map(|p| p.node.as_bytes()[0]);
         Some((agreed.term, voters.collect()))
     }
 
     #[test]
-    fn two_that_tell_alike_are_believed() {
+    fn two_matching_reports_are_accepted() {
         let new: &[u8] = &[4, 5, 6];
         assert_eq!(
-            believed(&[(4, 9, new), (5, 9, new)]),
+            accepted(&[(4, 9, new), (5, 9, new)]),
             Some((9, new.to_vec()))
         );
         assert_eq!(
-            believed(&[(4, 9, new), (8, 7, &[6, 5, 4])]),
+            accepted(&[(4, 9, new), (8, 7, &[6, 5, 4])]),
             Some((7, vec![6, 5, 4]))
         );
         // A conflicting report does not change the result.
         let lie: &[u8] = &[9];
-        let told = [(9, u64::MAX, lie), (4, 9, new), (5, 9, new)];
-        assert_eq!(believed(&told), Some((9, new.to_vec())));
+        let reported = [(9, u64::MAX, lie), (4, 9, new), (5, 9, new)];
+        assert_eq!(accepted(&reported), Some((9, new.to_vec())));
     }
 
     #[test]
-    fn one_alone_is_never_believed() {
-        assert_eq!(believed(&[(9, 6, &[9])]), None);
-        assert_eq!(believed(&[(9, u64::MAX, &[9]), (9, 6, &[9])]), None);
-        assert_eq!(believed(&[(9, 6, &[9, 4, 5]), (4, 6, &[4, 5, 6])]), None);
+    fn a_single_report_is_never_accepted() {
+        assert_eq!(accepted(&[(9, 6, &[9])]), None);
+        assert_eq!(accepted(&[(9, u64::MAX, &[9]), (9, 6, &[9])]), None);
+        assert_eq!(accepted(&[(9, 6, &[9, 4, 5]), (4, 6, &[4, 5, 6])]), None);
     }
 
     #[test]
-    fn one_alone_does_not_raise_the_term() {
+    fn a_single_report_does_not_raise_the_term() {
         let new: &[u8] = &[4, 5, 6];
-        let told = [(4, 8, new), (9, u64::MAX, new), (5, 9, new)];
-        assert_eq!(believed(&told), Some((9, new.to_vec())));
+        let reported = [(4, 8, new), (9, u64::MAX, new), (5, 9, new)];
+        assert_eq!(accepted(&reported), Some((9, new.to_vec())));
     }
 
     #[test]
-    fn what_is_of_the_past_or_known_is_no_news() {
+    fn stale_known_and_empty_groups_are_ignored() {
         for (term, voters) in [(5, [4, 5, 6]), (4, [4, 5, 6]), (9, [3, 2, 1])] {
-            assert_eq!(believed(&[(4, term, &voters), (5, term, &voters)]), None);
+            assert_eq!(accepted(&[(4, term, &voters), (5, term, &voters)]), None);
         }
-        assert_eq!(believed(&[(4, 9, &[]), (5, 9, &[])]), None);
+        assert_eq!(accepted(&[(4, 9, &[]), (5, 9, &[])]), None);
     }
 
     #[test]
-    fn words_grow_old_and_absurd_ones_are_not_kept() {
-        let (mut hearsay, now) = (Hearsay::default(), Instant::now());
+    fn reports_expire_and_oversized_ones_are_dropped() {
+        let (mut hints, now) = (MembershipHints::default(), Instant::now());
         let known = group(5, &[1, 2, 3]);
         let all: Vec<u8> = (0..=MAX_VOTERS as u8).collect();
-        assert!(!hearsay.hear(now, node(9), group(9, &all)));
-        assert!(!hearsay.is_doubtful(&known));
-        assert!(hearsay.hear(now, node(4), group(9, &[4])));
-        let later = now + HOLDS;
-        assert!(hearsay.hear(later, node(5), group(9, &[4])));
-        assert_eq!(hearsay.agreed(later, &known), None);
-        assert!(hearsay.is_doubtful(&known));
-        assert_eq!(hearsay.forget(&known), 1);
-        assert_eq!(hearsay.forget(&known), 0);
+        assert!(!hints.record(now, node(9), group(9, &all)));
+        assert!(!hints.has_later_group(&known));
+        assert!(hints.record(now, node(4), group(9, &[4])));
+        let later = now + REPORT_TTL;
+        assert!(hints.record(later, node(5), group(9, &[4])));
+        assert_eq!(hints.agreed(later, &known), None);
+        assert!(hints.has_later_group(&known));
+        assert_eq!(hints.clear(&known), 1);
+        assert_eq!(hints.clear(&known), 0);
     }
 }

@@ -70,7 +70,7 @@ pub(crate) fn of(shell: &Shell) -> Metrics {
         packs: count(&shell.counters.packs),
         restarts: count(&shell.counters.restarts),
         refused: count(&shell.counters.refused),
-        plan: locked(&shell.standing.plan).clone(),
+        plan: locked(&shell.role.plan).clone(),
         ..Metrics::default()
     };
     {

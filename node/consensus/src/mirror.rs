@@ -3,13 +3,13 @@
 //! disk, so that a node that starts anew knows whom to trust before it has reached anyone.
 //!
 //! State and commands are taken from nodes of the known group alone, by what those told last, or by
-//! this node's own log. Another group is learnt from them, or as [`crate::hearsay`] has it.
+//! this node's own log. Another group is learnt from them, or as `membership_hints` describes.
 
 #[cfg(test)]
 mod tests;
 
 use crate::ledger::{Ledger, News};
-use crate::membership_hints::Hearsay;
+use crate::membership_hints::MembershipHints;
 use crate::network::{AskError, Followed, Lane, Reply, Request};
 use crate::recovery;
 use crate::shell::Shell;
@@ -129,7 +129,7 @@ struct Known {
     group: Group,
     /// Who is in the group by this node's own log.
     own: Group,
-    hearsay: Hearsay,
+    hints: MembershipHints,
     /// When an operator was told of a group that is not believed.
     told_of: Option<Instant>,
     /// When the last answer came, and how old it was then.
@@ -387,7 +387,7 @@ impl Mirror {
     fn hears_its_own(&self) -> u64 {
         let mut known = locked(&self.known);
         let group = known.group.clone();
-        known.hearsay.forget(&group)
+        known.hints.clear(&group)
     }
 
     /// Takes the word of nodes that are not of the known group on who is in the group, and goes by
@@ -395,11 +395,11 @@ impl Mirror {
     fn hear(&self, told: Vec<(NodeId, Group)>) -> u64 {
         let (mut known, now, mut refused) = (locked(&self.known), Instant::now(), 0);
         for (from, group) in told {
-            refused += u64::from(!known.hearsay.hear(now, from, group));
+            refused += u64::from(!known.hints.record(now, from, group));
         }
-        let Some(group) = known.hearsay.agreed(now, &known.group) else {
+        let Some(group) = known.hints.agreed(now, &known.group) else {
             let is_due = known.told_of.is_none_or(|at| at.elapsed() > TELL_EVERY);
-            if is_due && known.hearsay.is_doubtful(&known.group) {
+            if is_due && known.hints.has_later_group(&known.group) {
                 known.told_of = Some(now);
                 tracing::warn!(
                     "no known Raft member is reachable; ignoring a different group that only \
@@ -415,7 +415,7 @@ impl Mirror {
             voters = group.voters.len(),
             "no known Raft member is reachable; using the membership that other nodes agree on"
         );
-        known.hearsay = Hearsay::default();
+        known.hints = MembershipHints::default();
         known.source = None;
         known.settle(group);
         refused
@@ -508,11 +508,16 @@ async fn keep_in_touch(shell: &Shell) {
         return;
     };
     let own = running.group();
-    let is_led = shell.standing.silence() < shell.config.timeouts.election_max;
+    let is_led = shell.role.silence() < shell.config.timeouts.election_max;
     if is_led || own.leader == Some(shell.me.node) {
         shell.mirror.learn(own.clone());
     }
-    if !shell.standing.doubted.swap(false, Ordering::Relaxed) || is_led {
+    if !shell
+        .role
+        .needs_membership_query
+        .swap(false, Ordering::Relaxed)
+        || is_led
+    {
         return;
     }
     let others = own.members().filter(|p| p.node != shell.me.node);

@@ -5,7 +5,7 @@ use crate::handover::STUCK;
 use crate::store::locked;
 use crate::store::syncs::Syncs;
 use crate::types::{Group, LogId, Pack, Peer, Types};
-use crate::voter_filter::is_near;
+use crate::voter_filter::is_plausible_term;
 use hale_model::NodeId;
 use hale_model::ledger::Answer;
 use hale_model::port::Later;
@@ -373,7 +373,9 @@ impl RaftNetwork<Types> for Line {
             .ask(Lane::Urgent, Request::Append(rpc), &option)
             .await?
         {
-            Reply::Append(AppendEntriesResponse::HigherVote(vote)) if !is_near(term, &vote) => {
+            Reply::Append(AppendEntriesResponse::HigherVote(vote))
+                if !is_plausible_term(term, &vote) =>
+            {
                 return Err(unexpected());
             }
             Reply::Append(reply) => {
@@ -401,7 +403,7 @@ impl RaftNetwork<Types> for Line {
             .ask(Lane::Bulk, Request::Snapshot(rpc), &option)
             .await?
         {
-            Reply::Snapshot(Ok(reply)) if is_near(term, &reply.vote) => Ok(reply),
+            Reply::Snapshot(Ok(reply)) if is_plausible_term(term, &reply.vote) => Ok(reply),
             Reply::Snapshot(Err(e)) => {
                 let error = RaftError::APIError(e);
                 Err(RPCError::RemoteError(RemoteError::new(self.target, error)))
@@ -417,7 +419,7 @@ impl RaftNetwork<Types> for Line {
     ) -> Result<VoteResponse<u64>, RpcError> {
         let term = rpc.vote.leader_id.term;
         match self.ask(Lane::Urgent, Request::Vote(rpc), &option).await? {
-            Reply::Vote(reply) if is_near(term, &reply.vote) => Ok(reply),
+            Reply::Vote(reply) if is_plausible_term(term, &reply.vote) => Ok(reply),
             _ => Err(unexpected()),
         }
     }

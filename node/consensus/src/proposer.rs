@@ -201,7 +201,7 @@ async fn write(
     loop {
         let mut here: Result<(), LedgerError> = Err(shell.no_leader());
         let mut may_be_written = false;
-        if !shell.standing.yields.load(Ordering::Relaxed) && !leads_elsewhere {
+        if !shell.role.stepping_down.load(Ordering::Relaxed) && !leads_elsewhere {
             match shell.running() {
                 Ok(running) => {
                     // Who loses the lead with the pack in its log does not know what becomes of it.
@@ -336,7 +336,9 @@ pub(crate) async fn write_here(shell: &Shell, raft: &Raft, pack: Pack) -> Reply 
     verify_early(&pack);
     match removals::write(shell, raft, pack).await {
         Ok(answers) => Reply::Proposed(answers),
-        Err(RaftError::APIError(_)) => Reply::Unable("leadership was lost during the request".into()),
+        Err(RaftError::APIError(_)) => {
+            Reply::Unable("leadership was lost during the request".into())
+        }
         Err(RaftError::Fatal(e)) => Reply::Unable(e.to_string()),
     }
 }

@@ -15,49 +15,49 @@ use tokio::sync::watch;
 
 /// A member without leader contact for this long queries other nodes: it may have been removed from
 /// the group without notice.
-const SILENCE: Duration = Duration::from_secs(3);
+const LEADER_CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between checks for a leader change.
-const LEADER_LOOK: Duration = Duration::from_millis(20);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Leader contact and leadership flags.
-pub(crate) struct Standing {
+pub(crate) struct RoleState {
     started: Instant,
-    heard: Mutex<Option<Instant>>,
+    last_contact: Mutex<Option<Instant>>,
     /// Incremented when a leader transfers leadership to this node.
     pub(crate) take_over: watch::Sender<u64>,
     /// This node is stepping down: it accepts no writes and sends no heartbeats.
-    pub(crate) yields: AtomicBool,
+    pub(crate) stepping_down: AtomicBool,
     /// This node must not campaign: it is leaving, or its disk rejects writes.
     pub(crate) unable: AtomicBool,
     /// An unknown voter acted as leader or candidate, so the membership must be queried.
-    pub(crate) doubted: AtomicBool,
+    pub(crate) needs_membership_query: AtomicBool,
     /// The voter planner's next change, for display.
     pub(crate) plan: Mutex<Option<String>>,
 }
 
-impl Default for Standing {
+impl Default for RoleState {
     fn default() -> Self {
         Self {
             started: Instant::now(),
-            heard: Mutex::default(),
+            last_contact: Mutex::default(),
             take_over: watch::Sender::new(0),
-            yields: AtomicBool::new(false),
+            stepping_down: AtomicBool::new(false),
             unable: AtomicBool::new(false),
-            doubted: AtomicBool::new(false),
+            needs_membership_query: AtomicBool::new(false),
             plan: Mutex::default(),
         }
     }
 }
 
-impl Standing {
+impl RoleState {
     /// Records contact with a valid leader.
-    pub(crate) fn heard_leader(&self) {
-        *locked(&self.heard) = Some(Instant::now());
+    pub(crate) fn record_leader_contact(&self) {
+        *locked(&self.last_contact) = Some(Instant::now());
     }
 
     /// Returns the time of the last leader contact.
     pub(crate) fn heard_at(&self) -> Option<Instant> {
-        *locked(&self.heard)
+        *locked(&self.last_contact)
     }
 
     /// Returns the time since the last leader contact, or since startup.
@@ -87,7 +87,7 @@ impl Running {
     }
 
     /// Returns whether `node` is a voter according to the local log; `None` if it is not a member.
-    pub(crate) fn seat(&self, node: &NodeId) -> Option<bool> {
+    pub(crate) fn is_voter(&self, node: &NodeId) -> Option<bool> {
         let metrics = self.raft.metrics();
         let m = metrics.borrow();
         let (id, membership) = (node.raft_id(), m.membership_config.membership());
@@ -109,12 +109,12 @@ impl Running {
             if m.current_leader == Some(*id) {
                 group.leader = Some(peer.node);
             }
-            let seats = if voters.contains(id) {
+            let members = if voters.contains(id) {
                 &mut group.voters
             } else {
                 &mut group.learners
             };
-            seats.push(peer.clone());
+            members.push(peer.clone());
         }
         group
     }
@@ -123,8 +123,8 @@ impl Running {
 /// Reads the changes after an index, off the heartbeat threads: they may be the whole state.
 async fn since(running: &Running, after: u64) -> std::io::Result<Followed> {
     let machine = running.machine.clone();
-    let told = tokio::task::spawn_blocking(move || machine.since(after)).await;
-    told.map_err(std::io::Error::other)?
+    let reported = tokio::task::spawn_blocking(move || machine.since(after)).await;
+    reported.map_err(std::io::Error::other)?
 }
 
 impl Shell {
@@ -134,20 +134,22 @@ impl Shell {
         let Ok(running) = self.running() else {
             return false;
         };
-        let Some(votes) = running.seat(&self.me.node) else {
+        let Some(votes) = running.is_voter(&self.me.node) else {
             return false;
         };
         running.leads(&self.me.node)
-            || self.standing.silence() < SILENCE
+            || self.role.silence() < LEADER_CONTACT_TIMEOUT
             || votes && running.group().voters.len() == 1
     }
 
     /// Returns the best known membership.
     pub(crate) fn group(&self) -> Group {
-        let told = self.mirror.group();
+        let reported = self.mirror.group();
         match self.running().map(|r| r.group()) {
-            Ok(own) if self.is_seated() || own.term >= told.term && !own.voters.is_empty() => own,
-            _ => told,
+            Ok(own) if self.is_seated() || own.term >= reported.term && !own.voters.is_empty() => {
+                own
+            }
+            _ => reported,
         }
     }
 
@@ -162,7 +164,7 @@ impl Shell {
     /// Waits until `node` is no longer the known leader.
     pub(crate) async fn leader_is_not(&self, node: &NodeId) {
         while self.leader().is_some_and(|l| l.node == *node) {
-            tokio::time::sleep(LEADER_LOOK).await;
+            tokio::time::sleep(LEADER_POLL_INTERVAL).await;
         }
     }
 
@@ -174,19 +176,19 @@ impl Shell {
     /// Returns whether a leader was recently confirmed by a quorum, in contact, or reported.
     pub(crate) fn is_led(&self) -> bool {
         let alone = self.running().is_ok_and(|r| r.group().voters.len() == 1) && self.leads();
-        alone || self.age().is_some_and(|age| age < SILENCE)
+        alone || self.age().is_some_and(|age| age < LEADER_CONTACT_TIMEOUT)
     }
 
     /// See [`crate::Consensus::age`].
     pub(crate) fn age(&self) -> Option<Duration> {
         let own = match self.running() {
             Ok(running) if self.leads() => self.since_quorum(&running),
-            Ok(_) if self.is_seated() => self.standing.heard_at().map(|at| at.elapsed()),
+            Ok(_) if self.is_seated() => self.role.heard_at().map(|at| at.elapsed()),
             _ => None,
         };
         match (own, self.mirror.age()) {
-            (Some(own), Some(told)) => Some(own.min(told)),
-            (own, told) => own.or(told),
+            (Some(own), Some(reported)) => Some(own.min(reported)),
+            (own, reported) => own.or(reported),
         }
     }
 
@@ -209,18 +211,18 @@ impl Shell {
 
     /// Waits until a log index is applied locally, through Raft or the mirror.
     pub(crate) async fn reached(&self, index: u64) -> Result<(), LedgerError> {
-        let (mut own, mut told) = (
+        let (mut own, mut reported) = (
             self.ledger.watch_applied(),
             self.mirror.ledger.watch_applied(),
         );
         let reached = async {
             tokio::select! {
                 _ = own.wait_for(|i| *i >= index) => {}
-                _ = told.wait_for(|i| *i >= index) => {}
+                _ = reported.wait_for(|i| *i >= index) => {}
             }
         };
-        let patience = self.config.timeouts.write;
-        let reached = tokio::time::timeout(patience, reached).await;
+        let timeout = self.config.timeouts.write;
+        let reached = tokio::time::timeout(timeout, reached).await;
         reached.map_err(|_| self.no_leader())
     }
 
@@ -244,12 +246,12 @@ impl Shell {
 
     /// Returns the update for a node outside the group, once the ledger changes or `wait` elapses.
     /// Returns `None` if this node is not a member.
-    pub(crate) async fn tell_follower(
+    pub(crate) async fn follower_update(
         &self,
         after: u64,
         wait: Duration,
     ) -> std::io::Result<Option<Followed>> {
-        let by = tokio::time::Instant::now() + wait;
+        let deadline = tokio::time::Instant::now() + wait;
         let mut applied = self.ledger.watch_applied();
         loop {
             let running = self.running().map_err(std::io::Error::other)?;
@@ -259,29 +261,29 @@ impl Shell {
             }
             let age = self.age().unwrap_or(Duration::from_secs(3600));
             let now = *applied.borrow_and_update();
-            let is_over = tokio::time::Instant::now() >= by || self.is_stopping();
-            if now != after || is_over || age > SILENCE {
-                let mut told = since(&running, after).await?;
-                told.group = group;
-                told.age_ms = age.as_millis() as u64;
-                return Ok(Some(told));
+            let is_over = tokio::time::Instant::now() >= deadline || self.is_stopping();
+            if now != after || is_over || age > LEADER_CONTACT_TIMEOUT {
+                let mut reported = since(&running, after).await?;
+                reported.group = group;
+                reported.age_ms = age.as_millis() as u64;
+                return Ok(Some(reported));
             }
             // A leader change is also an update; poll for it.
-            let look = by.min(tokio::time::Instant::now() + Duration::from_millis(500));
-            let _ = tokio::time::timeout_at(look, applied.changed()).await;
+            let next_poll = deadline.min(tokio::time::Instant::now() + Duration::from_millis(500));
+            let _ = tokio::time::timeout_at(next_poll, applied.changed()).await;
             if running.group() != group {
-                let mut told = since(&running, after).await?;
-                told.group = running.group();
-                told.age_ms = self.age().unwrap_or_default().as_millis() as u64;
-                return Ok(Some(told));
+                let mut reported = since(&running, after).await?;
+                reported.group = running.group();
+                reported.age_ms = self.age().unwrap_or_default().as_millis() as u64;
+                return Ok(Some(reported));
             }
         }
     }
 
     /// Returns whether this node may campaign.
     pub(crate) fn is_able(&self) -> bool {
-        !self.standing.unable.load(Ordering::Relaxed)
-            && !self.standing.yields.load(Ordering::Relaxed)
+        !self.role.unable.load(Ordering::Relaxed)
+            && !self.role.stepping_down.load(Ordering::Relaxed)
             && self.has_room().is_ok()
     }
 }

@@ -56,7 +56,7 @@ impl Shell {
             Request::Append(rpc) => match running.raft.append_entries(rpc).await {
                 Ok(reply) => {
                     if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
-                        self.standing.heard_leader();
+                        self.role.record_leader_contact();
                     }
                     Reply::Append(reply)
                 }
@@ -68,20 +68,20 @@ impl Shell {
                 .await
                 .map_or_else(|e| unable(&e), Reply::Vote),
             Request::Snapshot(rpc) => self.take_snapshot(&running, rpc).await,
-            Request::Entries(first, end) => self.tell_entries(from, first, end).await,
+            Request::Entries(first, end) => self.serve_entries(from, first, end).await,
             Request::Propose(pack) => self.take_proposal(&running, from, pack).await,
             Request::ReadIndex => match running.raft.get_read_log_id().await {
                 Ok((read, _)) => Reply::ReadIndex(read.map(|id| id.index)),
                 Err(_) => Reply::NotLeader,
             },
-            Request::Follow { after, wait_ms } => self.tell_news(from, after, wait_ms).await,
+            Request::Follow { after, wait_ms } => self.serve_follow(from, after, wait_ms).await,
             Request::Group => Reply::Group(self.group()),
             Request::PreVote(last) => Reply::PreVoted(self.would_vote(&running, last)),
             Request::TakeOver if !self.is_able() => {
                 Reply::Unable("this node cannot become leader now".into())
             }
             Request::TakeOver => {
-                self.standing.take_over.send_modify(|n| *n += 1);
+                self.role.take_over.send_modify(|n| *n += 1);
                 Reply::Taken
             }
         }
@@ -98,7 +98,7 @@ impl Shell {
             if vote.leader_id.node_id != from.raft_id() {
                 return Err("sent another node's vote");
             }
-            if !voter_filter::is_near(running.term(), &vote) {
+            if !voter_filter::is_plausible_term(running.term(), &vote) {
                 return Err("claims an implausible term");
             }
         }
@@ -117,7 +117,7 @@ impl Shell {
     /// Writes what a peer forwards, as far as it may say so: in its own name, and not what only the
     /// leader's clock decides.
     async fn take_proposal(&self, running: &Running, from: NodeId, pack: Pack) -> Reply {
-        if self.standing.yields.load(Ordering::Relaxed) {
+        if self.role.stepping_down.load(Ordering::Relaxed) {
             return Reply::NotLeader;
         }
         if let Err(e) = self.has_room() {

@@ -1,14 +1,14 @@
 //! What all parts of a running node share, and how Raft is started, watched, and started again
 //! after its disk failed.
 
-use crate::bulk_reads::Turns;
+use crate::bulk_reads::PeerLimits;
 use crate::chain_store::ChainStore;
 use crate::ledger::Ledger;
 use crate::mirror::Mirror;
 use crate::network::{Asker, Lines};
 use crate::proposer::Queue;
 use crate::removals::UnderWay;
-use crate::role::Standing;
+use crate::role::RoleState;
 use crate::serve::Inbound;
 use crate::store::log::LogStore;
 use crate::store::machine::{LiveLedger, Machine, Teller};
@@ -66,9 +66,9 @@ pub(crate) struct Shell {
     pub(crate) queue: Queue,
     pub(crate) removals: UnderWay,
     pub(crate) inbound: Inbound,
-    pub(crate) turns: Turns,
+    pub(crate) peer_limits: PeerLimits,
     pub(crate) counters: Counters,
-    pub(crate) standing: Standing,
+    pub(crate) role: RoleState,
     running: watch::Sender<Option<Running>>,
     trouble: Mutex<String>,
     /// The directory is this node's for as long as this is held.
@@ -97,11 +97,11 @@ impl Shell {
             ledger: LiveLedger::default(),
             mirror,
             teller: Arc::new(Teller::new(NEWS)),
-            standing: Standing::default(),
+            role: RoleState::default(),
             queue,
             removals: UnderWay::default(),
             inbound: Inbound::default(),
-            turns: Turns::default(),
+            peer_limits: PeerLimits::default(),
             counters: Counters::default(),
             running: watch::Sender::new(None),
             trouble: Mutex::default(),

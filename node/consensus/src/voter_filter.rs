@@ -36,38 +36,40 @@ impl Shell {
     /// Returns whether the peer may act as leader or candidate. If not, requests a membership
     /// query.
     pub(crate) fn may_lead(&self, running: &Running, peer: &NodeId) -> bool {
-        let is_inside = running.seat(&self.me.node).is_some();
-        let is_led = self.standing.silence() < self.config.timeouts.election_max;
+        let is_inside = running.is_voter(&self.me.node).is_some();
+        let is_led = self.role.silence() < self.config.timeouts.election_max;
         let may = if is_inside && is_led {
-            running.seat(peer) == Some(true)
+            running.is_voter(peer) == Some(true)
         } else {
-            let (own, told) = (running.group(), self.mirror.group());
-            let is_told = self.mirror.is_fresh() && told.term >= own.term;
-            voices(&own, &told, !is_inside && is_told).any(|v| v == *peer)
-                || own.voters.is_empty() && told.voters.is_empty()
+            let (own, reported) = (running.group(), self.mirror.group());
+            let has_fresh_report = self.mirror.is_fresh() && reported.term >= own.term;
+            eligible_leaders(&own, &reported, !is_inside && has_fresh_report).any(|v| v == *peer)
+                || own.voters.is_empty() && reported.voters.is_empty()
         };
         if !may {
-            self.standing.doubted.store(true, Ordering::Relaxed);
+            self.role
+                .needs_membership_query
+                .store(true, Ordering::Relaxed);
         }
         may
     }
 }
 
 /// Returns the nodes that may lead while no leader is in contact.
-fn voices<'a>(
+fn eligible_leaders<'a>(
     own: &'a Group,
-    told: &'a Group,
-    told_alone: bool,
+    reported: &'a Group,
+    reported_only: bool,
 ) -> impl Iterator<Item = NodeId> + 'a {
-    let own_counts = !told_alone;
-    let told_counts = told_alone || told.term >= own.term;
+    let own_counts = !reported_only;
+    let reported_counts = reported_only || reported.term >= own.term;
     let own = own.voters.iter().filter(move |_| own_counts);
-    let told = told.voters.iter().filter(move |_| told_counts);
-    own.chain(told).map(|p| p.node)
+    let reported = reported.voters.iter().filter(move |_| reported_counts);
+    own.chain(reported).map(|p| p.node)
 }
 
 /// Returns whether elections could have advanced `known_term` to the vote's term.
-pub(crate) fn is_near(known_term: u64, vote: &Vote) -> bool {
+pub(crate) fn is_plausible_term(known_term: u64, vote: &Vote) -> bool {
     vote.leader_id.term <= known_term.saturating_add(MAX_TERMS_AHEAD)
 }
 

@@ -17,15 +17,15 @@ use std::time::Duration;
 /// Bytes inspected per frame. Every frame other than a request or response must fit.
 pub(crate) const HEAD_BYTES: usize = 512;
 /// The maximum overhead that ractor_cluster adds to a request or response.
-const SLACK_BYTES: usize = 256;
+const MAX_OVERHEAD_BYTES: usize = 256;
 /// Limit on handshake messages; each end sends 3.
-const AUTHS: u32 = 4;
+const MAX_AUTH_MESSAGES: u32 = 4;
 /// Limit on actor and group announcements; a gateway announces one actor in one group.
-const STRUCTURES: u32 = 16;
-const STRUCTURE_BYTES: usize = 160;
+const MAX_ANNOUNCEMENTS: u32 = 16;
+const MAX_CONTROL_BYTES: usize = 160;
 /// Rate limit for pings and pongs. Each arrives at most once per second.
-const SIGNS_AT_ONCE: u64 = 32;
-const SIGNS_PER_SECOND: u64 = 4;
+const MAX_PING_BURST: u64 = 32;
+const MAX_PINGS_PER_SECOND: u64 = 4;
 
 /// Counts the requests and responses of a session, from the frames that pass.
 #[derive(Debug, Default)]
@@ -42,12 +42,12 @@ pub(crate) struct Flow {
 impl Flow {
     /// Returns the number of the peer's requests whose responses are not yet written.
     pub(crate) fn owed(&self) -> u64 {
-        apart(&self.calls_in, &self.replies_out)
+        difference(&self.calls_in, &self.replies_out)
     }
 
     /// Returns the number of local requests not yet written.
     pub(crate) fn unsent(&self) -> u64 {
-        apart(&self.asked, &self.calls_out)
+        difference(&self.asked, &self.calls_out)
     }
 
     pub(crate) fn waiting(&self) -> u64 {
@@ -55,17 +55,17 @@ impl Flow {
     }
 
     /// Records an outgoing request.
-    pub(crate) fn ask(&self) {
+    pub(crate) fn queue_request(&self) {
         self.asked.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Records a queued response.
-    pub(crate) fn give(&self, bytes: usize) {
+    pub(crate) fn queue_response(&self, bytes: usize) {
         self.waiting.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     /// Records a written response. Responses to requests without a ticket were never counted.
-    fn took(&self, bytes: u64) {
+    fn response_written(&self, bytes: u64) {
         let less = |waiting: u64| Some(waiting.saturating_sub(bytes));
         // The closure always returns `Some`, so the update cannot fail.
         let _ = self
@@ -84,7 +84,7 @@ impl Flow {
                 self.replies_out.fetch_add(1, Ordering::Relaxed);
                 while let Some((number, value)) = field(&mut reply) {
                     if let (3, Field::Bytes(len, _)) = (number, value) {
-                        self.took(len as u64);
+                        self.response_written(len as u64);
                     }
                 }
             }
@@ -93,7 +93,7 @@ impl Flow {
     }
 }
 
-fn apart(more: &AtomicU64, less: &AtomicU64) -> u64 {
+fn difference(more: &AtomicU64, less: &AtomicU64) -> u64 {
     let less = less.load(Ordering::Relaxed);
     more.load(Ordering::Relaxed).saturating_sub(less)
 }
@@ -108,15 +108,15 @@ pub(crate) enum Refusal {
 }
 
 /// Validates the frames of one session.
-pub(crate) struct Gate {
+pub(crate) struct FrameFilter {
     /// The only name that the peer may have.
     name: String,
     call_bytes: usize,
     reply_bytes: usize,
     owed: u64,
     auths: u32,
-    structures: u32,
-    signs: u64,
+    announcements: u32,
+    pings: u64,
 }
 
 /// Returns a node's actor-system name, derived from its authenticated ID.
@@ -127,27 +127,27 @@ pub(crate) fn name_of(node: &hale_model::NodeId) -> String {
 /// Returns the size limit for any incoming frame.
 pub(crate) fn max_frame_bytes(limits: &Limits) -> usize {
     let question = limits.question_bytes + crate::ask::HEAD_BYTES;
-    question.max(limits.answer_bytes + 1) + 2 * SLACK_BYTES
+    question.max(limits.answer_bytes + 1) + 2 * MAX_OVERHEAD_BYTES
 }
 
-impl Gate {
+impl FrameFilter {
     pub(crate) fn new(peer: &hale_model::NodeId, limits: &Limits) -> Self {
         Self {
             name: name_of(peer),
-            call_bytes: limits.question_bytes + crate::ask::HEAD_BYTES + SLACK_BYTES,
-            reply_bytes: limits.answer_bytes + 1 + SLACK_BYTES,
+            call_bytes: limits.question_bytes + crate::ask::HEAD_BYTES + MAX_OVERHEAD_BYTES,
+            reply_bytes: limits.answer_bytes + 1 + MAX_OVERHEAD_BYTES,
             // A well-behaved peer may send its next request before the previous response is counted
             // as written, and does so when a request times out on its side.
             owed: 4 * limits.per_peer as u64,
             auths: 0,
-            structures: 0,
-            signs: 0,
+            announcements: 0,
+            pings: 0,
         }
     }
 
     /// Validates a frame of `len` bytes from its first [`HEAD_BYTES`], or all of it if shorter.
     /// `age` is the time since the session started.
-    pub(crate) fn judge(
+    pub(crate) fn check(
         &mut self,
         age: Duration,
         len: usize,
@@ -164,18 +164,18 @@ impl Gate {
 
     fn auth(&mut self, len: usize, head: &[u8]) -> Result<(), Refusal> {
         self.auths += 1;
-        if head.len() < len || self.auths > AUTHS {
+        if head.len() < len || self.auths > MAX_AUTH_MESSAGES {
             return Err(Refusal::Frame("handshake exceeds its limits"));
         }
         match only_field(len, head) {
             // The client's name and the server's challenge both start with the name.
-            Some((1 | 4, _, message)) => self.named(message),
+            Some((1 | 4, _, message)) => self.check_name(message),
             Some((2 | 3 | 5 | 6, ..)) => Ok(()),
             _ => Err(Refusal::Frame("malformed handshake")),
         }
     }
 
-    fn named(&self, mut message: &[u8]) -> Result<(), Refusal> {
+    fn check_name(&self, mut message: &[u8]) -> Result<(), Refusal> {
         let mut is_named = false;
         while !message.is_empty() {
             match field(&mut message) {
@@ -212,16 +212,16 @@ impl Gate {
         match only_field(len, head) {
             // Actor and group announcements, and the end of the initial list.
             Some((1 | 2 | 5 | 6 | 9, ..)) => {
-                self.structures += 1;
-                (self.structures <= STRUCTURES && len <= STRUCTURE_BYTES)
+                self.announcements += 1;
+                (self.announcements <= MAX_ANNOUNCEMENTS && len <= MAX_CONTROL_BYTES)
                     .then_some(())
                     .ok_or(Refusal::Frame("too many actors"))
             }
             // Pings and pongs.
             Some((3 | 4, ..)) => {
-                self.signs += 1;
-                let may = SIGNS_AT_ONCE + age.as_secs() * SIGNS_PER_SECOND;
-                (self.signs <= may && len <= STRUCTURE_BYTES)
+                self.pings += 1;
+                let allowed = MAX_PING_BURST + age.as_secs() * MAX_PINGS_PER_SECOND;
+                (self.pings <= allowed && len <= MAX_CONTROL_BYTES)
                     .then_some(())
                     .ok_or(Refusal::Frame("too many pings"))
             }

@@ -4,8 +4,8 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use crate::config::Limits;
-use crate::frame_filter::{Flow, Gate, HEAD_BYTES, max_frame_bytes, name_of};
-use crate::halves::{Gated, Plug};
+use crate::frame_filter::{Flow, FrameFilter, HEAD_BYTES, max_frame_bytes, name_of};
+use crate::halves::{FilteredStream, Plug};
 use crate::proto;
 use hale_hostile::Parser;
 use hale_model::NodeId;
@@ -59,10 +59,13 @@ fn frames() -> Vec<Vec<u8>> {
 
 fn frame(bytes: &[u8]) {
     let head = &bytes[..bytes.len().min(HEAD_BYTES)];
-    let (mut gate, flow) = (Gate::new(&peer(), &Limits::default()), Flow::default());
+    let (mut filter, flow) = (
+        FrameFilter::new(&peer(), &Limits::default()),
+        Flow::default(),
+    );
     for n in 0..3 {
-        flow.ask();
-        let _ = gate.judge(Duration::from_secs(n), bytes.len(), head, &flow);
+        flow.queue_request();
+        let _ = filter.check(Duration::from_secs(n), bytes.len(), head, &flow);
         flow.written(bytes.len(), head);
     }
     let _ = (flow.owed(), flow.unsent(), flow.waiting());
@@ -70,15 +73,15 @@ fn frame(bytes: &[u8]) {
     while proto::field(&mut rest).is_some() {}
 }
 
-/// What passes the gate is what came, as far as it passed.
+/// What passes the filter is what came, as far as it passed.
 fn session(bytes: &[u8]) {
     let limits = Limits::default();
-    let gate = (Gate::new(&peer(), &limits), Arc::<Flow>::default());
+    let filter = (FrameFilter::new(&peer(), &limits), Arc::<Flow>::default());
     let plug = Arc::<Plug>::default();
     let ends = (std::io::Cursor::new(bytes.to_vec()), tokio::io::sink());
     let most = max_frame_bytes(&limits);
-    let gated = Gated::new("1".to_owned(), ends, gate, most, plug, |_| {});
-    let (mut read, _write) = Box::new(gated).split();
+    let filtered = FilteredStream::new("1".to_owned(), ends, filter, most, plug, |_| {});
+    let (mut read, _write) = Box::new(filtered).split();
     let runtime = tokio::runtime::Builder::new_current_thread().build();
     let mut passed = vec![];
     let _ = runtime.unwrap().block_on(read.read_to_end(&mut passed));

@@ -4,9 +4,9 @@ use crate::ask::{Ask, Status, encode, read_answer};
 use crate::config::{Counters, Counts, Limits, count};
 use crate::error::GatewayError;
 use crate::events::{Events, GROUP, SCOPE};
-use crate::frame_filter::{Gate, Refusal, max_frame_bytes, name_of};
-use crate::halves::Gated;
-use crate::handler::{Answerer, Desk};
+use crate::frame_filter::{FrameFilter, Refusal, max_frame_bytes, name_of};
+use crate::halves::FilteredStream;
+use crate::handler::{Answerer, RequestHandler};
 use crate::listener;
 use crate::sessions::{Peer, Session, Stale, State, Table};
 use hale_model::{Digest, NodeId};
@@ -38,7 +38,7 @@ static RUNS: AtomicBool = AtomicBool::new(false);
 #[derive(Clone)]
 pub struct Gateway {
     inner: Arc<Inner>,
-    desk: ActorRef<Ask>,
+    handler: ActorRef<Ask>,
     sweeper: AbortHandle,
 }
 
@@ -116,12 +116,12 @@ impl Gateway {
             table: Mutex::default(),
             stopped: AtomicBool::new(false),
         });
-        let desk = Actor::spawn(None, Desk, Arc::downgrade(&inner)).await;
-        let (desk, _) = desk.map_err(|e| {
+        let handler = Actor::spawn(None, RequestHandler, Arc::downgrade(&inner)).await;
+        let (handler, _) = handler.map_err(|e| {
             server.stop(None);
             failed(&e)
         })?;
-        pg::join_scoped(SCOPE.to_owned(), GROUP.to_owned(), vec![desk.get_cell()]);
+        pg::join_scoped(SCOPE.to_owned(), GROUP.to_owned(), vec![handler.get_cell()]);
         let subscribe = NodeServerMessage::SubscribeToEvents {
             id: GROUP.to_owned(),
             subscription: Box::new(Events(Arc::downgrade(&inner))),
@@ -130,7 +130,7 @@ impl Gateway {
         let sweeper = tokio::spawn(sweep(Arc::downgrade(&inner), limits)).abort_handle();
         Ok(Self {
             inner,
-            desk,
+            handler,
             sweeper,
         })
     }
@@ -204,7 +204,7 @@ impl Gateway {
         for child in children {
             drop(child.wait(Some(STOPPING)).await);
         }
-        drop(self.desk.stop_and_wait(None, Some(STOPPING)).await);
+        drop(self.handler.stop_and_wait(None, Some(STOPPING)).await);
         RUNS.store(false, Ordering::SeqCst);
     }
 }
@@ -280,16 +280,16 @@ impl Inner {
                 inner.ended(serial, refusal);
             }
         };
-        let gated = Gated::new(
+        let filtered = FilteredStream::new(
             serial.to_string(),
             stream.into_halves(),
-            (Gate::new(&peer, &self.limits), session.flow.clone()),
+            (FrameFilter::new(&peer, &self.limits), session.flow.clone()),
             max_frame_bytes(&self.limits),
             session.plug.clone(),
             on_end,
         );
         let opened = NodeServerMessage::ConnectionOpenedExternal {
-            stream: Box::new(gated),
+            stream: Box::new(filtered),
             is_server,
         };
         // If the server is gone, the stream is dropped with the message, and the session ends.
@@ -444,7 +444,7 @@ impl Inner {
             bytes: encode(&session.ticket, left, bytes),
             reply: reply.into(),
         };
-        session.flow.ask();
+        session.flow.queue_request();
         if actor.send_message(ask).is_err() {
             return Outcome::Ended;
         }

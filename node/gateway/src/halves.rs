@@ -1,7 +1,7 @@
-//! A stream's two halves as ractor_cluster gets them: what comes in passes the gate, what goes out
+//! A stream's two halves as ractor_cluster gets them: what comes in is filtered, what goes out
 //! is counted, and both end at once when the plug is pulled.
 
-use crate::frame_filter::{Flow, Gate, HEAD_BYTES, Refusal};
+use crate::frame_filter::{Flow, FrameFilter, HEAD_BYTES, Refusal};
 use ractor_cluster::{BoxRead, BoxWrite, ClusterBidiStream};
 use std::io;
 use std::pin::Pin;
@@ -42,27 +42,27 @@ impl Plug {
     }
 }
 
-/// A stream with its gate.
-pub(crate) struct Gated<R, W> {
+/// A stream with its frame filter.
+pub(crate) struct FilteredStream<R, W> {
     label: String,
     reader: Reader<R>,
     writer: Writer<W>,
 }
 
-impl<R, W> Gated<R, W> {
+impl<R, W> FilteredStream<R, W> {
     /// `label` tells the session apart in ractor_cluster's events. `on_end` is called once: with
     /// what the peer was refused for, if it was.
     pub(crate) fn new(
         label: String,
         (read, write): (R, W),
-        (gate, flow): (Gate, Arc<Flow>),
+        (filter, flow): (FrameFilter, Arc<Flow>),
         max_frame: usize,
         plug: Arc<Plug>,
         on_end: impl FnOnce(Option<Refusal>) + Send + 'static,
     ) -> Self {
         let reader = Reader {
             inner: read,
-            gate,
+            filter,
             flow: flow.clone(),
             plug: plug.clone(),
             since: Instant::now(),
@@ -88,7 +88,7 @@ impl<R, W> Gated<R, W> {
     }
 }
 
-impl<R, W> ClusterBidiStream for Gated<R, W>
+impl<R, W> ClusterBidiStream for FilteredStream<R, W>
 where
     R: AsyncRead + Unpin + Send + 'static,
     W: AsyncWrite + Unpin + Send + 'static,
@@ -106,7 +106,7 @@ type OnEnd = Box<dyn FnOnce(Option<Refusal>) + Send>;
 
 struct Reader<R> {
     inner: R,
-    gate: Gate,
+    filter: FrameFilter,
     flow: Arc<Flow>,
     plug: Arc<Plug>,
     since: Instant,
@@ -141,11 +141,12 @@ impl<R> Reader<R> {
         Ok(LEN_BYTES + len.min(HEAD_BYTES) - self.head.len())
     }
 
-    fn judge(&mut self) -> Result<(), Refusal> {
+    fn check(&mut self) -> Result<(), Refusal> {
         let len = self.len().unwrap_or_default() as usize;
         let head = &self.head[LEN_BYTES..];
         self.through = len - head.len();
-        self.gate.judge(self.since.elapsed(), len, head, &self.flow)
+        self.filter
+            .check(self.since.elapsed(), len, head, &self.flow)
     }
 }
 
@@ -158,7 +159,7 @@ impl<R: AsyncRead + Unpin> Reader<R> {
                 Err(why) => return Poll::Ready(Ok(self.refuse(why))),
             };
             if missing == 0 {
-                return Poll::Ready(Ok(match self.judge() {
+                return Poll::Ready(Ok(match self.check() {
                     Ok(()) => true,
                     Err(why) => self.refuse(why),
                 }));

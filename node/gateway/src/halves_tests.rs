@@ -7,21 +7,21 @@ const MAX_FRAME: usize = 1 << 20;
 
 type Ends = (BoxRead, BoxWrite, DuplexStream, Arc<Plug>, Arc<Flow>);
 
-fn gated() -> (Ends, Arc<Mutex<Option<Option<Refusal>>>>) {
+fn filtered() -> (Ends, Arc<Mutex<Option<Option<Refusal>>>>) {
     let (near, far) = duplex(4096);
     let (plug, flow) = (Arc::<Plug>::default(), Arc::<Flow>::default());
     let ended = Arc::new(Mutex::new(None));
     let told = ended.clone();
-    let gate = Gate::new(&NodeId::from_bytes([7; 32]), &Limits::default());
-    let gated = Gated::new(
+    let filter = FrameFilter::new(&NodeId::from_bytes([7; 32]), &Limits::default());
+    let filtered = FilteredStream::new(
         "1".to_owned(),
         split(near),
-        (gate, flow.clone()),
+        (filter, flow.clone()),
         MAX_FRAME,
         plug.clone(),
         move |why| *told.lock().unwrap() = Some(why),
     );
-    let (read, write) = Box::new(gated).split();
+    let (read, write) = Box::new(filtered).split();
     ((read, write, far, plug, flow), ended)
 }
 
@@ -39,7 +39,7 @@ fn call(bytes: u32) -> Vec<u8> {
 
 #[tokio::test]
 async fn frames_pass_unchanged_whatever_pieces_they_come_in() {
-    let ((mut read, _write, mut far, ..), _) = gated();
+    let ((mut read, _write, mut far, ..), _) = filtered();
     let sent: Vec<u8> = [3, 490, 512, 30_000, 1]
         .iter()
         .flat_map(|n| framed(&call(*n)))
@@ -62,7 +62,7 @@ async fn a_frame_that_may_not_come_ends_the_session_before_an_actor_sees_it() {
         framed(&[]),
         u64::MAX.to_be_bytes().to_vec(),
     ] {
-        let ((mut read, mut write, mut far, ..), ended) = gated();
+        let ((mut read, mut write, mut far, ..), ended) = filtered();
         far.write_all(&frame).await.unwrap();
         let mut got = vec![];
         read.read_to_end(&mut got).await.unwrap();
@@ -76,7 +76,7 @@ async fn a_frame_that_may_not_come_ends_the_session_before_an_actor_sees_it() {
 
 #[tokio::test]
 async fn the_plug_ends_both_halves_even_those_that_wait() {
-    let ((mut read, mut write, _far, plug, _), ended) = gated();
+    let ((mut read, mut write, _far, plug, _), ended) = filtered();
     let reads = tokio::spawn(async move { read.read_u8().await.is_err() });
     // More than the peer makes room for.
     let writes = tokio::spawn(async move { write.write_all(&[0; 9000]).await.is_err() });
@@ -88,9 +88,9 @@ async fn the_plug_ends_both_halves_even_those_that_wait() {
 
 #[tokio::test]
 async fn what_is_written_is_counted_whatever_pieces_it_goes_in() {
-    let ((_read, mut write, mut far, _, flow), _) = gated();
+    let ((_read, mut write, mut far, _, flow), _) = filtered();
     for _ in 0..3 {
-        flow.ask();
+        flow.queue_request();
     }
     let bytes: Vec<u8> = [1, 600, 20_000]
         .iter()

@@ -24,9 +24,9 @@ pub struct Question {
 /// effects.
 pub type Answerer = Port<Question, Vec<u8>>;
 
-pub(crate) struct Desk;
+pub(crate) struct RequestHandler;
 
-impl Actor for Desk {
+impl Actor for RequestHandler {
     type Msg = Ask;
     type State = Weak<Inner>;
     type Arguments = Weak<Inner>;
@@ -46,7 +46,7 @@ impl Actor for Desk {
         inner: &mut Weak<Inner>,
     ) -> Result<(), ActorProcessingErr> {
         if let Some(inner) = inner.upgrade() {
-            take(inner, ask);
+            dispatch(inner, ask);
         }
         Ok(())
     }
@@ -54,7 +54,7 @@ impl Actor for Desk {
 
 /// Dispatches a request. Every request gets a response, even if only an error status, because
 /// outstanding responses are counted per peer.
-fn take(inner: Arc<Inner>, ask: Ask) {
+fn dispatch(inner: Arc<Inner>, ask: Ask) {
     let asked = decode(ask.bytes);
     let session = asked
         .as_ref()
@@ -66,15 +66,15 @@ fn take(inner: Arc<Inner>, ask: Ask) {
     };
     session.touch();
     let limits = &inner.limits;
-    let is_too_much = session.flow.owed() > 2 * limits.per_peer as u64
+    let is_overloaded = session.flow.owed() > 2 * limits.per_peer as u64
         || session.flow.waiting() > limits.waiting_bytes as u64;
-    let room = (
-        session.room.clone().try_acquire_owned(),
+    let permits = (
+        session.permits.clone().try_acquire_owned(),
         inner.answering.clone().try_acquire_owned(),
     );
-    let (false, (Ok(of_session), Ok(of_all))) = (is_too_much, room) else {
+    let (false, (Ok(session_permit), Ok(global_permit))) = (is_overloaded, permits) else {
         count(&inner.counters.turned_away);
-        return give(&session, ask.reply, Status::Busy, vec![]);
+        return respond(&session, ask.reply, Status::Busy, vec![]);
     };
     let question = Question {
         from: session.peer,
@@ -87,8 +87,8 @@ fn take(inner: Arc<Inner>, ask: Ask) {
             _ => &inner.counters.unanswered,
         });
         // Release the permits first: the response lets the peer send its next request.
-        drop((of_session, of_all));
-        give(&session, ask.reply, status, bytes);
+        drop((session_permit, global_permit));
+        respond(&session, ask.reply, status, bytes);
     });
 }
 
@@ -114,9 +114,9 @@ async fn work(inner: &Inner, question: Question, timeout: Duration) -> (Status, 
     }
 }
 
-fn give(session: &Session, reply: RpcReplyPort<Vec<u8>>, status: Status, bytes: Vec<u8>) {
+fn respond(session: &Session, reply: RpcReplyPort<Vec<u8>>, status: Status, bytes: Vec<u8>) {
     let bytes = answer(status, bytes);
-    session.flow.give(bytes.len());
+    session.flow.queue_response(bytes.len());
     // Sending fails only if the session has ended.
     drop(reply.send(bytes));
 }

@@ -167,7 +167,7 @@ fn a_big_answer_comes_whole_and_one_over_the_limit_is_an_error() {
             .starts_with(&format!("ok {largest} "))
     );
     let over = a.ask(&b, &format!("big {}", largest + 1));
-    assert!(over.starts_with("err the answer of "), "{over}");
+    assert!(over.starts_with("err the response from "), "{over}");
     assert_eq!(
         (a.say("sessions"), b.count("unanswered")),
         ("ok 1".to_owned(), 1)
@@ -182,7 +182,7 @@ fn a_question_over_the_limit_is_refused_here() {
     assert_eq!(
         said,
         format!(
-            "err a question of {} bytes is over the limit of {limit}; ask for less at once",
+            "err the request has {} bytes; the limit is {limit}. Send a smaller request",
             limit + 1
         )
     );
@@ -198,14 +198,14 @@ fn an_answer_that_takes_too_long_is_an_error_that_says_so() {
     assert!(a.ask(&b, "hi").starts_with("ok"));
     let late = a.ask_within(&b, 300, "sleep 1000");
     assert!(
-        late.contains("within 300ms") || late.contains("no answer in time"),
+        late.contains("within 300ms") || late.contains("did not complete it in time"),
         "{late}"
     );
     // What never answers is given up at the other end too, after its own bound.
     let never = a.ask(&b, "never");
-    assert!(never.contains("found no answer in time"), "{never}");
+    assert!(never.contains("did not complete it in time"), "{never}");
     let broken = a.ask(&b, "break");
-    assert!(broken.contains("found no answer in time"), "{broken}");
+    assert!(broken.contains("did not complete it in time"), "{broken}");
     assert!(a.ask(&b, "and now").contains("heard and now"));
     assert_eq!(
         (a.say("sessions"), b.count("unanswered")),

@@ -127,9 +127,7 @@ pub enum Rejection {
     )]
     UnknownToken(String),
     /// The secret is not the token's.
-    #[error(
-        "wrong secret for token {0}; copy the full output of `hale token create`"
-    )]
+    #[error("wrong secret for token {0}; copy the full output of `hale token create`")]
     WrongSecret(String),
     /// It ran out or was revoked.
     #[error("token {0} has expired or was revoked; create a new one with `hale token create`")]

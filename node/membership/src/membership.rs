@@ -502,7 +502,9 @@ impl Membership {
             self.profiles.take(profile);
             // Whoever gives so many that are wrong is not worth the checking of the rest.
             if self.profiles.refused() - refused > MAX_WRONG_PROFILES {
-                tracing::debug!("gossip: too many invalid profiles; ignored the rest of the exchange");
+                tracing::debug!(
+                    "gossip: too many invalid profiles; ignored the rest of the exchange"
+                );
                 break;
             }
         }
@@ -527,7 +529,9 @@ impl Membership {
     fn renew_profile(&mut self, profile: &Profile) {
         let is_waiting = self.unsaid.is_some();
         match self.sign(profile) {
-            Err(error) => tracing::warn!(%error, "gossip: failed to update the profile; keeping the previous one"),
+            Err(error) => {
+                tracing::warn!(%error, "gossip: failed to update the profile; keeping the previous one")
+            }
             Ok(()) if self.now >= self.quiet_until => self.say_profile(),
             Ok(()) if !is_waiting => self.timers.set(self.quiet_until, Alarm::Profile),
             Ok(()) => {}

@@ -386,7 +386,8 @@ impl Inner {
             .await
             .map_err(|_| failed("handshake timed out".into()))?
             .map_err(|e| failed(e.to_string()))?;
-        let peer = peer_of(&connection).ok_or_else(|| failed("the peer presented no certificate".into()))?;
+        let peer = peer_of(&connection)
+            .ok_or_else(|| failed("the peer presented no certificate".into()))?;
         count(&self.counters.dialed);
         Ok(self.new_link(connection, peer, lane, self.config.limits.frame_bytes))
     }

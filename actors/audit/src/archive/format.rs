@@ -197,8 +197,7 @@ pub(super) fn read_frame(offset: u64, head: &[u8], bytes: &[u8]) -> Result<Frame
     if head.get(4..FRAME_HEADER) != Some(&first_eight(&hash)) {
         return Err("an entry does not match its checksum");
     }
-    let entry =
-        Entry::from_bytes(bytes).map_err(|_| "unsupported entry format")?;
+    let entry = Entry::from_bytes(bytes).map_err(|_| "unsupported entry format")?;
     Ok(Framed {
         offset,
         entry,

@@ -77,9 +77,8 @@ impl Entries {
         let offset = u64::from(open.offsets[(index - open.first) as usize]);
         let head = open.bytes(offset, FRAME_HEADER)?.to_vec();
         let len = format::frame_len(&head);
-        let len = len.ok_or_else(|| {
-            AuditError::damaged(&open.path, offset, "invalid entry length")
-        })?;
+        let len =
+            len.ok_or_else(|| AuditError::damaged(&open.path, offset, "invalid entry length"))?;
         let path = open.path.clone();
         let bytes = open.bytes(offset + FRAME_HEADER as u64, len)?;
         let framed = format::read_frame(offset, &head, bytes)

@@ -50,7 +50,10 @@ impl ExportVerifier {
     /// What was found, now that the file has ended.
     pub fn finish(mut self) -> Report {
         if !self.partial.is_empty() || self.skipping {
-            self.fault(self.partial.len(), "the file ends in the middle of a line".into());
+            self.fault(
+                self.partial.len(),
+                "the file ends in the middle of a line".into(),
+            );
         } else if !self.ended {
             self.fault(
                 0,
@@ -64,10 +67,7 @@ impl ExportVerifier {
         if self.skipping {
             self.offset += bytes.len() as u64;
         } else if self.partial.len() + bytes.len() > MAX_LINE_BYTES {
-            self.fault(
-                MAX_LINE_BYTES,
-                "the line exceeds the length limit".into(),
-            );
+            self.fault(MAX_LINE_BYTES, "the line exceeds the length limit".into());
             self.offset += (self.partial.len() + bytes.len()) as u64;
             self.partial.clear();
             self.skipping = true;

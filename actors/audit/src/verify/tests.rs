@@ -90,7 +90,7 @@ fn a_tail_cut_with_its_checkpoint_kept_is_found() {
     assert!(
         report.faults[0]
             .what
-            .contains("over 10 entries, 8 are there"),
+            .contains("covers 10 entries, but 8 are present"),
         "{:?}",
         report.faults
     );
@@ -131,7 +131,7 @@ fn a_removed_node_may_not_sign_any_more() {
     extend(&mut forged, 20, record(&key(2), "inc_open", 20));
     let report = verify_entries(&forged);
     assert_eq!(report.failed, [Check::Roster].into());
-    assert!(report.faults[0].what.contains("was removed before"));
+    assert!(report.faults[0].what.contains("was removed earlier"));
     // Another member may close what it left open.
     extend(
         &mut c,
@@ -210,7 +210,7 @@ fn a_fence_that_falls_and_a_record_under_anothers_fence_are_faults() {
     let mut c = chain(0);
     extend(&mut c, 30, intent(&key(1), "inc_a"));
     extend(&mut c, 30, record(&key(1), "inc_a", 31));
-    assert!(verify_entries(&c).faults[0].what.contains("says 31"));
+    assert!(verify_entries(&c).faults[0].what.contains("states 31"));
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! From what a sensor says to what is judged: rates of counters, and a clock that can be wrong.
 
-use super::state::{MOST_MEASURE, are_within};
+use super::state::{MAX_MEASURE, are_within};
 use hale_model::{SeriesKind, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Larger values are no measurements; beyond them squares overflow.
-const MOST: f64 = 1e30;
+const MAX_SAMPLE: f64 = 1e30;
 /// A clock that goes back by less repeats itself; by more, it was set.
 const SET_BACK_MS: i64 = 120_000;
 
@@ -43,7 +43,7 @@ impl Input {
     }
 
     pub(super) fn take(&mut self, kind: SeriesKind, raw: f64, at: Timestamp) -> Option<Taken> {
-        if !raw.is_finite() || raw.abs() > MOST {
+        if !raw.is_finite() || raw.abs() > MAX_SAMPLE {
             return None;
         }
         let first = self.seen == 0;
@@ -80,7 +80,7 @@ impl Input {
                 let usable = !first && !fell && !self.fell && passed_s > 0.0 && !after_a_gap;
                 self.fell = fell;
                 let rate = usable.then(|| grown / passed_s);
-                rate.filter(|r| r.abs() <= MOST)
+                rate.filter(|r| r.abs() <= MAX_SAMPLE)
             }
         }?;
         Some(Taken {
@@ -110,8 +110,8 @@ impl Input {
     }
 
     pub(super) fn is_sound(&self) -> bool {
-        are_within(MOST_MEASURE, &[self.step_s, self.age_s])
-            && are_within(MOST, [&self.count])
+        are_within(MAX_MEASURE, &[self.step_s, self.age_s])
+            && are_within(MAX_SAMPLE, [&self.count])
             && self.step_s >= 0.0
             && self.age_s >= 0.0
     }

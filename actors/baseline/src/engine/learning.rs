@@ -4,7 +4,7 @@
 
 use super::pending::Chunk;
 use super::season::Usual;
-use super::state::{MOST_VALUE, are_within};
+use super::state::{MAX_VALUE, are_within};
 use super::{Baseline, Measured, Nature, Phase, SUSPICIOUS, toward_harm};
 use crate::moment::{Moment, SLOT_S};
 use hale_model::Timestamp;
@@ -26,7 +26,7 @@ const ADOPTED_MS: i64 = 86_400_000;
 const DAYS: usize = 7;
 /// The daily maximum that is left after calibration: an ordinary day stays below a warning.
 const ORDINARY: f64 = 2.8;
-const MOST_USUAL: f64 = 10.0;
+const MAX_USUAL: f64 = 10.0;
 
 /// Trouble that goes on.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -124,7 +124,7 @@ impl Learning {
 
     /// What distances are multiplied by, so that an ordinary day of this series stays quiet.
     pub(super) fn calm(&self, above: bool) -> f64 {
-        let usual = f64::from(self.usual[usize::from(!above)]).min(MOST_USUAL);
+        let usual = f64::from(self.usual[usize::from(!above)]).min(MAX_USUAL);
         if usual > ORDINARY {
             ORDINARY / usual
         } else {
@@ -211,8 +211,8 @@ impl Learning {
     }
 
     pub(super) fn is_sound(&self) -> bool {
-        are_within(MOST_VALUE, &[self.level, self.shift, self.noise])
-            && self.run.is_none_or(|r| are_within(MOST_VALUE, [&r.level]))
+        are_within(MAX_VALUE, &[self.level, self.shift, self.noise])
+            && self.run.is_none_or(|r| are_within(MAX_VALUE, [&r.level]))
             && usize::from(self.days) <= DAYS
             && self
                 .tops

@@ -10,9 +10,9 @@ pub const STATE_VERSION: u8 = 2;
 
 /// What a state may hold, far beyond what samples of at most 1e30 in size lead to, a thousand a second:
 /// whoever goes on from a state within these bounds writes one within them.
-pub(super) const MOST_VALUE: f64 = 1e40;
+pub(super) const MAX_VALUE: f64 = 1e40;
 /// Of seconds, of weights and of counts.
-pub(super) const MOST_MEASURE: f64 = 1e18;
+pub(super) const MAX_MEASURE: f64 = 1e18;
 
 /// Whether these are numbers of at most this size.
 pub(super) fn are_within<'a>(most: f64, numbers: impl IntoIterator<Item = &'a f64>) -> bool {

@@ -32,14 +32,14 @@ const MEAN_DAYS: [f32; 2] = [7.0, 14.0];
 /// A young series is not trusted fully before this age.
 const GROWN_S: f64 = 4.0 * 86_400.0;
 /// More novelty says nothing more.
-const MOST_NOVELTY: f64 = 1e6;
+const MAX_NOVELTY: f64 = 1e6;
 /// Nor does more of the other views.
-const MOST: f64 = 8.0;
+const MAX_VIEW_SCORE: f64 = 8.0;
 /// Samples are of at most 1e30 in size, and what follows them is no larger.
-const MOST_LEVEL: f64 = 1e31;
-const MOST_AWAY: f32 = 1e32;
+const MAX_LEVEL: f64 = 1e31;
+const MAX_OFFSET: f32 = 1e32;
 /// Spreads from what is expected count up to here.
-const MOST_SIGMA: f64 = 12.0;
+const MAX_SIGMA: f64 = 12.0;
 
 /// What the surprise is meant for: how much each view counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -66,7 +66,7 @@ impl Profile {
     /// The surprise of a sample that lies `sigma` spreads from what is expected.
     pub fn surprise(self, views: &Views, sigma: f64) -> f64 {
         let (weights, warning) = self.weights();
-        let far = sigma.abs().min(MOST_SIGMA) / 3.0;
+        let far = sigma.abs().min(MAX_SIGMA) / 3.0;
         let parts = [
             f64::from(views.novelty),
             f64::from(views.deviation),
@@ -335,7 +335,7 @@ impl Surprise {
         let deviation = if self.days >= 1 && is_leaving {
             let centre = f64::from(self.usual.centre);
             let usual = f64::from(self.usual.spread) + 0.5 * centre + floor;
-            ((away - centre) / (usual + f64::MIN_POSITIVE)).clamp(0.0, MOST) * young
+            ((away - centre) / (usual + f64::MIN_POSITIVE)).clamp(0.0, MAX_VIEW_SCORE) * young
         } else {
             0.0
         };
@@ -347,7 +347,7 @@ impl Surprise {
         });
         let mut told = [0.0; 2];
         for (j, x) in [novelty, time_of_day].into_iter().enumerate() {
-            let x = (x.min(MOST_NOVELTY) * young) as f32;
+            let x = (x.min(MAX_NOVELTY) * young) as f32;
             if learns {
                 self.most[j] = self.most[j].max(x);
             }
@@ -357,7 +357,7 @@ impl Surprise {
         Views {
             novelty: told[0],
             deviation: deviation as f32,
-            time_of_day: told[1].min(MOST as f32),
+            time_of_day: told[1].min(MAX_VIEW_SCORE as f32),
             is_unheard_of: false,
         }
     }
@@ -371,10 +371,10 @@ impl Surprise {
             .chain(&self.most)
             .chain(&self.mean_most);
         // What is usual is computed from the others, and is a little larger at most.
-        are_within(MOST_LEVEL, [&self.level])
+        are_within(MAX_LEVEL, [&self.level])
             && usize::from(self.days) <= RING
-            && all.all(|x| (0.0..=MOST_AWAY).contains(x))
-            && usual.iter().all(|x| (0.0..=2.0 * MOST_AWAY).contains(x))
+            && all.all(|x| (0.0..=MAX_OFFSET).contains(x))
+            && usual.iter().all(|x| (0.0..=2.0 * MAX_OFFSET).contains(x))
     }
 }
 

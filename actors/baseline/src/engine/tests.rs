@@ -351,7 +351,7 @@ proptest! {
                 assert_finite(&m);
                 let told = m.baseline.expected + m.sigma * m.baseline.spread;
                 let scale = m.value.abs().max(m.baseline.expected.abs()).max(1e-9);
-                let cut = m.sigma == 0.0 || m.sigma.abs() >= MOST_SIGMA;
+                let cut = m.sigma == 0.0 || m.sigma.abs() >= MAX_SIGMA;
                 prop_assert!(cut || (told - m.value).abs() <= 1e-6 * scale, "{m:?}");
             }
         }

@@ -1,7 +1,7 @@
 //! Where a series is heading: a line fitted through some levels of the recent past. While a series
 //! is young the levels are close together; later they are five minutes apart and span an hour.
 
-use super::state::{MOST_MEASURE, MOST_VALUE, are_within};
+use super::state::{MAX_MEASURE, MAX_VALUE, are_within};
 use serde::{Deserialize, Serialize};
 
 const LEVELS: usize = 16;
@@ -10,8 +10,8 @@ const FITTED: usize = 13;
 const LEAST_FITTED: usize = 8;
 const WIDEST_S: f64 = 300.0;
 /// Samples are of at most 1e30 in size, and their means are no larger.
-const MOST_BASE: f64 = 1e31;
-const MOST_AWAY: f32 = 1e32;
+const MAX_BASE: f64 = 1e31;
+const MAX_OFFSET: f32 = 1e32;
 
 /// A line through the recent levels.
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
@@ -129,13 +129,13 @@ impl Trend {
 
     pub(super) fn is_sound(&self) -> bool {
         usize::from(self.len) <= LEVELS
-            && are_within(MOST_BASE, [&self.base])
-            && self.levels.iter().all(|y| y.abs() <= MOST_AWAY)
-            && are_within(MOST_MEASURE, &[self.spacing_s, self.step_s])
-            && self.sum.abs() <= MOST_BASE * f64::from(self.n)
+            && are_within(MAX_BASE, [&self.base])
+            && self.levels.iter().all(|y| y.abs() <= MAX_OFFSET)
+            && are_within(MAX_MEASURE, &[self.spacing_s, self.step_s])
+            && self.sum.abs() <= MAX_BASE * f64::from(self.n)
             // A difference of two values over a time.
             && are_within(
-                MOST_VALUE * MOST_MEASURE,
+                MAX_VALUE * MAX_MEASURE,
                 &[self.line.slope, self.line.rise, self.line.fit],
             )
     }

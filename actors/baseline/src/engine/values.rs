@@ -3,7 +3,7 @@
 //! ICDE 2009: new values weigh more, old ones are never touched).
 
 use super::array;
-use super::state::{MOST_MEASURE, MOST_VALUE, are_within};
+use super::state::{MAX_MEASURE, MAX_VALUE, are_within};
 use serde::{Deserialize, Serialize};
 
 const CELLS: usize = 112;
@@ -18,7 +18,7 @@ pub(super) const FIRST: usize = 12;
 /// A weight that is off by less than this share of its half-life is good enough.
 const LEAST_FADED: f32 = 1.0 / 1024.0;
 /// Above this the weights are scaled down, long before f32 would lose small masses.
-const MOST_WEIGHT: f64 = 1_048_576.0;
+const MAX_WEIGHT: f64 = 1_048_576.0;
 
 /// Where a grid is fine, and how fine. Also how seasons pack their values into 16 bits.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -185,7 +185,7 @@ impl Values {
             return;
         }
         self.weight *= f64::from(std::mem::take(&mut self.passed)).exp2();
-        if self.weight > MOST_WEIGHT {
+        if self.weight > MAX_WEIGHT {
             let by = 1.0 / self.weight;
             self.kept
                 .masses_mut()
@@ -445,23 +445,23 @@ impl Values {
             q.high,
         ];
         // A number, or what stands for none yet.
-        let is_end = |x: &f64, none: f64| *x == none || x.abs() <= MOST_VALUE;
+        let is_end = |x: &f64, none: f64| *x == none || x.abs() <= MAX_VALUE;
         let kept = match &self.kept {
-            Kept::First(first) => self.learned < FIRST as u64 && are_within(MOST_VALUE, first),
+            Kept::First(first) => self.learned < FIRST as u64 && are_within(MAX_VALUE, first),
             Kept::Masses(masses) => {
                 self.learned >= FIRST as u64
                     && masses
                         .iter()
-                        .all(|m| (0.0..=MOST_MEASURE as f32).contains(m))
+                        .all(|m| (0.0..=MAX_MEASURE as f32).contains(m))
             }
         };
-        kept && are_within(MOST_VALUE, &all)
+        kept && are_within(MAX_VALUE, &all)
             && self.least.iter().all(|x| is_end(x, f64::MAX))
             && self.most.iter().all(|x| is_end(x, f64::MIN))
             && is_end(&self.finest, f64::MAX)
             && self.finest >= 0.0
-            && are_within(MOST_MEASURE, [&self.weight, &self.total])
-            && are_within(MOST_VALUE * MOST_VALUE * MOST_MEASURE, [&self.squares])
+            && are_within(MAX_MEASURE, [&self.weight, &self.total])
+            && are_within(MAX_VALUE * MAX_VALUE * MAX_MEASURE, [&self.squares])
             && self.scale.unit >= LEAST_UNIT
             && self.weight > 0.0
             && self.total >= 0.0

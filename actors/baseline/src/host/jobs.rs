@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The most jobs that are remembered; the one that started longest ago gives way.
-const MOST_JOBS: usize = 64;
+const MAX_JOBS: usize = 64;
 /// So many starts of a job are remembered.
 const STARTS: usize = 32;
 /// Days that are looked back.
@@ -14,7 +14,7 @@ const DAYS: i64 = 7;
 /// On so many of them a job has to have started about then.
 const LEAST_DAYS: usize = 3;
 /// What starts more often in a day belongs to no time of it.
-const MOST_A_DAY: usize = 4;
+const MAX_STARTS_PER_DAY: usize = 4;
 /// How long after its start a job is told, in seconds.
 const TOLD_FOR_S: i64 = 3600;
 
@@ -35,7 +35,7 @@ impl Jobs {
     pub(super) fn started<'a>(&mut self, names: impl Iterator<Item = &'a str>, now: Moment) {
         let at = (now.day(), now.second_of_day());
         for name in names {
-            if !self.starts.contains_key(name) && self.starts.len() >= MOST_JOBS {
+            if !self.starts.contains_key(name) && self.starts.len() >= MAX_JOBS {
                 let last = |starts: &VecDeque<Start>| starts.back().copied();
                 let oldest = self.starts.iter().min_by_key(|(_, s)| last(s));
                 if let Some(oldest) = oldest.map(|(name, _)| name.clone()) {
@@ -77,8 +77,7 @@ impl Jobs {
     /// What was saved; nothing if it can't be read.
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
         let read: Self = wire::decode(bytes).ok()?;
-        let fits =
-            read.starts.len() <= MOST_JOBS && read.starts.values().all(|s| s.len() <= STARTS);
+        let fits = read.starts.len() <= MAX_JOBS && read.starts.values().all(|s| s.len() <= STARTS);
         fits.then_some(read)
     }
 }
@@ -96,7 +95,7 @@ fn told(name: &str, starts: &VecDeque<Start>, now: Moment) -> Option<String> {
         }
     }
     let often = days.values().copied().max().unwrap_or_default();
-    if about_now.len() < LEAST_DAYS || often > MOST_A_DAY {
+    if about_now.len() < LEAST_DAYS || often > MAX_STARTS_PER_DAY {
         return None;
     }
     let mut times: Vec<i64> = about_now.values().copied().collect();
@@ -154,7 +153,7 @@ mod tests {
             "{told:?}"
         );
         assert!(told[0].contains("on 4 of the last 7 days"), "{told:?}");
-        assert!(told[0].contains("not told of it yet"), "{told:?}");
+        assert!(told[0].contains("no start today"), "{told:?}");
         assert!(jobs.at(at(4, 2, 30)).is_empty(), "before");
         assert!(jobs.at(at(4, 4, 30)).is_empty(), "long after");
         assert!(jobs.at(at(14, 3, 20)).is_empty(), "it is gone");
@@ -223,7 +222,7 @@ mod tests {
         let mut jobs = nightly(0..100);
         let names: Vec<String> = (0..200).map(|n| format!("job-{n}")).collect();
         jobs.started(names.iter().map(String::as_str), at(101, 1, 0));
-        assert_eq!(jobs.starts.len(), MOST_JOBS);
+        assert_eq!(jobs.starts.len(), MAX_JOBS);
         let bytes = jobs.unsaved().unwrap();
         assert!(jobs.unsaved().is_none());
         assert_eq!(Jobs::read(&bytes), Some(jobs));

@@ -10,41 +10,41 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(super) struct Trial {
     baseline: Baseline,
-    sisters: Vec<HostName>,
+    peers: Vec<HostName>,
     seen: u32,
     fits: u32,
     /// The range of this host's values during the trial, and the sum of the normal ranges' widths.
-    least: f64,
-    most: f64,
+    min: f64,
+    max: f64,
     widths: f64,
 }
 
 impl Trial {
     /// Returns whether this host resembles its peers: its values are in their normal range, and
     /// that range is not so wide that any value would be.
-    fn is_like(&self) -> bool {
+    fn is_similar(&self) -> bool {
         let width = self.widths / f64::from(self.seen.max(1));
-        let own = self.most - self.least;
-        let size = self.most.abs().max(self.least.abs());
-        self.fits * 100 >= self.seen * FITTING_PERCENT
-            && width <= (WIDEST * own).max(WIDEST_SHARE * size)
+        let own = self.max - self.min;
+        let size = self.max.abs().max(self.min.abs());
+        self.fits * 100 >= self.seen * MIN_FIT_PERCENT
+            && width <= (MAX_WIDTH_RATIO * own).max(MAX_WIDTH_SHARE * size)
     }
 }
 
 /// The peers' normal range may be this many times as wide as the range of this host's first values,
 /// or this fraction of their magnitude.
-const WIDEST: f64 = 30.0;
-const WIDEST_SHARE: f64 = 0.5;
+const MAX_WIDTH_RATIO: f64 = 30.0;
+const MAX_WIDTH_SHARE: f64 = 0.5;
 
 /// The number of samples in a trial, and the percentage that must be in the normal range.
-const TRIED: u32 = 20;
-const FITTING_PERCENT: u32 = 90;
+const TRIAL_SAMPLES: u32 = 20;
+const MIN_FIT_PERCENT: u32 = 90;
 /// A series observed for this long keeps its own baseline.
-const NEW: Duration = Duration::from_secs(6 * 3600);
+const MAX_NEW_SERIES_AGE: Duration = Duration::from_secs(6 * 3600);
 /// A seeded baseline counts as this host's own after this long, and may then be shared.
-const OWN_BY_NOW: Duration = Duration::from_secs(7 * 86_400);
+const MIN_SEEDED_SHARE_AGE: Duration = Duration::from_secs(7 * 86_400);
 /// The maximum number of series in one request.
-pub const MAX_ASKED: usize = 1000;
+pub const MAX_REQUESTED_SERIES: usize = 1000;
 /// The maximum number of peers whose baselines are merged.
 pub const MAX_SISTERS: usize = 5;
 
@@ -55,9 +55,13 @@ impl HostBaselines {
     /// Returns the new series not yet requested from peers, and marks them as requested.
     pub fn newcomers(&mut self) -> Vec<SeriesKey> {
         let is_new = |s: &&mut Box<Series>| {
-            !s.asked && s.baseline.step() > Duration::ZERO && s.baseline.age() < NEW
+            !s.asked && s.baseline.step() > Duration::ZERO && s.baseline.age() < MAX_NEW_SERIES_AGE
         };
-        let new = self.series.values_mut().filter(is_new).take(MAX_ASKED);
+        let new = self
+            .series
+            .values_mut()
+            .filter(is_new)
+            .take(MAX_REQUESTED_SERIES);
         new.map(|s| {
             s.asked = true;
             s.sample.series.clone()
@@ -77,12 +81,12 @@ impl HostBaselines {
     /// Returns the encoded baselines of those series that this host has observed long enough to
     /// share.
     pub fn states(&self, of: &[SeriesKey]) -> Vec<(SeriesKey, Vec<u8>)> {
-        let known = of.iter().take(MAX_ASKED).filter_map(|key| {
+        let known = of.iter().take(MAX_REQUESTED_SERIES).filter_map(|key| {
             let series = self.series.get(key)?;
             let enough = if series.baseline.is_inherited() {
-                OWN_BY_NOW
+                MIN_SEEDED_SHARE_AGE
             } else {
-                NEW
+                MAX_NEW_SERIES_AGE
             };
             let is_own = series.baseline.own_age() >= enough;
             let bytes = series.baseline.to_bytes().ok()?;
@@ -94,15 +98,15 @@ impl HostBaselines {
     /// Starts a trial of the peers' baselines for each new series. Returns the number of trials.
     pub fn try_known(&mut self, known: Vec<Known>) -> usize {
         let mut count = 0;
-        for (key, sisters) in known {
+        for (key, peers) in known {
             let Some(series) = self.series.get_mut(&key) else {
                 continue;
             };
-            if series.baseline.age() >= NEW || series.baseline.is_inherited() {
+            if series.baseline.age() >= MAX_NEW_SERIES_AGE || series.baseline.is_inherited() {
                 continue;
             }
             let (mut hosts, mut states) = (vec![], vec![]);
-            for (host, bytes) in sisters.into_iter().take(MAX_SISTERS) {
+            for (host, bytes) in peers.into_iter().take(MAX_SISTERS) {
                 match Baseline::from_bytes(&bytes) {
                     Ok(state) if state.knows_enough() => {
                         hosts.push(host);
@@ -120,11 +124,11 @@ impl HostBaselines {
                 count += 1;
                 Box::new(Trial {
                     baseline,
-                    sisters: hosts,
+                    peers: hosts,
                     seen: 0,
                     fits: 0,
-                    least: f64::MAX,
-                    most: f64::MIN,
+                    min: f64::MAX,
+                    max: f64::MIN,
                     widths: 0.0,
                 })
             });
@@ -135,26 +139,26 @@ impl HostBaselines {
 
 impl Series {
     /// Scores the sample against the trial baseline, and adopts that baseline if the trial passes.
-    pub(super) fn try_sisters(&mut self, now: Moment) {
+    pub(super) fn advance_trial(&mut self, now: Moment) {
         let Some(trial) = &mut self.trial else { return };
         let Some(measured) = trial.baseline.measure(&self.sample, now) else {
             return;
         };
         trial.seen += 1;
         trial.fits += u32::from(measured.distance.abs() < 3.0);
-        trial.least = trial.least.min(measured.value);
-        trial.most = trial.most.max(measured.value);
+        trial.min = trial.min.min(measured.value);
+        trial.max = trial.max.max(measured.value);
         let width = measured.high - measured.low;
         trial.widths += width.max(4.0 * measured.baseline.spread);
-        if trial.seen < TRIED {
+        if trial.seen < TRIAL_SAMPLES {
             return;
         }
-        let is_like = trial.is_like();
+        let is_similar = trial.is_similar();
         if let Some(trial) = self.trial.take()
-            && is_like
+            && is_similar
         {
             self.baseline = trial.baseline;
-            self.begun_from = trial.sisters;
+            self.begun_from = trial.peers;
         }
     }
 }
@@ -194,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_forgotten_is_learned_anew_and_asked_for_again() {
+    fn a_forgotten_series_is_relearned_and_requested_again() {
         let mut host = host();
         for n in 0..1440 {
             round(&mut host, "web-01", n, value(n));
@@ -218,13 +222,13 @@ mod tests {
     }
 
     #[test]
-    fn a_new_host_begins_from_a_sister_that_is_like_it_and_says_so() {
+    fn a_new_host_is_seeded_from_a_similar_peer_and_reports_it() {
         let mut old = host();
         for n in 0..3 * 1440 {
             round(&mut old, "web-01", n, value(n));
         }
         let start = 3 * 1440;
-        for (level, is_like) in [(0.0, true), (40.0, false)] {
+        for (level, is_similar) in [(0.0, true), (40.0, false)] {
             let mut new = host();
             round(&mut new, "web-02", start, level + value(start));
             round(&mut new, "web-02", start + 1, level + value(start + 1));
@@ -232,9 +236,9 @@ mod tests {
             assert_eq!(asked, [SeriesKey::new("system.cpu_percent")]);
             assert_eq!(new.newcomers(), [], "a series is requested once");
             assert_eq!(new.states(&asked), [], "the series is too new to share");
-            let told = old.states(&asked);
-            assert_eq!(told.len(), 1);
-            let known = told
+            let shared = old.states(&asked);
+            assert_eq!(shared.len(), 1);
+            let known = shared
                 .into_iter()
                 .map(|(key, state)| {
                     let bad = ("web-03".parse().unwrap(), vec![9, 9, 9]);
@@ -247,10 +251,10 @@ mod tests {
             }
             let detail = new.detail(&asked[0]).unwrap();
             let why = detail.explanation.unwrap().why.join("\n");
-            assert_eq!(why.contains("web-01"), is_like, "{why}");
+            assert_eq!(why.contains("web-01"), is_similar, "{why}");
             assert!(!why.contains("web-03"), "{why}");
             let age = detail.view.latest.unwrap().baseline.age_seconds;
-            assert_eq!(age > 86_400, is_like, "{age}");
+            assert_eq!(age > 86_400, is_similar, "{age}");
         }
     }
 }

@@ -9,7 +9,7 @@ const TOGETHER: Duration = Duration::from_secs(600);
 /// From here on a metric counts as surprised: an info.
 pub(super) const LEAST_SURPRISED: f64 = 0.5;
 /// So many surprised metrics are remembered.
-const MOST_SURPRISED: usize = 1000;
+const MAX_SURPRISED_METRICS: usize = 1000;
 
 /// The metrics of a host that were surprised lately, whatever their labels: one of them alone, not
 /// far from what is expected, is told only once another is surprised too. One fault is seen in many
@@ -20,7 +20,7 @@ pub(super) struct Surprised(BTreeMap<String, Timestamp>);
 impl Surprised {
     /// Notes that a metric is surprised, and says whether another is.
     pub(super) fn note(&mut self, metric: &str, at: Timestamp) -> bool {
-        let has_room = self.0.len() < MOST_SURPRISED;
+        let has_room = self.0.len() < MAX_SURPRISED_METRICS;
         match self.0.get_mut(metric) {
             Some(last) => *last = at,
             None if has_room => drop(self.0.insert(metric.to_owned(), at)),
@@ -51,9 +51,9 @@ mod tests {
         assert!(surprised.note("system.memory_percent", at(60)));
         surprised.forget(at(700));
         assert!(!surprised.note("system.load_1m", at(700)));
-        for n in 0..3 * MOST_SURPRISED {
+        for n in 0..3 * MAX_SURPRISED_METRICS {
             surprised.note(&format!("m{n}"), at(701));
         }
-        assert_eq!(surprised.0.len(), MOST_SURPRISED);
+        assert_eq!(surprised.0.len(), MAX_SURPRISED_METRICS);
     }
 }

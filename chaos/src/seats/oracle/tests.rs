@@ -118,7 +118,7 @@ fn every_kind_of_violation_is_found() {
         })
         .collect();
     let cases = vec![
-        all(begun, "beside another change"),
+        all(begun, "during another change"),
         all(
             vec![(20, down(1)), (20, down(2)), (60, begins(1, &[0, 1, 2]))],
             "1 of the voters {0, 1, 2}",
@@ -136,25 +136,25 @@ fn every_kind_of_violation_is_found() {
             ],
             "2 of the voters {0, 1, 2, 3, 4}",
         ),
-        all(vec![(20, group(&[0, 1], &[]))], "2 vote"),
-        all(vec![(20, group(&[0, 1, 2, 3, 4, 5, 6], &[]))], "7 vote"),
+        all(vec![(20, group(&[0, 1], &[]))], "2 voters"),
+        all(vec![(20, group(&[0, 1, 2, 3, 4, 5, 6], &[]))], "7 voters"),
         all(
             vec![(20, group(&[0, 1, 2, 3, 4], &[5, 6, 7, 8]))],
-            "4 stand by",
+            "4 learners",
         ),
         all(
             vec![(20, group(&[0, 1, 2, 3, 4], &[5, 10]))],
-            "node 10 was given a seat",
+            "node 10 joined the Raft group",
         ),
-        all(with(vec![(20, removed(6))]), "node 6 was given a seat"),
-        all(with(vec![(20, down(4))]), "{4} of them are down"),
+        all(with(vec![(20, removed(6))]), "node 6 joined the Raft group"),
+        all(with(vec![(20, down(4))]), "{4} are down"),
         all(
             with(vec![
                 (20, removed(8)),
                 (21, removed(7)),
                 (22, group(&[0, 1, 2], &[])),
             ]),
-            "of 5 that should",
+            "5 are expected",
         ),
         all(
             with(vec![
@@ -165,7 +165,7 @@ fn every_kind_of_violation_is_found() {
                 (23, What::Up { node: 2 }),
                 (23, What::Up { node: 5 }),
             ]),
-            "in 2 zones, and could be in 3",
+            "2 zones of 3 possible",
         ),
         all(
             vec![
@@ -181,15 +181,15 @@ fn every_kind_of_violation_is_found() {
         ),
         all(
             vec![(20, removed(6)), (30, enrolled(6, ""))],
-            "which was removed",
+            "removed node 6 rejoined",
         ),
         all(
             vec![(20, comes(9, true)), (21, enrolled(9, "tok_1"))],
-            "let in number 9, 8 are allowed",
+            "used 9 times; the limit is 8",
         ),
         all(
             vec![(20, comes(9, false)), (21, enrolled(9, ""))],
-            "nobody has invited it",
+            "joined without a token",
         ),
         all(
             vec![(20, What::Leads { node: 1, term: 1 })],

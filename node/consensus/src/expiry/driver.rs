@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::broadcast::{self, error::RecvError};
 
-const IDLE: Duration = Duration::from_secs(3600);
+const IDLE_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Runs until the node stops, across Raft restarts.
 pub(crate) async fn run(shell: Arc<Shell>, mut news: broadcast::Receiver<News>) {
@@ -22,7 +22,7 @@ pub(crate) async fn run(shell: Arc<Shell>, mut news: broadcast::Receiver<News>) 
     loop {
         let running = runs.borrow_and_update().clone();
         if let Some(running) = running {
-            keep(&shell, &running, &clock, &mut news).await;
+            drive(&shell, &running, &clock, &mut news).await;
         }
         if runs.changed().await.is_err() {
             return;
@@ -31,7 +31,7 @@ pub(crate) async fn run(shell: Arc<Shell>, mut news: broadcast::Receiver<News>) 
 }
 
 /// Runs until this Raft instance stops.
-async fn keep(
+async fn drive(
     shell: &Arc<Shell>,
     running: &Running,
     clock: &Clock,
@@ -56,7 +56,7 @@ async fn keep(
         }
         let wait = expiry
             .next_due()
-            .map_or(IDLE, |due| due.saturating_sub(clock.now()));
+            .map_or(IDLE_INTERVAL, |due| due.saturating_sub(clock.now()));
         let events = tokio::select! {
             changed = server.changed() => match changed {
                 Ok(()) => vec![],
@@ -91,14 +91,14 @@ async fn perform(shell: &Shell, effect: Effect) {
             None
         }
         Effect::Propose(command) => Some(command.as_ref().clone()),
-        Effect::CloseApproval(id) => closing(shell, id),
-        Effect::CloseOrphan(fence) => abandoning(shell, *fence),
+        Effect::CloseApproval(id) => close_approval(shell, id),
+        Effect::CloseOrphan(fence) => close_orphan(shell, *fence),
     };
     let Some(command) = command else {
         return;
     };
-    let patience = shell.config.timeouts.write;
-    match shell.queue.propose(command, patience).await {
+    let timeout = shell.config.timeouts.write;
+    match shell.queue.propose(command, timeout).await {
         Ok(answer) => tracing::debug!(?effect, ?answer, "expiry committed"),
         Err(LedgerError::Stopping) => {}
         Err(error) => tracing::warn!(?effect, %error, "failed to commit expiry; will retry"),
@@ -117,7 +117,7 @@ fn all_run_this_release(shell: &Shell) -> bool {
         && alive.iter().all(|a| a.release == env!("CARGO_PKG_VERSION"))
 }
 
-fn closing(shell: &Shell, id: &ApprovalId) -> Option<Command> {
+fn close_approval(shell: &Shell, id: &ApprovalId) -> Option<Command> {
     let incident = shell.ledger.read().approval(id)?.incident.clone();
     let body = canonical::to_bytes(&serde_json::json!({
         "schema": "hale.approval.v1",
@@ -135,7 +135,7 @@ fn closing(shell: &Shell, id: &ApprovalId) -> Option<Command> {
 }
 
 /// Builds the command that closes a removed node's grant with an unknown outcome.
-fn abandoning(shell: &Shell, fence: Fence) -> Option<Command> {
+fn close_orphan(shell: &Shell, fence: Fence) -> Option<Command> {
     let lease = shell.ledger.read().lease(fence).cloned()?;
     let reason = "its node was removed from the cluster; how far it came is not known";
     let at = crate::shell::wall_clock();

@@ -21,7 +21,9 @@ impl Ledger {
             )));
         }
         if ask.state != ApprovalState::Waiting || ask.answered_by.is_some() {
-            return Err(Refusal::BadEntry("a new approval request must be undecided".into()));
+            return Err(Refusal::BadEntry(
+                "a new approval request must be undecided".into(),
+            ));
         }
         if ask.entry.signer != ask.node {
             return Err(Refusal::BadSignature);

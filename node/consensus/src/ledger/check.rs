@@ -56,8 +56,12 @@ impl Ledger {
         kind: EntryKind,
     ) -> Result<T, Refusal> {
         self.check(signed, kind)?;
-        serde_json::from_slice(&signed.body)
-            .map_err(|e| Refusal::BadEntry(format!("the body is not a valid {} entry: {e}", kind.as_str())))
+        serde_json::from_slice(&signed.body).map_err(|e| {
+            Refusal::BadEntry(format!(
+                "the body is not a valid {} entry: {e}",
+                kind.as_str()
+            ))
+        })
     }
 
     /// As [`Ledger::check`], whoever the signer is.

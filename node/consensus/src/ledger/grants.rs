@@ -43,7 +43,7 @@ impl Ledger {
     fn kept_by_scope(&self, ask: &Acquire) -> Option<Kept> {
         let conflicts = |l: &&Lease| self.excludes(l) && l.scope.conflicts(&ask.scope);
         let held = self.grants.values().find(conflicts).map(held);
-        match held.or_else(|| self.kept_by_looks(ask)) {
+        match held.or_else(|| self.shared_lease_conflict(ask)) {
             Some(why) => Some(Kept {
                 waits_for: WaitsFor::Scope,
                 why,
@@ -230,7 +230,9 @@ impl Ledger {
             return Err(Refusal::BadSignature);
         }
         if outcome == OutcomeStatus::Success && disposition != Disposition::Done {
-            return Err(Refusal::BadEntry("a successful execution must be closed as done".into()));
+            return Err(Refusal::BadEntry(
+                "a successful execution must be closed as done".into(),
+            ));
         }
         let stays = planted::is(Mistake::ClosedTwice);
         if self.written_before(&entry).is_some() && !stays {

@@ -72,7 +72,9 @@ pub enum StateError {
     )]
     Version(u8),
     /// It follows rules that this binary does not know.
-    #[error("the ledger uses rules version {0}, but this binary supports {RULES}; use a newer binary")]
+    #[error(
+        "the ledger uses rules version {0}, but this binary supports {RULES}; use a newer binary"
+    )]
     Rules(u32),
     /// They changed since they were written.
     #[error("the ledger state does not match its checksum")]

@@ -34,10 +34,10 @@ impl Ledger {
                 )))
             };
         }
-        if let Some(why) = self.acted_on(&look.scope) {
+        if let Some(why) = self.exclusive_lease_conflict(&look.scope) {
             return Err(why);
         }
-        self.check_room_to_look(&look.node)?;
+        self.check_shared_lease_limits(&look.node)?;
         let fence = self.next_fence(index);
         let share = SharedLease { fence, look };
         let mut out = granted(&share);
@@ -48,7 +48,7 @@ impl Ledger {
     }
 
     /// Returns a refusal if an exclusive lease on the scope is held or queued.
-    fn acted_on(&self, scope: &Scope) -> Option<Refusal> {
+    fn exclusive_lease_conflict(&self, scope: &Scope) -> Option<Refusal> {
         let mut acting = self.grants.values();
         if let Some(lease) = acting.find(|l| self.excludes(l) && l.scope.conflicts(scope)) {
             return Some(super::grants::held(lease));
@@ -66,12 +66,12 @@ impl Ledger {
     }
 
     /// Returns a refusal if a shared lease conflicts with the requested exclusive lease.
-    pub(super) fn kept_by_looks(&self, ask: &Acquire) -> Option<Refusal> {
+    pub(super) fn shared_lease_conflict(&self, ask: &Acquire) -> Option<Refusal> {
         let mut looks = self.looks.values();
-        let keeps = |l: &&SharedLease| {
+        let conflicts = |l: &&SharedLease| {
             l.look.scope.conflicts(&ask.scope) && !planted::is(Mistake::LookIgnored)
         };
-        let share = looks.find(keeps)?;
+        let share = looks.find(conflicts)?;
         Some(Refusal::LookedAt {
             scope: share.look.scope.clone(),
             fence: share.fence,
@@ -79,7 +79,7 @@ impl Ledger {
         })
     }
 
-    fn check_room_to_look(&self, node: &NodeId) -> Result<(), Refusal> {
+    fn check_shared_lease_limits(&self, node: &NodeId) -> Result<(), Refusal> {
         let own = self.looks.values().filter(|l| l.look.node == *node).count();
         let (what, limit) = if self.looks.len() >= limits::MAX_LOOKS {
             ("shared leases in the cluster", limits::MAX_LOOKS)
@@ -95,34 +95,38 @@ impl Ledger {
     }
 
     /// Releases a shared lease for its holder. Releasing one that has ended succeeds.
-    pub(super) fn end_look(&mut self, node: &NodeId, id: &ExecutionId) -> Result<Applied, Refusal> {
+    pub(super) fn release_shared_lease(
+        &mut self,
+        node: &NodeId,
+        id: &ExecutionId,
+    ) -> Result<Applied, Refusal> {
         let mut out = Applied::nothing();
         let share = self.looks.values().find(|l| l.look.id == *id);
         match share.map(|l| (l.fence, l.look.node)) {
             Some((fence, holder)) if holder != *node => return Err(Refusal::StaleFence(fence)),
-            Some((fence, _)) => self.forget_look(fence, &mut out),
+            Some((fence, _)) => self.remove_shared_lease(fence, &mut out),
             None => {}
         }
         Ok(out)
     }
 
-    pub(super) fn expire_look(&mut self, fence: Fence) -> Result<Applied, Refusal> {
+    pub(super) fn expire_shared_lease(&mut self, fence: Fence) -> Result<Applied, Refusal> {
         let mut out = Applied::nothing();
         if self.looks.contains_key(&fence) {
-            self.forget_look(fence, &mut out);
+            self.remove_shared_lease(fence, &mut out);
         }
         Ok(out)
     }
 
     /// Releases all shared leases of a node.
-    pub(super) fn end_looks_of(&mut self, node: &NodeId, out: &mut Applied) {
+    pub(super) fn release_shared_leases_of(&mut self, node: &NodeId, out: &mut Applied) {
         let own = self.looks.values().filter(|l| l.look.node == *node);
         let own: Vec<Fence> = own.map(|l| l.fence).collect();
         own.into_iter()
-            .for_each(|fence| self.forget_look(fence, out));
+            .for_each(|fence| self.remove_shared_lease(fence, out));
     }
 
-    fn forget_look(&mut self, fence: Fence, out: &mut Applied) {
+    fn remove_shared_lease(&mut self, fence: Fence, out: &mut Applied) {
         self.looks.remove(&fence);
         self.touched.insert(Row::Look(fence));
         out.news.push(News::LookEnded(fence));

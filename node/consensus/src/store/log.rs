@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 const MAX_READ_BYTES: usize = 6 << 20;
 
 /// How soon it is written down how far was committed.
-const NOTED_WITHIN: Duration = Duration::from_millis(50);
+const COMMIT_SYNC_DELAY: Duration = Duration::from_millis(50);
 
 /// How long the log's disk takes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -124,7 +124,8 @@ impl LogStore {
     }
 
     fn wal(&self) -> io::Result<Arc<Wal>> {
-        let closed = || io::Error::other(format!("the Raft log in {} is closed", self.path.display()));
+        let closed =
+            || io::Error::other(format!("the Raft log in {} is closed", self.path.display()));
         locked(&self.wal).clone().ok_or_else(closed)
     }
 
@@ -147,7 +148,7 @@ impl LogStore {
         }
         let this = self.clone();
         tokio::spawn(async move {
-            tokio::time::sleep(NOTED_WITHIN).await;
+            tokio::time::sleep(COMMIT_SYNC_DELAY).await;
             this.notes_soon.store(false, Ordering::Relaxed);
             // A log that is closed by now has written it.
             if let Ok(wal) = this.wal() {

@@ -228,8 +228,7 @@ impl Machine {
         let last = log.last();
         if alone && last < Some(applied) {
             let last = last.map_or_else(|| "nothing".into(), |id| id.to_string());
-            let what =
-                format!("the log ends at {last}, but the state was applied up to {applied}");
+            let what = format!("the log ends at {last}, but the state was applied up to {applied}");
             return Err(StoreError::damaged(&path, what));
         }
         Ok(())

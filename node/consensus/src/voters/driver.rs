@@ -13,24 +13,24 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Interval between planner runs.
-const LOOK: Duration = Duration::from_millis(500);
+const PLAN_INTERVAL: Duration = Duration::from_millis(500);
 /// A change that takes longer is retried.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A node at most this many entries behind the leader is caught up.
-const CAUGHT_UP: u64 = 200;
+const MAX_LAG_ENTRIES: u64 = 200;
 
 /// Runs until the node stops.
 pub(crate) async fn run(shell: Arc<Shell>) {
     let mut leads_since = None;
     while !shell.is_stopping() {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(PLAN_INTERVAL).await;
         let Ok(running) = shell.running() else {
             leads_since = None;
             continue;
         };
         if !shell.leads() {
             leads_since = None;
-            *locked(&shell.standing.plan) = None;
+            *locked(&shell.role.plan) = None;
             continue;
         }
         let since: Instant = *leads_since.get_or_insert_with(Instant::now);
@@ -39,13 +39,17 @@ pub(crate) async fn run(shell: Arc<Shell>) {
         };
         let alive: BTreeMap<NodeId, Alive> = alive.into_iter().map(|a| (a.peer.node, a)).collect();
         let next = next(&shell, &running, &alive, since.elapsed());
-        *locked(&shell.standing.plan) = next.as_ref().map(ToString::to_string);
+        *locked(&shell.role.plan) = next.as_ref().map(ToString::to_string);
         let Some(change) = next else { continue };
         tracing::info!(%change, "changing Raft membership");
-        match tokio::time::timeout(PATIENCE, make(&running, &change, &alive)).await {
+        match tokio::time::timeout(CHANGE_TIMEOUT, apply(&running, &change, &alive)).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(%change, error, "failed to change Raft membership; will retry"),
-            Err(_) => tracing::warn!(%change, "Raft membership change timed out after {CHANGE_TIMEOUT:?}"),
+            Ok(Err(error)) => {
+                tracing::warn!(%change, error, "failed to change Raft membership; will retry")
+            }
+            Err(_) => {
+                tracing::warn!(%change, "Raft membership change timed out after {CHANGE_TIMEOUT:?}")
+            }
         }
     }
 }
@@ -79,7 +83,7 @@ fn next(
         .collect();
     let last = metrics.last_log_index.unwrap_or(0);
     let acks = locked(&shell.asker.acks).clone();
-    let seated: BTreeSet<NodeId> = group.members().map(|p| p.node).collect();
+    let members: BTreeSet<NodeId> = group.members().map(|p| p.node).collect();
     let candidate = |node: NodeId| {
         if node == shell.me.node {
             return Candidate {
@@ -93,7 +97,7 @@ fn next(
         }
         let known = alive.get(&node);
         let acknowledged = acks.get(&node).map(Instant::elapsed);
-        let silent_for = seated
+        let silent_for = members
             .contains(&node)
             .then(|| acknowledged.unwrap_or(leading_for).min(leading_for));
         Candidate {
@@ -101,7 +105,9 @@ fn next(
             zone: known.map(|a| a.zone.clone()).unwrap_or_default(),
             alive_for: known.map(|a| a.since),
             silent_for,
-            caught_up: matched.get(&node).is_some_and(|m| m + CAUGHT_UP >= last),
+            caught_up: matched
+                .get(&node)
+                .is_some_and(|m| m + MAX_LAG_ENTRIES >= last),
             fit: true,
         }
     };
@@ -119,7 +125,7 @@ fn next(
     planner::plan(&group, &roster, &shell.config.seats)
 }
 
-async fn make(
+async fn apply(
     running: &Running,
     change: &Change,
     alive: &BTreeMap<NodeId, Alive>,

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Minimum uptime before a node is moved only to improve the zone balance.
-const SETTLED: Duration = Duration::from_secs(60);
+const MIN_REBALANCE_UPTIME: Duration = Duration::from_secs(60);
 
 /// The state of a registered node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -134,12 +134,12 @@ pub fn plan(group: &Group, roster: &[Candidate], policy: &Policy) -> Option<Chan
     view.shrink_to_target()
         .or_else(|| view.replace(|node| view.has_left(node) && node != group.leader))
         .or_else(|| view.replace(|node| view.has_failed(node)))
-        .or_else(|| view.shrink_for_want_of_nodes())
+        .or_else(|| view.shrink_without_replacement())
         .or_else(|| view.grow())
-        .or_else(|| view.add_a_zone())
-        .or_else(|| view.dismiss())
-        .or_else(|| view.recruit())
-        .or_else(|| view.let_the_leader_go())
+        .or_else(|| view.add_zone())
+        .or_else(|| view.remove_learner())
+        .or_else(|| view.add_learner())
+        .or_else(|| view.replace_removed_leader())
 }
 
 struct View<'a> {
@@ -171,8 +171,8 @@ impl View<'_> {
 
     /// Returns whether the node can be expected to acknowledge the change.
     fn is_live(&self, node: NodeId) -> bool {
-        let is_heard = self.is_silent(node) == Some(false);
-        node == self.group.leader || is_heard && self.is_alive_for(node, Duration::ZERO)
+        let is_responsive = self.is_silent(node) == Some(false);
+        node == self.group.leader || is_responsive && self.is_alive_for(node, Duration::ZERO)
     }
 
     /// Returns whether both gossip and Raft consider the node down.
@@ -199,7 +199,7 @@ impl View<'_> {
 
     /// Counts the nodes of `set` in the node's zone, including the node itself. A removed node has
     /// no zone.
-    fn crowd(&self, set: &BTreeSet<NodeId>, node: NodeId) -> usize {
+    fn zone_count(&self, set: &BTreeSet<NodeId>, node: NodeId) -> usize {
         let zone = |n: &NodeId| self.nodes.get(n).map(|c| &c.zone);
         let mine = zone(&node);
         let same = |n: &&NodeId| mine.is_some() && zone(n) == mine;
@@ -258,8 +258,8 @@ impl View<'_> {
                 let node = *node;
                 let leads = node == self.group.leader;
                 let is_down = (self.has_failed(node), !self.is_live(node));
-                let crowd = self.crowd(&voters, node);
-                (self.has_left(node), !leads, is_down, crowd, node)
+                let zone_count = self.zone_count(&voters, node);
+                (self.has_left(node), !leads, is_down, zone_count, node)
             };
             let may_go = |v: &NodeId| *v != self.group.leader || self.has_left(*v);
             let gone = voters.iter().copied().filter(may_go).max_by_key(rank)?;
@@ -288,16 +288,16 @@ impl View<'_> {
     }
 
     /// Shrinks if a voter was removed or the count is even, and no replacement is expected.
-    fn shrink_for_want_of_nodes(&self) -> Option<Change> {
+    fn shrink_without_replacement(&self) -> Option<Change> {
         let voters = &self.group.voters;
         let has_left = |v: &NodeId| self.has_left(*v) && *v != self.group.leader;
-        let is_uneasy = voters.len().is_multiple_of(2) || voters.iter().any(has_left);
-        (is_uneasy && !self.is_help_on_the_way()).then(|| self.shrink())?
+        let needs_change = voters.len().is_multiple_of(2) || voters.iter().any(has_left);
+        (needs_change && !self.expects_replacement()).then(|| self.shrink())?
     }
 
     /// Returns whether a non-voter will be ready soon: alive, fit and, if a learner, reachable by
     /// Raft.
-    fn is_help_on_the_way(&self) -> bool {
+    fn expects_replacement(&self) -> bool {
         let is_coming = |node: &NodeId| {
             let is_reached = self.is_silent(*node) != Some(true);
             let is_up = self.is_alive_for(*node, Duration::ZERO);
@@ -315,32 +315,32 @@ impl View<'_> {
         let odd = (voters.len() + 1) | 1;
         while voters.len() < odd {
             let free = self.ready().filter(|r| !voters.contains(r));
-            let next = free.min_by_key(|r| (self.crowd(&voters, *r), *r))?;
+            let next = free.min_by_key(|r| (self.zone_count(&voters, *r), *r))?;
             voters.insert(next);
         }
         self.set_voters(voters)
     }
 
     /// Promotes a learner from a zone without voters in place of a voter from a zone with several.
-    fn add_a_zone(&self) -> Option<Change> {
+    fn add_zone(&self) -> Option<Change> {
         let voters = &self.group.voters;
-        let is_settled = |node: &NodeId| self.is_alive_for(*node, SETTLED);
-        let is_new = |node: &NodeId| self.crowd(voters, *node) == 0;
+        let is_settled = |node: &NodeId| self.is_alive_for(*node, MIN_REBALANCE_UPTIME);
+        let is_new = |node: &NodeId| self.zone_count(voters, *node) == 0;
         let into = self.ready().filter(is_settled).find(is_new)?;
-        let is_spare = |v: &NodeId| *v != self.group.leader && self.crowd(voters, *v) > 1;
+        let is_spare = |v: &NodeId| *v != self.group.leader && self.zone_count(voters, *v) > 1;
         let spare = voters.iter().copied().filter(is_settled).filter(is_spare);
-        let out = spare.max_by_key(|v| (self.crowd(voters, *v), *v))?;
+        let out = spare.max_by_key(|v| (self.zone_count(voters, *v), *v))?;
         self.set_voters(self.swapped((out, into)))
     }
 
     /// Replaces a leader that was removed from the roster, once no other change is pending.
-    fn let_the_leader_go(&self) -> Option<Change> {
+    fn replace_removed_leader(&self) -> Option<Change> {
         let leader = self.group.leader;
         if !self.has_left(leader) || !self.group.voters.contains(&leader) {
             return None;
         }
         self.replace(|node| node == leader)
-            .or_else(|| (!self.is_help_on_the_way()).then(|| self.shrink())?)
+            .or_else(|| (!self.expects_replacement()).then(|| self.shrink())?)
     }
 }
 
@@ -357,14 +357,14 @@ impl View<'_> {
     }
 
     /// Returns the members that have not failed.
-    fn seated(&self) -> BTreeSet<NodeId> {
+    fn healthy_members(&self) -> BTreeSet<NodeId> {
         let members = self.group.voters.union(&self.group.learners);
         members.copied().filter(|m| !self.has_failed(*m)).collect()
     }
 
     /// Removes learners that left or failed, then surplus ones: unfit first, then those that share
     /// a zone with another member.
-    fn dismiss(&self) -> Option<Change> {
+    fn remove_learner(&self) -> Option<Change> {
         let learners = || self.group.learners.iter().copied();
         let is_gone = |l: &NodeId| self.has_left(*l) || self.has_failed(*l);
         if let Some(gone) = learners().find(is_gone) {
@@ -373,30 +373,39 @@ impl View<'_> {
         if self.group.learners.len() <= self.wanted_learners() {
             return None;
         }
-        let seated = self.seated();
+        let healthy_members = self.healthy_members();
         let rank = |l: &NodeId| {
-            let crowd = self.crowd(&seated, *l);
-            (!self.is_fit(*l), crowd > 1, !self.is_live(*l), crowd, *l)
+            let zone_count = self.zone_count(&healthy_members, *l);
+            (
+                !self.is_fit(*l),
+                zone_count > 1,
+                !self.is_live(*l),
+                zone_count,
+                *l,
+            )
         };
         learners().max_by_key(rank).map(Change::RemoveLearner)
     }
 
     /// Adds learners up to the desired count, smallest zone first. Beyond that count, adds one from
     /// an unrepresented zone if another learner is redundant.
-    fn recruit(&self) -> Option<Change> {
-        let seated = self.seated();
+    fn add_learner(&self) -> Option<Change> {
+        let healthy_members = self.healthy_members();
         let learners = &self.group.learners;
         let useful = learners.iter().filter(|l| self.is_fit(**l)).count();
         let has_room = useful < self.wanted_learners();
-        let can_spare = learners.iter().any(|l| self.crowd(&seated, *l) > 1);
+        let can_spare = learners
+            .iter()
+            .any(|l| self.zone_count(&healthy_members, *l) > 1);
         let may_join = |node: &NodeId| {
-            let opens_a_zone = self.crowd(&seated, *node) == 0;
-            let is_worth_it = opens_a_zone && can_spare && self.is_alive_for(*node, SETTLED);
+            let opens_a_zone = self.zone_count(&healthy_members, *node) == 0;
+            let is_worth_it =
+                opens_a_zone && can_spare && self.is_alive_for(*node, MIN_REBALANCE_UPTIME);
             let is_stable = self.is_alive_for(*node, self.policy.stable_for);
             !self.is_member(*node) && self.is_fit(*node) && is_stable && (has_room || is_worth_it)
         };
         let able = self.nodes.keys().copied().filter(may_join);
-        able.min_by_key(|node| (self.crowd(&seated, *node), *node))
+        able.min_by_key(|node| (self.zone_count(&healthy_members, *node), *node))
             .map(Change::AddLearner)
     }
 }

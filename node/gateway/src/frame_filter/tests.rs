@@ -20,13 +20,13 @@ fn peer() -> NodeId {
     NodeId::from_bytes([7; 32])
 }
 
-fn gate() -> Gate {
-    Gate::new(&peer(), &Limits::default())
+fn filter() -> FrameFilter {
+    FrameFilter::new(&peer(), &Limits::default())
 }
 
-fn judge(gate: &mut Gate, frame: &[u8], flow: &Flow) -> Result<(), Refusal> {
+fn check(filter: &mut FrameFilter, frame: &[u8], flow: &Flow) -> Result<(), Refusal> {
     let head = &frame[..frame.len().min(HEAD_BYTES)];
-    gate.judge(AGE, frame.len(), head, flow)
+    filter.check(AGE, frame.len(), head, flow)
 }
 
 fn name(name: &str) -> Vec<u8> {
@@ -47,13 +47,16 @@ fn reply(bytes: usize) -> Vec<u8> {
 }
 
 #[test]
-fn a_peer_has_the_name_that_it_has_proven() {
+fn a_peer_must_use_its_authenticated_name() {
     let flow = Flow::default();
-    assert_eq!(judge(&mut gate(), &name(&name_of(&peer())), &flow), Ok(()));
+    assert_eq!(
+        check(&mut filter(), &name(&name_of(&peer())), &flow),
+        Ok(())
+    );
     let other = name_of(&NodeId::from_bytes([8; 32]));
     for claim in ["", "hale@", &other] {
-        let judged = judge(&mut gate(), &name(claim), &flow);
-        assert_eq!(judged, Err(Refusal::WrongName), "{claim}");
+        let result = check(&mut filter(), &name(claim), &flow);
+        assert_eq!(result, Err(Refusal::WrongName), "{claim}");
     }
     // With 2 names the last would win; with none, the name would be empty.
     let both = [
@@ -62,23 +65,23 @@ fn a_peer_has_the_name_that_it_has_proven() {
     ];
     for message in [both.concat(), vec![0x20, 5]] {
         let challenge = wrap(1, &wrap(4, &message));
-        let judged = judge(&mut gate(), &challenge, &flow);
-        assert_eq!(judged, Err(Refusal::WrongName));
+        let result = check(&mut filter(), &challenge, &flow);
+        assert_eq!(result, Err(Refusal::WrongName));
     }
 }
 
 #[test]
-fn a_handshake_ends() {
-    let (mut gate, flow) = (gate(), Flow::default());
+fn handshake_messages_are_limited() {
+    let (mut filter, flow) = (filter(), Flow::default());
     let status = wrap(1, &wrap(2, &[]));
-    for _ in 0..AUTHS {
-        assert_eq!(judge(&mut gate, &status, &flow), Ok(()));
+    for _ in 0..MAX_AUTH_MESSAGES {
+        assert_eq!(check(&mut filter, &status, &flow), Ok(()));
     }
-    assert!(judge(&mut gate, &status, &flow).is_err());
+    assert!(check(&mut filter, &status, &flow).is_err());
 }
 
 #[test]
-fn only_what_a_gateway_sends_passes() {
+fn only_gateway_frames_pass() {
     let flow = Flow::default();
     for refused in [
         vec![],
@@ -87,72 +90,75 @@ fn only_what_a_gateway_sends_passes() {
         wrap(2, &wrap(1, b"a cast")),
         wrap(3, &wrap(7, b"who else is there")),
         wrap(3, &wrap(8, b"these are")),
-        wrap(3, &wrap(1, &[0; STRUCTURE_BYTES + 1])),
+        wrap(3, &wrap(1, &[0; MAX_CONTROL_BYTES + 1])),
         // A second message after the inspected one.
         [wrap(3, &wrap(9, &[])), wrap(2, &wrap(1, b"a cast"))].concat(),
         wrap(2, &[wrap(2, b"call"), wrap(1, b"a cast")].concat()),
     ] {
-        assert!(judge(&mut gate(), &refused, &flow).is_err(), "{refused:?}");
+        assert!(
+            check(&mut filter(), &refused, &flow).is_err(),
+            "{refused:?}"
+        );
     }
     for passed in [1, 2, 5, 6, 9, 3, 4] {
         let frame = wrap(3, &wrap(passed, b""));
-        assert_eq!(judge(&mut gate(), &frame, &flow), Ok(()));
+        assert_eq!(check(&mut filter(), &frame, &flow), Ok(()));
     }
 }
 
 #[test]
-fn actors_and_signs_of_life_are_few() {
-    let (mut gate, flow) = (gate(), Flow::default());
+fn announcements_and_pings_are_limited() {
+    let (mut filter, flow) = (filter(), Flow::default());
     let (spawn, ping) = (wrap(3, &wrap(1, b"")), wrap(3, &wrap(3, b"")));
-    let passed = |gate: &mut Gate, frame: &[u8]| {
+    let passed = |filter: &mut FrameFilter, frame: &[u8]| {
         (0..1000)
-            .filter(|_| judge(gate, frame, &flow).is_ok())
+            .filter(|_| check(filter, frame, &flow).is_ok())
             .count()
     };
-    assert_eq!(passed(&mut gate, &spawn), STRUCTURES as usize);
-    let may = (SIGNS_AT_ONCE + SIGNS_PER_SECOND) as usize;
-    assert_eq!(passed(&mut gate, &ping), may);
+    assert_eq!(passed(&mut filter, &spawn), MAX_ANNOUNCEMENTS as usize);
+    let allowed = (MAX_PING_BURST + MAX_PINGS_PER_SECOND) as usize;
+    assert_eq!(passed(&mut filter, &ping), allowed);
 }
 
 #[test]
-fn questions_come_no_faster_than_answers_are_taken() {
-    let (mut gate, flow) = (gate(), Flow::default());
+fn outstanding_requests_are_limited() {
+    let (mut filter, flow) = (filter(), Flow::default());
     let question = call(100);
-    let most = 4 * Limits::default().per_peer;
-    for _ in 0..most {
-        assert_eq!(judge(&mut gate, &question, &flow), Ok(()));
+    let limit = 4 * Limits::default().per_peer;
+    for _ in 0..limit {
+        assert_eq!(check(&mut filter, &question, &flow), Ok(()));
     }
-    flow.give(5);
+    flow.queue_response(5);
     let answer = reply(5);
     flow.written(answer.len(), &answer);
-    assert_eq!((flow.owed(), flow.waiting()), (most as u64 - 1, 0));
-    assert_eq!(judge(&mut gate, &question, &flow), Ok(()));
-    assert!(judge(&mut gate, &question, &flow).is_err());
+    assert_eq!((flow.owed(), flow.waiting()), (limit as u64 - 1, 0));
+    assert_eq!(check(&mut filter, &question, &flow), Ok(()));
+    assert!(check(&mut filter, &question, &flow).is_err());
 }
 
 #[test]
-fn answers_come_to_questions_alone() {
-    let (mut gate, flow) = (gate(), Flow::default());
-    assert!(judge(&mut gate, &reply(1), &flow).is_err());
+fn unsolicited_responses_are_rejected() {
+    let (mut filter, flow) = (filter(), Flow::default());
+    assert!(check(&mut filter, &reply(1), &flow).is_err());
     let flow = Flow::default();
-    flow.ask();
+    flow.queue_request();
     assert_eq!(flow.unsent(), 1);
     flow.written(call(3).len(), &call(3));
     assert_eq!(flow.unsent(), 0);
-    assert_eq!(judge(&mut gate, &reply(1), &flow), Ok(()));
-    assert!(judge(&mut gate, &reply(1), &flow).is_err());
+    assert_eq!(check(&mut filter, &reply(1), &flow), Ok(()));
+    assert!(check(&mut filter, &reply(1), &flow).is_err());
 }
 
 #[test]
-fn the_largest_question_and_answer_pass_and_no_larger() {
+fn request_and_response_sizes_are_limited() {
     let limits = Limits::default();
-    let (mut gate, flow) = (gate(), Flow::default());
-    flow.ask();
+    let (mut filter, flow) = (filter(), Flow::default());
+    flow.queue_request();
     let largest = call(limits.question_bytes + crate::ask::HEAD_BYTES);
-    assert_eq!(judge(&mut gate, &largest, &flow), Ok(()));
+    assert_eq!(check(&mut filter, &largest, &flow), Ok(()));
     let answer = reply(limits.answer_bytes + 1);
-    assert_eq!(judge(&mut gate, &answer, &flow), Ok(()));
+    assert_eq!(check(&mut filter, &answer, &flow), Ok(()));
     assert!(answer.len() <= max_frame_bytes(&limits));
-    let too_large = call(limits.question_bytes + crate::ask::HEAD_BYTES + SLACK_BYTES);
-    assert!(judge(&mut gate, &too_large, &flow).is_err());
+    let too_large = call(limits.question_bytes + crate::ask::HEAD_BYTES + MAX_OVERHEAD_BYTES);
+    assert!(check(&mut filter, &too_large, &flow).is_err());
 }

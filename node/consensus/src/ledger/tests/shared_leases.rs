@@ -37,7 +37,7 @@ fn end(n: u8, by: u8) -> Command {
 }
 
 #[test]
-fn many_look_at_once_and_nobody_acts_until_the_last_is_done() {
+fn shared_leases_coexist_and_block_exclusive_ones() {
     let mut ledger = cluster();
     let entries = ledger.tip().entries;
     let first = share(&mut ledger, 10, at(0, 2, 1));
@@ -63,7 +63,7 @@ fn many_look_at_once_and_nobody_acts_until_the_last_is_done() {
 }
 
 #[test]
-fn nobody_looks_where_somebody_acts_or_waits_to() {
+fn a_held_or_queued_exclusive_lease_blocks_shared_ones() {
     let mut ledger = cluster();
     let fence = granted(&mut ledger, 10, ask_for(0, 2, 1, None));
     let why = refused(&mut ledger, 11, Command::Look(at(1, 0, 1)));
@@ -75,7 +75,7 @@ fn nobody_looks_where_somebody_acts_or_waits_to() {
 }
 
 #[test]
-fn who_waits_for_a_budget_keeps_nobody_from_looking() {
+fn waiting_for_a_budget_does_not_block_shared_leases() {
     let mut ledger = cluster();
     let budget = Budget {
         name: "one".into(),
@@ -103,7 +103,7 @@ fn who_waits_for_a_budget_keeps_nobody_from_looking() {
 }
 
 #[test]
-fn a_restored_state_has_none() {
+fn a_restored_state_has_no_shared_leases() {
     let mut ledger = cluster();
     share(&mut ledger, 10, at(0, 0, 1));
     let restored = ledger.restored(key(9).node_id(), host(0)).unwrap();
@@ -111,7 +111,7 @@ fn a_restored_state_has_none() {
 }
 
 #[test]
-fn asking_twice_gives_the_one_share_and_ending_twice_is_no_harm() {
+fn acquire_and_release_are_idempotent() {
     let mut ledger = cluster();
     let fence = share(&mut ledger, 10, at(0, 0, 1));
     assert_eq!(share(&mut ledger, 11, at(0, 0, 1)), fence);
@@ -128,7 +128,7 @@ fn asking_twice_gives_the_one_share_and_ending_twice_is_no_harm() {
 }
 
 #[test]
-fn a_share_ends_by_the_leaders_clock_and_with_its_node() {
+fn a_shared_lease_ends_on_expiry_or_node_removal() {
     let mut ledger = cluster();
     let fence = share(&mut ledger, 10, at(0, 0, 1));
     share(&mut ledger, 11, at(1, 1, 2));
@@ -142,7 +142,7 @@ fn a_share_ends_by_the_leaders_clock_and_with_its_node() {
 }
 
 #[test]
-fn a_share_is_short_and_no_node_holds_many() {
+fn ttl_and_count_per_node_are_limited() {
     let mut ledger = cluster();
     let long = Look {
         ttl_ms: 30_001,
@@ -161,7 +161,7 @@ fn a_share_is_short_and_no_node_holds_many() {
 }
 
 #[test]
-fn before_its_rules_are_in_force_there_is_none() {
+fn shared_leases_require_their_rules_version() {
     let mut ledger = founded();
     let why = refused(&mut ledger, 10, Command::Look(at(0, 0, 1)));
     assert_eq!(why, too_early());

@@ -165,7 +165,7 @@ pub(super) struct Scan {
 }
 
 /// Frames further on than this are not looked for behind one that does not check.
-const MOST_AHEAD: u64 = 1 << 32;
+const MAX_FRAMES_AHEAD: u64 = 1 << 32;
 
 /// Reads the frames of a segment, of which the first has this number, if it is known.
 ///
@@ -203,7 +203,7 @@ pub(super) fn scan(bytes: &[u8], segment: u64, first: Option<u64>) -> Result<Sca
     let mut at = from;
     while at + FRAME_HEAD_BYTES <= bytes.len() {
         let number = u64_at(bytes, at + 8).unwrap_or(0);
-        let may_be = number >= least && number - least < MOST_AHEAD;
+        let may_be = number >= least && number - least < MAX_FRAMES_AHEAD;
         // The one that should come next stands where the scan stopped, if anywhere.
         if may_be && (at > scan.end || !has_header) && frame_at(bytes, segment, at).is_some() {
             return Err(format!(

@@ -13,7 +13,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
 /// A buffer larger than this is not kept.
-const MOST_SPARE_BYTES: usize = 1 << 20;
+const MAX_SPARE_BYTES: usize = 1 << 20;
 
 pub(super) fn path(dir: &Path, segment: u64) -> PathBuf {
     dir.join(format!("{segment:020}.wal"))
@@ -88,7 +88,7 @@ fn run(shared: &Shared) {
             // They are in nobody's way, and go with the next, or when the log is opened next.
             tracing::warn!(error = %e, "failed to delete purged Raft log segments");
         }
-        if job.bytes.capacity() <= MOST_SPARE_BYTES {
+        if job.bytes.capacity() <= MAX_SPARE_BYTES {
             spare = job.bytes;
         }
     }

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 /// A node's actual condition, apart from its Raft role.
 #[derive(Debug, Clone, Copy, Default)]
-struct Truth {
+struct Condition {
     /// Gossip does not see it.
     unseen: bool,
     /// Raft gets no acknowledgements from it.
@@ -19,7 +19,7 @@ struct Truth {
 /// A group that applies the planned changes.
 #[derive(Debug, Clone)]
 struct World {
-    nodes: BTreeMap<NodeId, (String, Truth)>,
+    nodes: BTreeMap<NodeId, (String, Condition)>,
     group: Group,
     policy: Policy,
     /// Whether a demoted voter stays as a learner, which openraft supports.
@@ -48,7 +48,7 @@ fn world(nodes: &str, voters: &str, learners: &str) -> World {
     let parse = |word: &str| {
         let (name, rest) = word.split_once('/').unwrap();
         let has = |flag: char| rest[1..].contains(flag);
-        let truth = Truth {
+        let condition = Condition {
             unseen: has('!') || has('g'),
             silent: has('!') || has('s'),
             unfit: has('u'),
@@ -62,7 +62,7 @@ fn world(nodes: &str, voters: &str, learners: &str) -> World {
             },
         };
         let id = node(name.chars().next().unwrap());
-        (id, (rest[..1].to_owned(), truth))
+        (id, (rest[..1].to_owned(), condition))
     };
     World {
         nodes: nodes.split_whitespace().map(parse).collect(),
@@ -81,16 +81,16 @@ fn world(nodes: &str, voters: &str, learners: &str) -> World {
 impl World {
     fn roster(&self) -> Vec<Candidate> {
         let group = &self.group;
-        let one = |(id, (zone, truth)): (&NodeId, &(String, Truth))| {
+        let one = |(id, (zone, condition)): (&NodeId, &(String, Condition))| {
             let in_group = group.voters.contains(id) || group.learners.contains(id);
-            let silent = Duration::from_secs(if truth.silent { 100 } else { 0 });
+            let silent = Duration::from_secs(if condition.silent { 100 } else { 0 });
             Candidate {
                 node: *id,
                 zone: zone.clone(),
-                alive_for: (!truth.unseen).then(|| Duration::from_secs(truth.age)),
+                alive_for: (!condition.unseen).then(|| Duration::from_secs(condition.age)),
                 silent_for: in_group.then_some(silent),
-                caught_up: in_group && !truth.lags,
-                fit: !truth.unfit,
+                caught_up: in_group && !condition.lags,
+                fit: !condition.unfit,
             }
         };
         self.nodes.iter().map(one).collect()
@@ -101,19 +101,19 @@ impl World {
     }
 
     /// Returns whether the node acknowledges the leader. Removed nodes are rejected.
-    fn answers(&self, id: &NodeId) -> bool {
+    fn responds(&self, id: &NodeId) -> bool {
         let known = self.nodes.get(id);
         *id == self.group.leader || known.is_some_and(|(_, t)| !t.silent && !t.unseen)
     }
 
-    fn quorum_answers(&self, voters: &BTreeSet<NodeId>) -> bool {
-        let answering = voters.iter().filter(|v| self.answers(v)).count();
-        answering > voters.len() / 2
+    fn quorum_responds(&self, voters: &BTreeSet<NodeId>) -> bool {
+        let responding = voters.iter().filter(|v| self.responds(v)).count();
+        responding > voters.len() / 2
     }
 
     /// Applies a change as openraft does and checks its invariants.
     fn apply(&mut self, change: &Change) {
-        assert!(self.quorum_answers(&self.group.voters), "{change:?}");
+        assert!(self.quorum_responds(&self.group.voters), "{change:?}");
         let group = &mut self.group;
         match change {
             Change::AddLearner(id) => {
@@ -131,13 +131,13 @@ impl World {
                     let (_, t) = self.nodes[new];
                     !t.unseen && !t.silent && !t.unfit && !t.lags && t.age >= 5
                 }));
-                assert!(self.quorum_answers(voters));
+                assert!(self.quorum_responds(voters));
                 if self.retain {
                     self.group.learners.extend(&self.group.voters);
                 }
                 self.group.learners = &self.group.learners - voters;
                 self.group.voters = voters.clone();
-                let next = voters.iter().find(|v| self.answers(v)).copied();
+                let next = voters.iter().find(|v| self.responds(v)).copied();
                 if !voters.contains(&self.group.leader) {
                     self.group.leader = next.unwrap();
                 }
@@ -162,7 +162,7 @@ impl World {
         steps
     }
 
-    fn story(mut self) -> String {
+    fn trace(mut self) -> String {
         let steps = self.settle().join(" ");
         let Group {
             voters, learners, ..
@@ -171,8 +171,8 @@ impl World {
     }
 }
 
-fn check(nodes: &str, voters: &str, learners: &str, story: Expect) {
-    story.assert_eq(&world(nodes, voters, learners).story());
+fn check(nodes: &str, voters: &str, learners: &str, trace: Expect) {
+    trace.assert_eq(&world(nodes, voters, learners).trace());
 }
 
 #[test]
@@ -182,8 +182,8 @@ fn a_group_grows_from_one_node_to_seven_in_one_to_three_zones() {
         for nodes in 1..=7 {
             let word = |i: usize| format!("{}/{} ", (b'A' + i as u8) as char, i * zones / nodes);
             let roster: String = (0..nodes).map(word).collect();
-            let story = world(&roster, "A", "").story();
-            table += &format!("{roster}: {story}\n");
+            let trace = world(&roster, "A", "").trace();
+            table += &format!("{roster}: {trace}\n");
         }
     }
     expect![[r#"
@@ -219,14 +219,14 @@ fn a_failed_voter_is_replaced_in_one_change() {
 }
 
 #[test]
-fn neither_gossip_alone_nor_silence_alone_costs_a_seat() {
+fn a_member_is_replaced_only_if_gossip_and_raft_agree() {
     check("A/a B/b C/cg D/a", "ABC", "D", expect![" = ABC|D"]);
     check("A/a B/b C/cs D/a", "ABC", "D", expect![" = ABC|D"]);
     check("A/a B/b C/c D/ag", "ABC", "D", expect![" = ABC|D"]);
 }
 
 #[test]
-fn a_failed_voter_without_a_replacement_keeps_its_seat() {
+fn a_failed_voter_without_a_replacement_stays() {
     check("A/a B/b C/c!", "ABC", "", expect![" = ABC|"]);
     check("A/a B/b C/c! D/cu", "ABC", "D", expect![" = ABC|D"]);
     check("A/a B/b C/c! D/cl", "ABC", "D", expect![" = ABC|D"]);
@@ -253,7 +253,7 @@ fn without_a_live_quorum_nothing_changes() {
 }
 
 #[test]
-fn who_left_the_roster_leaves_the_group() {
+fn removed_nodes_leave_the_group() {
     // C left, and D is ready.
     check("A/a B/b D/c E/a", "ABC", "D", expect!["ABD +E = ABD|E"]);
     // D is catching up, so the planner waits.
@@ -289,7 +289,7 @@ fn a_leader_goes_last_and_only_if_it_left() {
 }
 
 #[test]
-fn a_new_zone_is_worth_a_move_only_among_the_settled() {
+fn zones_are_rebalanced_only_among_long_running_nodes() {
     check("A/a B/a C/b D/c", "ABC", "D", expect!["ACD +B = ACD|B"]);
     check("A/a B/a C/b D/cm", "ABC", "D", expect![" = ABC|D"]);
     check("A/a B/am C/b D/c", "ABC", "D", expect![" = ABC|D"]);
@@ -310,7 +310,7 @@ fn a_new_zone_is_worth_a_move_only_among_the_settled() {
 }
 
 #[test]
-fn stand_bys_that_are_of_no_use_are_exchanged() {
+fn unusable_learners_are_replaced() {
     check("A/a B/b C/c D/a! E/b", "ABC", "D", expect!["-D +E = ABC|E"]);
     check(
         "A/a B/b C/c D/au E/bu F/c G/c",
@@ -330,7 +330,7 @@ fn stand_bys_that_are_of_no_use_are_exchanged() {
 fn three_voters_are_enough_if_the_policy_says_so() {
     let mut world = world("A/a B/b C/c D/a E/b", "ABCDE", "");
     world.policy.max_voters = 3;
-    expect!["ABC +D +E = ABC|DE"].assert_eq(&world.story());
+    expect!["ABC +D +E = ABC|DE"].assert_eq(&world.trace());
 }
 
 #[test]
@@ -345,11 +345,11 @@ fn a_joint_group_is_finished_and_nothing_else() {
     assert_eq!(world.plan(), None);
 }
 
-fn truths() -> impl Strategy<Value = Truth> {
+fn conditions() -> impl Strategy<Value = Condition> {
     let age = prop_oneof![Just(1), Just(10), Just(100), Just(100)];
     let rarely = || prop::bool::weighted(0.15);
     (rarely(), rarely(), rarely(), rarely(), rarely(), age).prop_map(
-        |(down, unseen, silent, unfit, lags, age)| Truth {
+        |(down, unseen, silent, unfit, lags, age)| Condition {
             unseen: down || unseen,
             silent: down || silent,
             unfit,
@@ -361,20 +361,20 @@ fn truths() -> impl Strategy<Value = Truth> {
 
 /// Generates up to 11 nodes: some registered, some in the group, most healthy.
 fn worlds() -> impl Strategy<Value = World> {
-    let one = (prop::bool::weighted(0.85), 0u8..4, "[abc]", truths());
+    let one = (prop::bool::weighted(0.85), 0u8..4, "[abc]", conditions());
     let policy = (prop_oneof![Just(3usize), Just(5)], 0usize..4, any::<bool>());
     (prop::collection::vec(one, 1..12), policy).prop_map(|(all, (max_voters, learners, retain))| {
         let mut world = world("", "A", "");
         world.retain = retain;
         world.policy.max_voters = max_voters;
         world.policy.learners = learners;
-        for (i, (enrolled, seat, zone, truth)) in all.into_iter().enumerate() {
+        for (i, (enrolled, role, zone, condition)) in all.into_iter().enumerate() {
             let id = node((b'A' + i as u8) as char);
             if enrolled {
-                world.nodes.insert(id, (zone, truth));
+                world.nodes.insert(id, (zone, condition));
             }
             let group = &mut world.group;
-            match seat {
+            match role {
                 0 | 1 if group.voters.len() < 6 => drop(group.voters.insert(id)),
                 2 if !group.voters.contains(&id) => drop(group.learners.insert(id)),
                 _ => {}
@@ -390,10 +390,10 @@ proptest! {
     /// `apply` checks each step: an odd size, a live quorum before and after, only ready learners
     /// promoted, no registered leader removed. `settle` checks termination.
     #[test]
-    fn every_start_comes_to_rest(mut world in worlds()) {
+    fn planning_converges_from_any_state(mut world in worlds()) {
         world.settle();
         let Group { voters, learners, .. } = &world.group;
-        if !world.quorum_answers(voters) {
+        if !world.quorum_responds(voters) {
             return Ok(());
         }
         let target = world.policy.target(world.nodes.len());
@@ -404,13 +404,13 @@ proptest! {
     }
 
     #[test]
-    fn nodes_that_are_all_well_get_all_the_seats_and_zones(mut world in worlds()) {
-        for (_, truth) in world.nodes.values_mut() {
-            *truth = Truth { age: 100, ..Truth::default() };
+    fn healthy_nodes_fill_all_roles_and_zones(mut world in worlds()) {
+        for (_, condition) in world.nodes.values_mut() {
+            *condition = Condition { age: 100, ..Condition::default() };
         }
         world.settle();
         let Group { voters, learners, .. } = &world.group;
-        if !world.quorum_answers(voters) || world.nodes.is_empty() {
+        if !world.quorum_responds(voters) || world.nodes.is_empty() {
             return Ok(());
         }
         let enrolled = world.nodes.len();
@@ -429,16 +429,16 @@ proptest! {
     }
 
     #[test]
-    fn whatever_changes_meanwhile_no_step_is_unsafe(
+    fn every_step_is_safe_under_concurrent_changes(
         mut world in worlds(),
-        changes in prop::collection::vec((0usize..11, truths(), prop::bool::weighted(0.1)), 0..80),
+        changes in prop::collection::vec((0usize..11, conditions(), prop::bool::weighted(0.1)), 0..80),
     ) {
-        for (i, truth, leaves) in changes {
+        for (i, condition, leaves) in changes {
             let id = node((b'A' + i as u8) as char);
             if leaves {
                 world.nodes.remove(&id);
             } else if let Some((_, known)) = world.nodes.get_mut(&id) {
-                *known = truth;
+                *known = condition;
             }
             if let Some(change) = world.plan() {
                 world.apply(&change);
