@@ -1,4 +1,4 @@
-//! What a node tells live, as typed happenings.
+//! What a node tells live, as typed events.
 
 use super::http::Client;
 use hale_model::{Stage, TimelineEvent};
@@ -43,7 +43,7 @@ impl Events {
     /// What was seen so far, each with when.
     ///
     /// # Panics
-    /// If the node sent what is no happening.
+    /// If the node sent what is no event.
     pub fn seen(&mut self) -> &[(Instant, TimelineEvent)] {
         while self.take(Duration::ZERO).is_some() {}
         &self.seen
@@ -51,14 +51,14 @@ impl Events {
 
     fn take(&mut self, bound: Duration) -> Option<()> {
         match self.lines.recv_timeout(bound) {
-            Ok(Ok(happening)) => self.seen.push((Instant::now(), happening)),
-            Ok(Err(why)) => panic!("the node sent what is no happening: {why}"),
+            Ok(Ok(event)) => self.seen.push((Instant::now(), event)),
+            Ok(Err(why)) => panic!("the node sent what is no event: {why}"),
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => return None,
         }
         Some(())
     }
 
-    /// The first happening that fits, of those seen and those to come.
+    /// The first event that fits, of those seen and those to come.
     ///
     /// # Panics
     /// If there is none within `bound`; the story so far is told.
@@ -107,7 +107,7 @@ impl Events {
         })
     }
 
-    /// The first happening of a stage of a service's incident.
+    /// The first event of a stage of a service's incident.
     #[track_caller]
     pub fn stage(&mut self, service: &str, stage: Stage, bound: Duration) -> TimelineEvent {
         self.wait(&format!("{} of {service}", stage.as_str()), bound, |h| {
@@ -131,8 +131,8 @@ impl Events {
     }
 }
 
-fn is_of(happening: &TimelineEvent, service: &str) -> bool {
-    happening
+fn is_of(event: &TimelineEvent, service: &str) -> bool {
+    event
         .service
         .as_ref()
         .is_some_and(|s| s.as_str() == service)

@@ -447,7 +447,7 @@ impl Open {
         self.incident.updated_at = now;
         let is_grave = anomaly.severity >= Severity::Warning;
         let has_ended =
-            is_grave && anomaly.reading.is_at_its_end() && self.ended.insert(series.clone());
+            is_grave && anomaly.reading.is_at_limit() && self.ended.insert(series.clone());
         self.raise(anomaly.severity) || (is_grave && known.is_none()) || has_ended
     }
 

@@ -161,7 +161,7 @@ impl Signed {
 
     /// Verifies many at once, so that [`Signed::verify`] of each is quick. Where one does not hold,
     /// little is gained.
-    pub fn verify_together<'a>(signed: impl Iterator<Item = &'a Self>) {
+    pub fn verify_batch<'a>(signed: impl Iterator<Item = &'a Self>) {
         let mut new = vec![];
         for signed in signed {
             let bytes = signing_bytes(signed.kind, &signed.body);
@@ -394,7 +394,7 @@ mod tests {
             }
         };
         forget(&all);
-        Signed::verify_together(all.iter());
+        Signed::verify_batch(all.iter());
         assert!(all.iter().all(known));
         forget(&all);
         let other = all[0].signer;
@@ -403,7 +403,7 @@ mod tests {
         } else {
             other
         };
-        Signed::verify_together(all.iter());
+        Signed::verify_batch(all.iter());
         assert!(!all.iter().any(known));
         assert_eq!(all.iter().filter(|s| s.verify().is_ok()).count(), 8);
     }

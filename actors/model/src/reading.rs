@@ -83,7 +83,7 @@ impl Reading {
     }
 
     /// Returns whether the value is within 2% of the unhealthy end of its range, like a full disk.
-    pub fn is_at_its_end(&self) -> bool {
+    pub fn is_at_limit(&self) -> bool {
         let Some(bounds) = self.bounds else {
             return false;
         };

@@ -49,7 +49,7 @@ impl Message {
     /// are not repeated each comes once, over a stream.
     fn may_be_doubled(&self) -> bool {
         match self {
-            Self::Propose { command, .. } => command.may_be_repeated(),
+            Self::Propose { command, .. } => command.is_retryable(),
             _ => true,
         }
     }

@@ -69,6 +69,7 @@ pub(super) fn playbook(idempotent: bool) -> Playbook {
         description: "simulated".into(),
         tags: vec![],
         impact: hale_playbooks::Impact::Routine,
+        remedy: hale_playbooks::Remedy::default(),
         idempotent,
         services: vec![],
         aliases: vec![],

@@ -37,7 +37,7 @@ impl Feed {
     }
 
     /// Assigns the next `seq` to an event, publishes it and returns it.
-    pub fn tell(&self, event: TimelineEvent) -> Arc<TimelineEvent> {
+    pub fn publish(&self, event: TimelineEvent) -> Arc<TimelineEvent> {
         let mut ring = self.ring();
         let seq = *self.0.last.borrow() + 1;
         let published = Arc::new(TimelineEvent { seq, ..event });
@@ -102,7 +102,7 @@ mod tests {
     fn numbers_have_no_gap_and_the_ring_has_a_bound() {
         let feed = Feed::new();
         for _ in 0..MAX_RETAINED_EVENTS + 10 {
-            feed.tell(event());
+            feed.publish(event());
         }
         let all = feed.after(0, usize::MAX);
         assert_eq!(all.len(), MAX_RETAINED_EVENTS);
@@ -114,12 +114,12 @@ mod tests {
     #[tokio::test]
     async fn a_new_event_wakes_a_subscriber() {
         let feed = Feed::new();
-        feed.tell(event());
+        feed.publish(event());
         let waiting = tokio::spawn({
             let feed = feed.clone();
             async move { feed.next(1, 10).await }
         });
-        feed.tell(event());
+        feed.publish(event());
         assert_eq!(waiting.await.unwrap()[0].seq, 2);
     }
 }

@@ -33,7 +33,7 @@ pub struct Internal(TowerToHyperService<Router>);
 
 /// A whole answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InternalAnswer {
+pub struct InternalResponse {
     /// The HTTP status.
     pub status: u16,
     /// The body's media type.
@@ -69,14 +69,14 @@ impl Internal {
         path_and_query: &str,
         body: Vec<u8>,
         limit_bytes: usize,
-    ) -> InternalAnswer {
+    ) -> InternalResponse {
         let answer = self.answer(method, path_and_query, body).await;
         match whole(answer, limit_bytes).await {
             Ok(answer) => answer,
             // An error's text is a few hundred bytes: whatever the limit was, it is told.
             Err(problem) => whole(problem.into_response(), MAX_BODY_BYTES)
                 .await
-                .unwrap_or_else(|problem| InternalAnswer {
+                .unwrap_or_else(|problem| InternalResponse {
                     status: problem.code.status().as_u16(),
                     content_type: String::new(),
                     body: Vec::new(),
@@ -133,7 +133,7 @@ fn media_of(answer: &Response) -> String {
     media.unwrap_or_default().to_owned()
 }
 
-async fn whole(answer: Response, limit_bytes: usize) -> Result<InternalAnswer, Problem> {
+async fn whole(answer: Response, limit_bytes: usize) -> Result<InternalResponse, Problem> {
     let (status, content_type) = (answer.status().as_u16(), media_of(&answer));
     let mut body = answer.into_body();
     let mut all = Vec::new();
@@ -148,7 +148,7 @@ async fn whole(answer: Response, limit_bytes: usize) -> Result<InternalAnswer, P
         }
         all.extend_from_slice(&piece);
     }
-    Ok(InternalAnswer {
+    Ok(InternalResponse {
         status,
         content_type,
         body: all,

@@ -24,7 +24,7 @@ mod stream;
 pub use backend::{Backend, Reply};
 pub use events::Feed;
 pub use guard::Token;
-pub use internal::{Internal, InternalAnswer, InternalStream, MAX_PIECE_BYTES};
+pub use internal::{Internal, InternalResponse, InternalStream, MAX_PIECE_BYTES};
 pub use openapi::document as openapi_document;
 pub use problem::{Code, Problem};
 pub use request::{

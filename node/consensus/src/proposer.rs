@@ -143,7 +143,7 @@ pub(crate) async fn run(shell: Arc<Shell>, mut queue: mpsc::Receiver<Proposal>) 
         }
         last = pack.len();
         shell.queue.bytes.fetch_sub(bytes, Ordering::Relaxed);
-        let repeats = |p: &Proposal| p.command.may_be_repeated();
+        let repeats = |p: &Proposal| p.command.is_retryable();
         let (any_time, once): (Vec<_>, Vec<_>) = pack.into_iter().partition(repeats);
         tokio::join!(
             commit(&shell, any_time, Tries::UntilAnswered),
@@ -247,7 +247,7 @@ async fn write(
 fn verify_early(pack: &Pack) {
     let entries: Vec<Signed> = pack.0.iter().filter_map(|c| c.entry().cloned()).collect();
     if entries.len() > FEW_SIGNATURES {
-        tokio::task::spawn_blocking(move || Signed::verify_together(entries.iter()));
+        tokio::task::spawn_blocking(move || Signed::verify_batch(entries.iter()));
         return;
     }
     tokio::spawn(async move {
@@ -255,7 +255,7 @@ fn verify_early(pack: &Pack) {
         for _ in 0..TURNS_FOR_OTHERS {
             tokio::task::yield_now().await;
         }
-        Signed::verify_together(entries.iter());
+        Signed::verify_batch(entries.iter());
     });
 }
 

@@ -54,7 +54,7 @@ pub(crate) async fn run(command: ClientCommand, globals: &Globals) -> ExitCode {
 
 /// Prints the result of `hale init` and the next commands.
 pub(crate) fn print_initialized(
-    founding: &crate::daemon::Founding,
+    founding: &crate::daemon::InitResult,
     options: &str,
     globals: &Globals,
 ) {

@@ -2,7 +2,7 @@
 
 use super::out::{Out, Style, Table, ago, count, many, plain};
 use super::{CliError, Globals};
-use crate::cluster::address_book::Book;
+use crate::cluster::address_book::AddressBook;
 use crate::storage::data_dir::{self, DataDir};
 use clap::Args;
 use hale_audit::archive::Options;
@@ -125,7 +125,7 @@ impl StoppedNode {
 
     /// Returns the last known addresses of the other nodes.
     fn seen(&self) -> Vec<(NodeId, String)> {
-        let book = Book::open(self.data.path());
+        let book = AddressBook::open(self.data.path());
         let all = book.all().into_iter();
         all.map(|(n, a)| (n, a.to_string())).collect()
     }

@@ -55,12 +55,12 @@ fn write<T: Serialize>(path: &Path, value: &T) -> Result<(), DataDirError> {
 }
 
 /// The last known addresses of other nodes.
-pub(crate) struct Book {
+pub(crate) struct AddressBook {
     path: PathBuf,
     known: Mutex<BTreeMap<NodeId, SocketAddr>>,
 }
 
-impl Book {
+impl AddressBook {
     const FILE: &str = "peers.json";
 
     /// Opens the address book of a data directory. An unreadable one starts empty; seeds and gossip
@@ -155,13 +155,13 @@ mod tests {
             Keypair::from_seed(&[2; 32]).node_id(),
         );
         let addr = SocketAddr::from(([10, 0, 0, 1], 7118));
-        let book = Book::open(dir.path());
+        let book = AddressBook::open(dir.path());
         book.update([(a, addr), (b, addr)], |_| true);
         book.update([], |n| *n != b);
-        let again = Book::open(dir.path());
+        let again = AddressBook::open(dir.path());
         assert_eq!(again.all(), [(a, addr)]);
         std::fs::write(dir.path().join("peers.json"), b"{").unwrap();
-        assert!(Book::open(dir.path()).all().is_empty());
+        assert!(AddressBook::open(dir.path()).all().is_empty());
     }
 
     #[test]

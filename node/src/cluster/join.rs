@@ -2,7 +2,7 @@
 //! the connections, the ledger and the files.
 
 use super::Shared;
-use super::address_book::{Book, Settings, own_ip};
+use super::address_book::{AddressBook, Settings, own_ip};
 use crate::storage::data_dir::{DataDir, DataDirError};
 use crate::support::now;
 use hale_audit::enrolment::Enrolment;
@@ -260,7 +260,7 @@ fn store_membership(
     }
     copy.write(&params.data.join("ledger"))?;
     let dir = params.data.path();
-    let book = Book::open(dir);
+    let book = AddressBook::open(dir);
     book.update(welcome.contacts, |_| true);
     settings.write(dir)?;
     params.data.set_cluster(welcome.cluster)?;

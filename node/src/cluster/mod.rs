@@ -13,7 +13,7 @@ pub(crate) mod remote;
 mod serving;
 
 use crate::storage::data_dir::{DataDir, DataDirError};
-use address_book::{Book, Settings, own_ip};
+use address_book::{AddressBook, Settings, own_ip};
 use gossip::Gossip;
 use hale_api::Internal;
 use hale_consensus::Consensus;
@@ -192,7 +192,7 @@ impl BoundPort {
             let _guard = threads.handle.enter();
             Endpoint::bind(config)?
         };
-        let book = Arc::new(Book::open(data.path()));
+        let book = Arc::new(AddressBook::open(data.path()));
         let bound = endpoint.local_addr()?;
         let towards = book.all().first().map(|(_, addr)| *addr);
         let advertised = match settings.advertise {

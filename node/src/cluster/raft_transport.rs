@@ -1,6 +1,6 @@
 //! Carries Raft messages over the node's QUIC port to each peer's current address.
 
-use super::address_book::Book;
+use super::address_book::AddressBook;
 use super::members::Members;
 use hale_consensus::{Alive, Lane, Peer, PeerTransport, TransportError};
 use hale_model::NodeId;
@@ -15,7 +15,7 @@ use std::time::Duration;
 pub(crate) struct PeerNetwork {
     pub(crate) endpoint: Endpoint,
     pub(crate) members: Arc<Members>,
-    pub(crate) book: Arc<Book>,
+    pub(crate) book: Arc<AddressBook>,
 }
 
 impl PeerNetwork {

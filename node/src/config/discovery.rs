@@ -32,7 +32,7 @@ impl Config {
     }
 
     /// Replaces each unit name for which `rename` returns a new one.
-    pub(crate) fn name_units(&mut self, rename: impl Fn(&str) -> Option<String>) {
+    pub(crate) fn rename_units(&mut self, rename: impl Fn(&str) -> Option<String>) {
         let declared = self.services.values_mut();
         let all = declared.chain(self.executor.services.values_mut());
         for fact in all.filter_map(|facts| facts.get_mut("unit")) {
@@ -123,7 +123,7 @@ impl Config {
     /// true if systemd runs this node.
     pub(crate) fn complete(&mut self, running: &[RunningUnit], node_is_unit: bool) {
         let software = self.software();
-        for service in self.services_here() {
+        for service in self.local_services() {
             let facts = self.facts_mut(&service);
             let hints = ServiceHints {
                 name: service.as_str(),
@@ -157,8 +157,8 @@ impl Config {
 
     /// Records the unit behind each reverse proxy. The service that this unit runs gets the proxy's
     /// health URL as its `front_url`.
-    pub(crate) fn know_upstreams(&mut self, running: &[RunningUnit]) {
-        for service in self.services_here() {
+    pub(crate) fn discover_upstreams(&mut self, running: &[RunningUnit]) {
+        for service in self.local_services() {
             add_upstream(&service, self.facts_mut(&service), running);
         }
         let services = &mut self.executor.services;

@@ -28,7 +28,7 @@ impl Config {
     /// validates the result.
     pub(crate) fn settled(mut self, machine: &str) -> Result<Self, ConfigError> {
         self.resolve_identity(machine)?;
-        self.name_units(qualified_name);
+        self.rename_units(qualified_name);
         self.add_service_sensors()?;
         self.assign_instances();
         self.share_with_executor();

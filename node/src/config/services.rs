@@ -17,7 +17,7 @@ use std::path::PathBuf;
 impl Config {
     /// Returns the configured services of this host, sorted and without duplicates. Budgets that
     /// are a percentage of a service's hosts count these.
-    pub(crate) fn services_here(&self) -> Vec<ServiceName> {
+    pub(crate) fn local_services(&self) -> Vec<ServiceName> {
         let declared = self
             .services
             .keys()

@@ -101,7 +101,7 @@ pub(crate) async fn run(config: Config, token: Option<JoinToken>) -> Result<(), 
 
 /// The result of `hale init`.
 #[derive(Debug, Clone, serde::Serialize)]
-pub(crate) struct Founding {
+pub(crate) struct InitResult {
     pub(crate) cluster: String,
     pub(crate) node: hale_model::NodeId,
     pub(crate) host: hale_model::HostName,
@@ -114,7 +114,7 @@ pub(crate) struct Founding {
 ///
 /// # Errors
 /// Fails if the data directory already belongs to a cluster or cannot be used.
-pub(crate) async fn init(config: Config) -> Result<Founding, NodeError> {
+pub(crate) async fn init(config: Config) -> Result<InitResult, NodeError> {
     let (data, dir, key, host) = open_data_dir(&config)?;
     let mut settings = settings(&config, &data)?;
     let bind = *settings.bind.get_or_insert(cluster::DEFAULT_BIND);
@@ -133,7 +133,7 @@ pub(crate) async fn init(config: Config) -> Result<Founding, NodeError> {
     founded?;
     settings.write(data.path())?;
     data.token()?;
-    Ok(Founding {
+    Ok(InitResult {
         cluster: format!("{id:016x}"),
         node: key.node_id(),
         host,

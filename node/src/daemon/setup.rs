@@ -62,11 +62,11 @@ pub(crate) fn configured(overrides: Overrides) -> Result<Config, NodeError> {
         None => machine_name(),
     };
     let mut config = config.settled(&machine)?;
-    if !config.services_here().is_empty() {
-        config.name_units(running::behind_alias);
+    if !config.local_services().is_empty() {
+        config.rename_units(running::behind_alias);
         let (units, is_a_unit) = (running::running_units(), running::is_a_unit());
         config.complete(&units, is_a_unit);
-        config.know_upstreams(&units);
+        config.discover_upstreams(&units);
     }
     Ok(config)
 }

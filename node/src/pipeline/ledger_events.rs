@@ -35,7 +35,7 @@ impl Context {
 
     /// Registers this host's services, which budgets count. Retries until the ledger has them.
     pub(super) async fn register_services(self: Arc<Self>) {
-        let services = self.deps.config.services_here();
+        let services = self.deps.config.local_services();
         let node = self.deps.key.node_id();
         let is_registered = |l: &hale_consensus::Ledger| l.services(&node) == services;
         while !self.deps.consensus.read_stale(is_registered) {
@@ -135,7 +135,7 @@ impl Context {
                 let detail = serde_json::json!({"frozen": frozen, "by": by, "reason": reason});
                 self.deps
                     .feed
-                    .tell(subject.event(now(), Stage::Frozen, text, detail));
+                    .publish(subject.event(now(), Stage::Frozen, text, detail));
                 self.slots.executor.send(executor::Message::Frozen(frozen));
             }
             _ => {}
@@ -168,7 +168,7 @@ impl Context {
         let detail = serde_json::json!({"approval": approval.id, "state": approval.state});
         self.deps
             .feed
-            .tell(subject.event(now(), Stage::Answered, text, detail));
+            .publish(subject.event(now(), Stage::Answered, text, detail));
     }
 
     /// Notifies of an approval request after a short delay, unless the incident has resolved by

@@ -26,7 +26,7 @@ impl Context {
     pub(super) fn report_held(&self, Decided { incident, decision }: &Decided) {
         tracing::info!(incident = %incident.id, "{}", decision.rationale);
         for event in timeline::held(incident, decision) {
-            self.deps.feed.tell(event);
+            self.deps.feed.publish(event);
         }
     }
 }

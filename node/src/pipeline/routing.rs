@@ -52,12 +52,12 @@ impl Context {
         match change {
             Change::Opened(incident) => {
                 tracing::info!(incident = %incident.id, severity = incident.severity.as_str(), "{}", incident.title);
-                self.deps.feed.tell(timeline::detected(&incident));
+                self.deps.feed.publish(timeline::detected(&incident));
             }
             Change::Updated(_) => {}
             Change::Resolved(incident) => {
                 tracing::info!(incident = %incident.id, "incident resolved");
-                self.deps.feed.tell(timeline::resolved(&incident));
+                self.deps.feed.publish(timeline::resolved(&incident));
                 self.exclude_from_baselines(&incident, incident.opened_at, incident.updated_at);
                 let mut evidence = self.shadow.resolved(&incident.id);
                 evidence.extend(self.resolving.resolved(&incident.id, now()));
@@ -102,7 +102,7 @@ impl Context {
         let changed_at = self.changed_at.lock().await;
         self.limit_to_level(&incident, &mut decision, &changed_at);
         for event in timeline::decided(&incident, &decision) {
-            self.deps.feed.tell(event);
+            self.deps.feed.publish(event);
         }
         tracing::info!(
             incident = %incident.id,
@@ -154,7 +154,9 @@ impl Context {
             host,
             service,
         };
-        self.deps.feed.tell(subject.event(at, stage, text, detail));
+        self.deps
+            .feed
+            .publish(subject.event(at, stage, text, detail));
     }
 
     pub(super) async fn on_finished(self: Arc<Self>, finished: Finished) -> Result<(), String> {
@@ -208,7 +210,7 @@ impl Context {
                 .store_outcome(&record, EntryRef::clone(entry));
             self.deps
                 .feed
-                .tell(timeline::recorded(&record, entry, &self.deps.host));
+                .publish(timeline::recorded(&record, entry, &self.deps.host));
         }
         tracing::info!(
             incident = %record.incident_id,

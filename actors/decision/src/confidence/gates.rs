@@ -395,7 +395,7 @@ fn known_long_enough(g: &GateInput<'_>) -> (Route, Gate) {
         .max()
         .unwrap_or(0);
     let needed = g.policy.learn_first_seconds;
-    let at_an_end = incident.anomalies.iter().any(|a| a.reading.is_at_its_end());
+    let at_an_end = incident.anomalies.iter().any(|a| a.reading.is_at_limit());
     let passed = age >= needed || at_an_end || !incident.events.is_empty();
     gate(
         Route::Ask,

@@ -132,7 +132,7 @@ fn playbook(decision: &Decision) -> Option<&PlaybookName> {
 /// Counts an incident's anomalous series. A series at the end of its range counts twice.
 fn extent(incident: &Incident) -> usize {
     let anomalies = incident.anomalies.iter();
-    let at_limit = anomalies.filter(|a| a.reading.is_at_its_end()).count();
+    let at_limit = anomalies.filter(|a| a.reading.is_at_limit()).count();
     incident.anomalies.len() + at_limit
 }
 

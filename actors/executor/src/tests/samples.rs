@@ -101,6 +101,7 @@ pub(crate) fn playbook() -> Playbook {
         description: "frees room".into(),
         tags: vec![],
         impact: hale_playbooks::Impact::Routine,
+        remedy: hale_playbooks::Remedy::default(),
         idempotent: true,
         services: vec![],
         aliases: vec![],

@@ -446,6 +446,7 @@ pub(crate) fn playbook(name: &str, file: &Path) -> Playbook {
         description: "revives the shop".into(),
         tags: vec![],
         impact: hale_playbooks::Impact::Routine,
+        remedy: hale_playbooks::Remedy::default(),
         idempotent: true,
         services: vec!["shop".into()],
         aliases: vec![],

@@ -271,7 +271,7 @@ impl Command {
     /// between: the ledger detects the duplicate, or it has no further effect. A repeated budget
     /// change could overwrite a newer one, a repeated thaw could end a later freeze, and a repeated
     /// result would count twice. A repeated freeze errs on the safe side.
-    pub fn may_be_repeated(&self) -> bool {
+    pub fn is_retryable(&self) -> bool {
         !matches!(
             self,
             Self::SetBudget { .. }

@@ -2,7 +2,7 @@
 
 use crate::fake::Fake;
 use crate::fixtures::timeline_event;
-use hale_api::{Internal, InternalAnswer, MAX_PIECE_BYTES};
+use hale_api::{Internal, InternalResponse, MAX_PIECE_BYTES};
 use serde_json::Value;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,12 +17,12 @@ fn internal() -> (Internal, Arc<Fake>, watch::Sender<bool>) {
     (Internal::new(fake.clone(), stopping), fake, stop)
 }
 
-fn json(answer: &InternalAnswer) -> Value {
+fn json(answer: &InternalResponse) -> Value {
     assert_eq!(answer.content_type, "application/json");
     serde_json::from_slice(&answer.body).unwrap()
 }
 
-fn code(answer: &InternalAnswer) -> (u16, String) {
+fn code(answer: &InternalResponse) -> (u16, String) {
     (answer.status, crate::error_in(&json(answer)).0)
 }
 
@@ -174,7 +174,7 @@ async fn a_follower_that_goes_leaves_its_place_and_a_node_that_stops_ends_it() {
     }
     let (status, media, mut pieces) = internal.call_streaming("GET", follow, vec![]).await;
     assert_eq!((status, media.as_str()), (200, "application/x-ndjson"));
-    fake.feed.tell(timeline_event("here"));
+    fake.feed.publish(timeline_event("here"));
     let line = pieces.recv().await.unwrap().unwrap();
     assert!(String::from_utf8(line).unwrap().contains("\"here\""));
     stop.send(true).unwrap();

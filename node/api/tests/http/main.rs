@@ -99,7 +99,7 @@ fn body_for(schema: &str) -> &'static str {
 #[tokio::test]
 async fn every_answer_has_the_shape_that_the_openapi_document_promises() {
     let node = node().await;
-    node.fake.feed.tell(timeline_event("one"));
+    node.fake.feed.publish(timeline_event("one"));
     let document = node.get("/openapi.json").await.json();
     for route in hale_api::routes::ROUTES {
         let method = route.verb.as_str().to_uppercase();

@@ -271,7 +271,7 @@ impl Machine {
         while !rest.is_empty() {
             let some: Vec<_> = rest.drain(..rest.len().min(VERIFIED_AHEAD)).collect();
             let commands = some.iter().flat_map(commands_of);
-            Signed::verify_together(commands.filter_map(Command::entry));
+            Signed::verify_batch(commands.filter_map(Command::entry));
             for entry in some {
                 let id = entry.log_id;
                 let answer = self.apply_one(entry, inner).map_err(|e| {

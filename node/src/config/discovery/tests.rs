@@ -338,7 +338,7 @@ fn a_proxy_is_not_behind_itself() {
             "[services.web]\nunit = \"nginx.service\"\nsoftware = \"nginx\"\nnginx_conf = {conf:?}"
         );
         let mut config = read(&text);
-        config.know_upstreams(&[RunningUnit {
+        config.discover_upstreams(&[RunningUnit {
             name: unit.to_owned(),
             listens: [([127, 0, 0, 1], 8081).into()].into(),
             ..RunningUnit::default()
@@ -361,7 +361,7 @@ fn a_service_behind_a_proxy_gets_a_front_url() {
              [services.blog]\nunit = \"blog.service\"\n"
     );
     let mut config = read(&text);
-    config.know_upstreams(&[RunningUnit {
+    config.discover_upstreams(&[RunningUnit {
         name: "shop.service".to_owned(),
         listens: [([127, 0, 0, 1], 8081).into()].into(),
         ..RunningUnit::default()

@@ -106,7 +106,7 @@ fn an_hourly_budget_is_refilled_grant_by_grant() {
     };
     assert_eq!(
         refusal_.to_string(),
-        "budget `all` is spent: at most 2 an hour, 2 used; `hale budget ls` shows it"
+        "budget `all` is exhausted: at most 2 an hour, 2 used; see `hale budget ls`"
     );
     let refill = Command::Refill {
         budget: "all".into(),
