@@ -69,7 +69,7 @@ fn dispatch(inner: Arc<Inner>, ask: Ask) {
     let is_overloaded = session.flow.owed() > 2 * limits.per_peer as u64
         || session.flow.waiting() > limits.waiting_bytes as u64;
     let permits = (
-        session.permits.clone().try_acquire_owned(),
+        session.room.clone().try_acquire_owned(),
         inner.answering.clone().try_acquire_owned(),
     );
     let (false, (Ok(session_permit), Ok(global_permit))) = (is_overloaded, permits) else {
