@@ -97,7 +97,7 @@ fn why_of_a_repair(mood: Mood, timeout: &str) -> String {
     scene.node.start_again();
     scene.learn();
     wait_until("the playbooks are embedded", SOON, || {
-        scene.node.log().contains("embedded by the endpoint")
+        scene.node.log().contains("the endpoint has embedded all playbooks")
     });
     *server.mood.lock().unwrap() = mood;
     let record = scene.record(&mut scene.break_it(), "echo");
@@ -117,14 +117,14 @@ fn why_names_the_model_that_read_the_incident() {
 #[test]
 fn an_endpoint_that_refuses_keeps_nothing_from_being_mended() {
     let why = why_of_a_repair(Mood::Refuses, "10s");
-    let told = "(embedded), not letters: it answers 401 Unauthorized; check the key";
+    let told = "(embedded), not letters: the endpoint returned 401 Unauthorized; check the key";
     assert!(why.contains(told), "{why}");
 }
 
 #[test]
 fn an_endpoint_that_hangs_keeps_nothing_from_being_mended() {
     let why = why_of_a_repair(Mood::Hangs, "300ms");
-    let told = "(embedded), not letters: no answer within 300ms";
+    let told = "(embedded), not letters: request timed out after 300ms";
     assert!(why.contains(told), "{why}");
 }
 

@@ -133,7 +133,7 @@ fn who_is_not_let_in_is_told_why_and_what_to_type() {
     let wrong = format!("{id}.{}", "ab".repeat(32));
     let ended = told(
         &stranger(&fleet, "secret", &seeds, Some(&wrong)),
-        &["secret is not that of token", id, "hale token create"],
+        &["wrong secret for token", id, "hale token create"],
     );
     assert!(!ended.stderr.contains(&"ab".repeat(32)), "{ended}");
     for malformed in ["", "tok_", "hello", &good[..good.len() - 1]] {
@@ -143,7 +143,7 @@ fn who_is_not_let_in_is_told_why_and_what_to_type() {
     }
     told(
         &stranger(&fleet, "no-token", &seeds, None),
-        &["no token is given", "hale token create"],
+        &["no join token was given", "hale token create"],
     );
     let nobody = [format!("127.0.0.1:{}", free_port())];
     let ended = told(
@@ -205,7 +205,7 @@ fn a_seed_of_another_cluster_lets_nobody_in() {
     let token = ours.token(1);
     let seeds = [theirs.members[0].seed()];
     let astray = stranger(&ours, "astray", &seeds, Some(&token));
-    told(&astray, &[&seeds[0], "is not known there", "hale token ls"]);
+    told(&astray, &[&seeds[0], "unknown token", "hale token ls"]);
     // Nothing of the other cluster was kept: with the right seed it joins.
     let mut again = stranger(&ours, "astray", &[ours.members[0].seed()], Some(&token));
     again.run();
@@ -247,19 +247,19 @@ fn a_cluster_is_founded_once() {
             let again = member.init();
             expect(
                 &again,
-                &["belongs to a cluster already", "hale node", "hale join"],
+                &["already belongs to a cluster", "hale node", "hale join"],
             );
         }
     }
     expect(
         &fleet.members[0].init(),
-        &["another node runs in", "hale status"],
+        &["another node is running in", "hale status"],
     );
     fleet.members[0].stop();
     let again = fleet.members[0].init();
     expect(
         &again,
-        &["belongs to a cluster already", "hale node", "hale join"],
+        &["already belongs to a cluster", "hale node", "hale join"],
     );
     fleet.members[0].run();
     fleet.members[1].run();

@@ -69,7 +69,7 @@ fn a_node_outside_the_group_answers_whatever_it_is_asked() {
     assert!(!whole["points"].as_array().unwrap().is_empty(), "{whole}");
     let drawn = member.cli(&["metrics", &other.host, "system.memory_percent"]);
     assert!(
-        drawn.success() && drawn.stdout.contains("normal then"),
+        drawn.success() && drawn.stdout.contains("normal range"),
         "{drawn}"
     );
     // A host that is new itself knows nothing that would help a sister; but it answers.

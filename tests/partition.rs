@@ -182,7 +182,7 @@ fn a_leader_whose_disk_is_full_gives_up_the_lead_until_there_is_room() {
         write(&fleet, 0, "through the full one", n)
     });
     let log = fleet.members[0].log();
-    assert!(log.contains("gives up the lead"), "{log}");
+    assert!(log.contains("stepping down as leader"), "{log}");
     pause(Duration::from_secs(1));
     assert_ne!(fleet.leader(), 0, "it does not take the lead back");
     disk.empty();

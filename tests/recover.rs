@@ -154,7 +154,7 @@ fn a_survivor_of_three_goes_on_and_the_others_join_anew() {
     let before = all[0].entries();
     let running = all[0].cli(&["recover"]);
     assert_eq!(running.code, Some(1), "{running}");
-    assert!(running.stderr.contains("another node runs"), "{running}");
+    assert!(running.stderr.contains("another node is running"), "{running}");
     for member in &mut all {
         member.kill9();
     }
@@ -177,7 +177,7 @@ fn a_survivor_of_three_goes_on_and_the_others_join_anew() {
         "log end",
         "committed",
         "--as-sole-voter",
-        "can't be counted",
+        "cannot be counted",
     ] {
         assert!(text.contains(part), "{part}: {text}");
     }

@@ -324,7 +324,9 @@ fn node_modules_import_only_the_layers_below_them() {
 
 #[test]
 fn only_the_host_crate_starts_processes() {
-    let starts = Regex::new(r#"\bCommand::new\(|"(systemctl|journalctl|systemd-run)""#).unwrap();
+    let starts =
+        Regex::new(r#"\bprocess::(\{.*)?Command\b|"(systemctl|journalctl|systemd-run)"[,.]"#)
+            .unwrap();
     let mut wrong = vec![];
     for (path, text) in shipped_sources() {
         let is_node = path.starts_with("actors/") || path.starts_with("node/");
