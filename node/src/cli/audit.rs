@@ -5,7 +5,7 @@ use super::client::{Lines, part};
 use super::out::{Out, Style, ago, count, many, size};
 use super::{CliError, Client, ok_unless};
 use crate::demo::summary::step_status;
-use crate::demo::text::{MAX_WIDTH, clean, width};
+use crate::demo::text::clean;
 use clap::{Args, Subcommand};
 use hale_api::{ChainProblem, EntryView, Status, Verification};
 use hale_audit::recovery::Cause;
@@ -370,11 +370,11 @@ async fn tail(args: &TailArgs, client: &Client, out: &Out) -> Result<ExitCode, C
         out.item(entry)?;
         let hash = out.paint(Style::Dim, &entry.hash.short());
         let prefix = format!("{:>6}  {hash}  {:<11}  ", entry.index, entry.kind.as_str());
-        let columns = MAX_WIDTH.saturating_sub(width(&prefix));
-        out.line(format!(
-            "{prefix}{}",
-            out.shortened(&out.readable(&gist(&entry.body)), columns)
-        ))?;
+        let gist = out.readable(&gist(&entry.body));
+        match out.verbose {
+            true => out.line(format!("{prefix}{gist}"))?,
+            false => out.wrapped(&prefix, &gist)?,
+        }
     }
     let Some(mut stream) = follow else {
         return Ok(ExitCode::SUCCESS);

@@ -85,13 +85,13 @@ pub(crate) fn wrap(text: &str, columns: usize) -> Vec<String> {
 
 /// Replaces each CEL expression in backticks with `the condition`. Names and commands stay.
 pub(crate) fn hide_expressions(text: &str) -> String {
-    const OPERATORS: [&str; 7] = ["==", "!=", "&&", "||", "<", ">", "("];
+    const CEL_TOKENS: [&str; 8] = ["==", "!=", "&&", "||", "<", ">", "(", "result."];
     let mut shown = String::new();
     let mut rest = text;
     while let Some((before, quoted)) = rest.split_once('`') {
         // The node truncates long messages, so the closing backtick may be missing.
         let (code, after) = quoted.split_once('`').unwrap_or((quoted, ""));
-        if OPERATORS.iter().any(|operator| code.contains(operator)) {
+        if CEL_TOKENS.iter().any(|token| code.contains(token)) {
             shown.push_str(before);
             shown.push_str("the condition");
         } else {
