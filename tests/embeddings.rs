@@ -97,7 +97,10 @@ fn why_of_a_repair(mood: Mood, timeout: &str) -> String {
     scene.node.start_again();
     scene.learn();
     wait_until("the playbooks are embedded", SOON, || {
-        scene.node.log().contains("the endpoint has embedded all playbooks")
+        scene
+            .node
+            .log()
+            .contains("the endpoint has embedded all playbooks")
     });
     *server.mood.lock().unwrap() = mood;
     let record = scene.record(&mut scene.break_it(), "echo");

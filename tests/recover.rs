@@ -154,7 +154,10 @@ fn a_survivor_of_three_goes_on_and_the_others_join_anew() {
     let before = all[0].entries();
     let running = all[0].cli(&["recover"]);
     assert_eq!(running.code, Some(1), "{running}");
-    assert!(running.stderr.contains("another node is running"), "{running}");
+    assert!(
+        running.stderr.contains("another node is running"),
+        "{running}"
+    );
     for member in &mut all {
         member.kill9();
     }

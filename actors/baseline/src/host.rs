@@ -4,7 +4,7 @@ mod jobs;
 mod peer_baselines;
 mod surprised;
 
-pub use peer_baselines::{Known, MAX_REQUESTED_SERIES, MAX_SISTERS};
+pub use peer_baselines::{Known, MAX_PEERS, MAX_REQUESTED_SERIES};
 
 use crate::config::{BaselineConfig, Sensitivity, Tags, matches};
 use crate::detect::{self, AlertState, judge};

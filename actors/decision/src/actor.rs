@@ -123,7 +123,7 @@ pub enum Message {
     /// See [`Event::GaveUp`].
     GaveUp(IncidentId),
     /// See [`Event::Ineffective`].
-    RanInVain(IncidentId),
+    Ineffective(IncidentId),
     /// See [`Event::Answered`].
     Answered(IncidentId),
     /// See [`Event::Succeeded`].
@@ -194,7 +194,7 @@ impl Actor for DecisionActor {
             Message::CausesFound(found) => state.on(Event::CausesFound(found)),
             Message::Declined(id) => state.on(Event::Declined(id)),
             Message::GaveUp(id) => state.on(Event::GaveUp(id)),
-            Message::RanInVain(id) => state.on(Event::Ineffective(id)),
+            Message::Ineffective(id) => state.on(Event::Ineffective(id)),
             Message::Answered(id) => state.on(Event::Answered(id)),
             Message::Succeeded(id) => state.on(Event::Succeeded(id)),
             Message::Completed(event) => state.on(event),

@@ -379,7 +379,7 @@ async fn after_a_run_in_vain_another_runs_only_if_the_host_speaks_for_it() {
             (SHOWN[0], Route::Execute)
         );
         let id = first.incident.id.clone();
-        house.actor.cast(Message::RanInVain(id.clone())).unwrap();
+        house.actor.cast(Message::Ineffective(id.clone())).unwrap();
         if let Some(another) = another {
             let next = house.next_decision().await;
             assert_eq!(
@@ -387,7 +387,7 @@ async fn after_a_run_in_vain_another_runs_only_if_the_host_speaks_for_it() {
                 (another, Route::Execute)
             );
             // That did not help either: nothing is left, and nothing is tried twice.
-            house.actor.cast(Message::RanInVain(id.clone())).unwrap();
+            house.actor.cast(Message::Ineffective(id.clone())).unwrap();
         }
         let decisions = 2 + usize::from(another.is_some());
         loop {
@@ -471,7 +471,7 @@ async fn what_already_runs_for_another_incident_of_the_host_is_waited_for() {
     // Once the first has ended, what is left of the other is acted on.
     house
         .actor
-        .cast(Message::RanInVain(first.incident.id.clone()))
+        .cast(Message::Ineffective(first.incident.id.clone()))
         .unwrap();
     let next = house.next_decision().await;
     assert_ne!(next.incident.id, first.incident.id);

@@ -213,7 +213,7 @@ impl World {
                 fit: true,
             };
         }
-        let is_seated = raft.all_voters().contains(&n) || raft.learners.contains(&n);
+        let is_raft_member = raft.all_voters().contains(&n) || raft.learners.contains(&n);
         let leading_ms = self.now_ms - raft.leads_since_ms;
         let silent_ms = raft.acknowledged.get(&n).map(|at| self.now_ms - at);
         let silent_ms = silent_ms.unwrap_or(leading_ms).min(leading_ms);
@@ -225,8 +225,8 @@ impl World {
             node: node.id,
             zone,
             alive_for: self.alive_for(n),
-            silent_for: is_seated.then(|| Duration::from_millis(silent_ms)),
-            caught_up: is_seated && is_close && node.lags_until_ms <= self.now_ms,
+            silent_for: is_raft_member.then(|| Duration::from_millis(silent_ms)),
+            caught_up: is_raft_member && is_close && node.lags_until_ms <= self.now_ms,
             fit: node.unfit_until_ms <= self.now_ms,
         }
     }

@@ -5,7 +5,7 @@ use super::network::Message;
 use super::registers;
 use super::{Due, LOOK_TTL_MS, PATIENCE_MS, TTL_MS, World};
 use crate::event::{Operation, Outcome, What};
-use hale_consensus::News;
+use hale_consensus::LedgerEvent;
 use hale_executor::journal::{self, Intent};
 use hale_executor::plan;
 use hale_executor::run::Event;
@@ -272,9 +272,9 @@ impl World {
         self.ask(host, command, Ask::Operator);
     }
 
-    pub(super) fn tell_oracle(&mut self, news: &News) {
+    pub(super) fn tell_oracle(&mut self, news: &LedgerEvent) {
         match news {
-            News::Granted(lease) => {
+            LedgerEvent::Granted(lease) => {
                 let holder = |h: &super::Host| h.key.node_id() == lease.holder;
                 let host = self.hosts.iter().position(holder).unwrap_or(0);
                 self.tell(What::Granted {
@@ -284,26 +284,26 @@ impl World {
                     execution: lease.execution.clone(),
                 });
             }
-            News::Looks(share) => self.tell(What::Looks {
+            LedgerEvent::Looks(share) => self.tell(What::Looks {
                 fence: share.fence,
                 scope: share.look.scope.clone(),
                 ttl_ms: share.look.ttl_ms,
                 id: share.look.id.clone(),
             }),
-            News::LookEnded(fence) => self.tell(What::LookEnded { fence: *fence }),
-            News::Renewed(lease) => self.tell(What::Renewed { fence: lease.fence }),
-            News::Expired(lease) => self.tell(What::Expired { fence: lease.fence }),
-            News::Closed {
+            LedgerEvent::LookEnded(fence) => self.tell(What::LookEnded { fence: *fence }),
+            LedgerEvent::Renewed(lease) => self.tell(What::Renewed { fence: lease.fence }),
+            LedgerEvent::Expired(lease) => self.tell(What::Expired { fence: lease.fence }),
+            LedgerEvent::Closed {
                 lease, disposition, ..
             } => self.tell(What::Closed {
                 fence: lease.fence,
                 disposition: *disposition,
             }),
-            News::Frozen { frozen, .. } => {
+            LedgerEvent::Frozen { frozen, .. } => {
                 self.is_frozen = *frozen;
                 self.tell(What::Frozen { frozen: *frozen });
             }
-            News::Waits(waiting) => self.tell(What::Waits {
+            LedgerEvent::Waits(waiting) => self.tell(What::Waits {
                 execution: waiting.execution.clone(),
                 place: waiting.place,
                 scope: match waiting.waits_for {
@@ -311,7 +311,7 @@ impl World {
                     WaitsFor::Budgets(_) => None,
                 },
             }),
-            News::WaitEnded(execution) => {
+            LedgerEvent::WaitEnded(execution) => {
                 let execution = execution.clone();
                 self.tell(What::WaitEnded { execution });
             }

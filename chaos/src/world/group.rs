@@ -14,7 +14,7 @@ use super::{Due, World};
 use crate::event::What;
 use hale_consensus::expiry::{self, Effect, Expiry};
 use hale_consensus::ledger::RULES;
-use hale_consensus::{Ledger, News};
+use hale_consensus::{Ledger, LedgerEvent};
 use hale_executor::run::Event;
 use hale_model::Digest;
 use hale_model::ledger::{Budget, BudgetLimit, Command, EntryKind, Lease, Signed};
@@ -593,10 +593,10 @@ impl World {
     }
 
     /// What a host makes of what its own copy of the ledger did.
-    fn hear(&mut self, host: usize, news: &News) {
+    fn hear(&mut self, host: usize, news: &LedgerEvent) {
         match news {
-            News::Frozen { frozen, .. } => self.tell_runs(host, *frozen),
-            News::Granted(lease) => self.granted(host, lease),
+            LedgerEvent::Frozen { frozen, .. } => self.tell_runs(host, *frozen),
+            LedgerEvent::Granted(lease) => self.granted(host, lease),
             _ => {}
         }
         let now = self.clock(host);

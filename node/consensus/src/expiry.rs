@@ -4,7 +4,7 @@
 
 pub(crate) mod driver;
 
-use crate::ledger::{Ledger, News, RULES, limits};
+use crate::ledger::{Ledger, LedgerEvent, RULES, limits};
 use hale_model::ledger::{ApprovalState, Command, Lease, SharedLease, Waiting};
 use hale_model::{ApprovalId, ExecutionId, Fence, TokenId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -228,44 +228,44 @@ pub fn open(ledger: &Ledger) -> Vec<Watch> {
 }
 
 /// What news of the ledger means here.
-pub fn events_of(news: &News) -> Vec<Event> {
+pub fn events_of(news: &LedgerEvent) -> Vec<Event> {
     use Event::{Began, Ended};
     match news {
-        News::Granted(l) | News::Renewed(l) => vec![Began(Watch::lease(l))],
-        News::Expired(l) => vec![Ended(Subject::Lease(l.fence))],
-        News::Orphaned(l) => vec![Began(Watch::orphan(l))],
-        News::Closed { lease: l, .. } => vec![
+        LedgerEvent::Granted(l) | LedgerEvent::Renewed(l) => vec![Began(Watch::lease(l))],
+        LedgerEvent::Expired(l) => vec![Ended(Subject::Lease(l.fence))],
+        LedgerEvent::Orphaned(l) => vec![Began(Watch::orphan(l))],
+        LedgerEvent::Closed { lease: l, .. } => vec![
             Ended(Subject::Lease(l.fence)),
             Ended(Subject::Orphan(l.fence)),
         ],
-        News::Approval {
+        LedgerEvent::Approval {
             id, state, ttl_ms, ..
         } if is_open(*state) => vec![Began(Watch::approval(id, *ttl_ms))],
-        News::Approval { id, .. } => vec![Ended(Subject::Approval(id.clone()))],
-        News::Token {
+        LedgerEvent::Approval { id, .. } => vec![Ended(Subject::Approval(id.clone()))],
+        LedgerEvent::Token {
             id,
             made_for_ms: Some(ttl_ms),
             ..
         } => vec![Began(Watch::token(id, *ttl_ms))],
-        News::Token {
+        LedgerEvent::Token {
             id, live: false, ..
         } => vec![Ended(Subject::Token(id.clone()))],
-        News::Waits(w) => vec![Began(Watch::wait(w))],
-        News::WaitEnded(execution) => vec![Ended(Subject::Wait(execution.clone()))],
-        News::Looks(share) => vec![Began(Watch::look(share))],
-        News::LookEnded(fence) => vec![Ended(Subject::Look(*fence))],
-        News::Marked { budget, fence } => vec![Began(Watch::mark(budget, *fence))],
-        News::Refilled { budget, fence } => {
+        LedgerEvent::Waits(w) => vec![Began(Watch::wait(w))],
+        LedgerEvent::WaitEnded(execution) => vec![Ended(Subject::Wait(execution.clone()))],
+        LedgerEvent::Looks(share) => vec![Began(Watch::look(share))],
+        LedgerEvent::LookEnded(fence) => vec![Ended(Subject::Look(*fence))],
+        LedgerEvent::Marked { budget, fence } => vec![Began(Watch::mark(budget, *fence))],
+        LedgerEvent::Refilled { budget, fence } => {
             vec![Ended(Subject::Mark(budget.clone(), *fence))]
         }
-        News::Rules(_) => vec![Ended(Subject::Rules)],
-        News::Token { live: true, .. }
-        | News::Enrolled { .. }
-        | News::Removed { .. }
-        | News::Budget { .. }
-        | News::Frozen { .. }
-        | News::Appended { .. }
-        | News::Replaced => vec![],
+        LedgerEvent::Rules(_) => vec![Ended(Subject::Rules)],
+        LedgerEvent::Token { live: true, .. }
+        | LedgerEvent::Enrolled { .. }
+        | LedgerEvent::Removed { .. }
+        | LedgerEvent::Budget { .. }
+        | LedgerEvent::Frozen { .. }
+        | LedgerEvent::Appended { .. }
+        | LedgerEvent::Replaced => vec![],
     }
 }
 

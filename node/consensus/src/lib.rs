@@ -37,7 +37,7 @@ pub mod voters;
 pub use chain_store::ChainStore;
 pub use config::{Config, Timeouts};
 pub use handover::HandoverError;
-pub use ledger::{Ledger, News, StateError, Tip, may_forward};
+pub use ledger::{Ledger, LedgerEvent, StateError, Tip, may_forward};
 pub use metrics::Metrics;
 pub use mirror::Copy;
 pub use network::{Alive, Lane, MAX_FRAME_BYTES, NoPeers, PeerTransport, REQUEST, TransportError};
@@ -271,8 +271,8 @@ impl Consensus {
     }
 
     /// Whether this node is of the Raft group: it holds the log and the chain.
-    pub fn is_seated(&self) -> bool {
-        self.shell.is_seated()
+    pub fn is_raft_member(&self) -> bool {
+        self.shell.is_raft_member()
     }
 
     /// What a new member is given: the ledger as of now, confirmed by the group.
@@ -288,7 +288,7 @@ impl Consensus {
 
     /// What changes from now on. Who falls 4,096 changes behind is told how many it missed; after
     /// the ledger had to start again, changes since its last checkpoint may be told twice.
-    pub fn subscribe(&self) -> broadcast::Receiver<News> {
+    pub fn subscribe(&self) -> broadcast::Receiver<LedgerEvent> {
         self.shell.teller.subscribe()
     }
 

@@ -23,7 +23,7 @@ pub struct Metrics {
     /// The nodes that follow without a vote.
     pub learners: Vec<Peer>,
     /// Whether this node is of the group.
-    pub is_seated: bool,
+    pub is_raft_member: bool,
     /// On the leader: up to which log index each node has the log.
     pub matched: BTreeMap<NodeId, u64>,
     /// For how long each node this one replicated to has not acknowledged anything.
@@ -85,7 +85,7 @@ pub(crate) fn of(shell: &Shell) -> Metrics {
     out.leader = group.leading().filter(|_| led).cloned();
     out.leads = led && shell.leads();
     (out.voters, out.learners) = (group.voters, group.learners);
-    out.is_seated = shell.is_seated();
+    out.is_raft_member = shell.is_raft_member();
     out.applied = shell.applied();
     let running = match shell.running() {
         Ok(running) => running,

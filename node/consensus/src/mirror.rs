@@ -8,7 +8,7 @@
 #[cfg(test)]
 mod tests;
 
-use crate::ledger::{Ledger, News};
+use crate::ledger::{Ledger, LedgerEvent};
 use crate::membership_hints::MembershipHints;
 use crate::network::{AskError, Followed, Lane, Reply, Request};
 use crate::recovery;
@@ -267,7 +267,7 @@ impl Mirror {
             if told.applied >= self.ledger.applied() {
                 *self.ledger.write() = Ledger::decode(&state)?;
                 self.ledger.set_applied(told.applied);
-                teller.tell(told.applied, vec![News::Replaced]);
+                teller.tell(told.applied, vec![LedgerEvent::Replaced]);
             }
         } else {
             for (index, pack) in told.packs {
@@ -426,7 +426,7 @@ impl Mirror {
 pub(crate) async fn run(shell: Arc<Shell>) {
     let mut pause = PAUSE;
     while !shell.is_stopping() {
-        if shell.is_seated() || !shell.is_founded() {
+        if shell.is_raft_member() || !shell.is_founded() {
             keep_in_touch(&shell).await;
             tokio::time::sleep(LOOK).await;
             continue;
@@ -463,7 +463,7 @@ async fn round(shell: &Shell) -> bool {
 
 async fn follow_any(shell: &Shell, sources: &[Peer]) -> bool {
     for source in sources {
-        if shell.is_seated() || shell.is_stopping() {
+        if shell.is_raft_member() || shell.is_stopping() {
             break;
         }
         match follow(shell, source).await {

@@ -130,7 +130,7 @@ async fn since(running: &Running, after: u64) -> std::io::Result<Followed> {
 impl Shell {
     /// Returns whether this node is a member in contact with the group, so its log is
     /// authoritative.
-    pub(crate) fn is_seated(&self) -> bool {
+    pub(crate) fn is_raft_member(&self) -> bool {
         let Ok(running) = self.running() else {
             return false;
         };
@@ -146,7 +146,9 @@ impl Shell {
     pub(crate) fn group(&self) -> Group {
         let reported = self.mirror.group();
         match self.running().map(|r| r.group()) {
-            Ok(own) if self.is_seated() || own.term >= reported.term && !own.voters.is_empty() => {
+            Ok(own)
+                if self.is_raft_member() || own.term >= reported.term && !own.voters.is_empty() =>
+            {
                 own
             }
             _ => reported,
@@ -156,7 +158,7 @@ impl Shell {
     /// Returns the best known leader.
     pub(crate) fn leader(&self) -> Option<Peer> {
         match self.running() {
-            Ok(running) if self.is_seated() => running.leader(),
+            Ok(running) if self.is_raft_member() => running.leader(),
             _ => self.group().leading().cloned(),
         }
     }
@@ -183,7 +185,7 @@ impl Shell {
     pub(crate) fn age(&self) -> Option<Duration> {
         let own = match self.running() {
             Ok(running) if self.leads() => self.since_quorum(&running),
-            Ok(_) if self.is_seated() => self.role.heard_at().map(|at| at.elapsed()),
+            Ok(_) if self.is_raft_member() => self.role.heard_at().map(|at| at.elapsed()),
             _ => None,
         };
         match (own, self.mirror.age()) {

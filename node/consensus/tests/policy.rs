@@ -5,7 +5,7 @@
 mod support;
 
 use hale_audit::{enrolment, removal};
-use hale_consensus::{Consensus, News, ledger};
+use hale_consensus::{Consensus, LedgerEvent, ledger};
 use hale_model::ledger::{Answer, Command, EntryKind, Refusal};
 use hale_model::{Digest, HostName, Timestamp, TokenId};
 use std::time::{Duration, Instant};
@@ -120,7 +120,7 @@ async fn the_leader_closes_what_a_removed_node_left_open_once_it_can_not_act() {
     let held = node.propose(next).await.unwrap();
     assert!(matches!(held, Answer::Refused(Refusal::Held { .. })));
     loop {
-        if let News::Closed { lease, .. } = news.recv().await.unwrap() {
+        if let LedgerEvent::Closed { lease, .. } = news.recv().await.unwrap() {
             assert_eq!(lease.fence, fence);
             break;
         }

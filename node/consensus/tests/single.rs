@@ -4,7 +4,7 @@
 
 mod support;
 
-use hale_consensus::{ChainStore, Consensus, ConsensusError, News, NoPeers, StoreError};
+use hale_consensus::{ChainStore, Consensus, ConsensusError, LedgerEvent, NoPeers, StoreError};
 use hale_model::ledger::{Answer, Approval, ApprovalState, Command, EntryKind, Refusal};
 use hale_model::{ApprovalId, Digest, HostName, IncidentId, PlaybookName};
 use std::path::{Path, PathBuf};
@@ -105,7 +105,7 @@ async fn a_lease_runs_out_by_the_leaders_clock_and_its_grant_waits() {
         panic!("{granted:?}")
     };
     loop {
-        if let News::Expired(lease) = news.recv().await.unwrap() {
+        if let LedgerEvent::Expired(lease) = news.recv().await.unwrap() {
             assert_eq!(lease.fence, fence);
             break;
         }
@@ -145,7 +145,7 @@ async fn a_question_nobody_answers_runs_out_and_is_on_the_chain() {
     };
     written(&node, Command::AskApproval(question)).await;
     loop {
-        if let News::Approval {
+        if let LedgerEvent::Approval {
             state: ApprovalState::Expired,
             ..
         } = news.recv().await.unwrap()

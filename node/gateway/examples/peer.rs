@@ -10,7 +10,7 @@
     reason = "a part of a test: what fails, fails the test that reads its output"
 )]
 
-use hale_gateway::{FRAME_KIND, Gateway, GatewayError, Limits, Question};
+use hale_gateway::{FRAME_KIND, Gateway, GatewayError, Limits, PeerRequest};
 use hale_model::port::port;
 use hale_model::{Keypair, NodeId};
 use hale_transport::{Arrivals, Config, Endpoint, Lane, Peer, Trust};
@@ -32,7 +32,7 @@ fn node(seed: &str) -> NodeId {
 }
 
 /// Answers with what was asked, or does what it says.
-async fn answer(question: Question) -> Vec<u8> {
+async fn answer(question: PeerRequest) -> Vec<u8> {
     let text = String::from_utf8_lossy(&question.bytes).into_owned();
     match text.split_once(' ') {
         Some(("big", n)) => vec![b'y'; n.parse().unwrap()],

@@ -6,7 +6,7 @@ use crate::error::GatewayError;
 use crate::events::{Events, GROUP, SCOPE};
 use crate::frame_filter::{FrameFilter, Refusal, max_frame_bytes, name_of};
 use crate::halves::FilteredStream;
-use crate::handler::{Answerer, RequestHandler};
+use crate::handler::{RequestHandler, Responder};
 use crate::listener;
 use crate::sessions::{Peer, Session, Stale, State, Table};
 use hale_model::{Digest, NodeId};
@@ -46,7 +46,7 @@ pub(crate) struct Inner {
     me: NodeId,
     pub(crate) limits: Limits,
     pub(crate) counters: Counters,
-    pub(crate) answer: Answerer,
+    pub(crate) answer: Responder,
     /// Room for questions of peers.
     pub(crate) answering: Arc<Semaphore>,
     /// Room for our own.
@@ -65,7 +65,7 @@ impl Gateway {
     pub async fn start(
         me: NodeId,
         cookie: [u8; 32],
-        answer: Answerer,
+        answer: Responder,
         limits: Limits,
     ) -> Result<Self, GatewayError> {
         if RUNS.swap(true, Ordering::SeqCst) {
@@ -81,7 +81,7 @@ impl Gateway {
     async fn start_actors(
         me: NodeId,
         cookie: [u8; 32],
-        answer: Answerer,
+        answer: Responder,
         limits: Limits,
     ) -> Result<Self, GatewayError> {
         let failed = |e: &dyn std::fmt::Display| GatewayError::Start(e.to_string());

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// A request from a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Question {
+pub struct PeerRequest {
     /// The sender, authenticated by the transport.
     pub from: NodeId,
     /// The request body.
@@ -22,7 +22,7 @@ pub struct Question {
 
 /// Computes responses. A request may be repeated if its session breaks, so it must have no side
 /// effects.
-pub type Answerer = Port<Question, Vec<u8>>;
+pub type Responder = Port<PeerRequest, Vec<u8>>;
 
 pub(crate) struct RequestHandler;
 
@@ -76,7 +76,7 @@ fn dispatch(inner: Arc<Inner>, ask: Ask) {
         count(&inner.counters.turned_away);
         return respond(&session, ask.reply, Status::Busy, vec![]);
     };
-    let question = Question {
+    let question = PeerRequest {
         from: session.peer,
         bytes,
     };
@@ -92,7 +92,7 @@ fn dispatch(inner: Arc<Inner>, ask: Ask) {
     });
 }
 
-async fn work(inner: &Inner, question: Question, timeout: Duration) -> (Status, Vec<u8>) {
+async fn work(inner: &Inner, question: PeerRequest, timeout: Duration) -> (Status, Vec<u8>) {
     let (from, answerer) = (question.from, inner.answer.clone());
     // A separate task, so that the peer gets a response even after a panic.
     let mut work = tokio::spawn(async move { answerer(question).await });

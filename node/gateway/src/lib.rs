@@ -23,4 +23,4 @@ mod sessions;
 pub use config::{Counts, Limits};
 pub use error::GatewayError;
 pub use gateway::{FRAME_KIND, Gateway};
-pub use handler::{Answerer, Question};
+pub use handler::{PeerRequest, Responder};

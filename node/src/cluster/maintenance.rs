@@ -3,7 +3,7 @@
 
 use super::gossip::contact;
 use super::{NodeInfo, Shared};
-use hale_consensus::News;
+use hale_consensus::LedgerEvent;
 use hale_membership::{Contact, Event};
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
@@ -111,7 +111,9 @@ async fn enforce_removals(shared: Weak<Shared>) {
     };
     loop {
         let is_relevant = match events.recv().await {
-            Ok(News::Removed { .. } | News::Replaced) | Err(RecvError::Lagged(_)) => true,
+            Ok(LedgerEvent::Removed { .. } | LedgerEvent::Replaced) | Err(RecvError::Lagged(_)) => {
+                true
+            }
             Ok(_) => false,
             Err(RecvError::Closed) => return,
         };

@@ -17,7 +17,7 @@ use address_book::{AddressBook, Settings, own_ip};
 use gossip::Gossip;
 use hale_api::Internal;
 use hale_consensus::Consensus;
-use hale_gateway::{Gateway, GatewayError, Limits as GatewayLimits, Question};
+use hale_gateway::{Gateway, GatewayError, Limits as GatewayLimits, PeerRequest};
 use hale_membership::{Membership, MembershipError, Profile, Tuning};
 use hale_model::port::port;
 use hale_model::{Digest, HostName, Keypair, NodeId};
@@ -342,7 +342,7 @@ impl NodeInfo {
                 .filter(|a| !a.ip().is_loopback())
                 .map(|a| a.to_string()),
             tags: self.tags.clone(),
-            chain: consensus.is_seated().then_some(hale_membership::Tip {
+            chain: consensus.is_raft_member().then_some(hale_membership::Tip {
                 size: tip.entries,
                 hash: tip.hash,
             }),
@@ -364,7 +364,7 @@ impl Cluster {
         // `internal` and `gateway` are set only here.
         let _ = self.shared.internal.set(internal.clone());
         let cookie = Digest::of_parts(&[b"hale-gateway-v1\0", &self.shared.cluster.to_be_bytes()]);
-        let handler = port(move |question: Question| {
+        let handler = port(move |question: PeerRequest| {
             let internal = internal.clone();
             async move { remote::serve_rpc(&internal, &question.bytes).await }
         });

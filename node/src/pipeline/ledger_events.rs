@@ -3,7 +3,7 @@
 use super::Context;
 use super::timeline::Subject;
 use crate::support::now;
-use hale_consensus::News;
+use hale_consensus::LedgerEvent;
 use hale_executor::actor as executor;
 use hale_model::Stage;
 use hale_model::ledger::{Answer, Command, EntryKind};
@@ -75,11 +75,11 @@ impl Context {
         self.apply_closed_notes();
     }
 
-    fn on_ledger_event(&self, event: News) {
+    fn on_ledger_event(&self, event: LedgerEvent) {
         match event {
             // A snapshot replaces the state without individual events.
-            News::Replaced => self.resync(),
-            News::Granted(lease) if lease.holder == self.deps.key.node_id() => {
+            LedgerEvent::Replaced => self.resync(),
+            LedgerEvent::Granted(lease) if lease.holder == self.deps.key.node_id() => {
                 let granted = executor::Message::Granted(Box::new(lease.clone()));
                 self.slots.executor.send(granted);
                 let granted_at = now();
@@ -99,15 +99,15 @@ impl Context {
                         });
                 }
             }
-            News::Closed { lease, .. } if lease.holder == self.deps.key.node_id() => {
+            LedgerEvent::Closed { lease, .. } if lease.holder == self.deps.key.node_id() => {
                 self.pending.add_evidence([lease.playbook]);
             }
-            News::Rules(_) => self.pending.wake(),
-            News::Appended {
+            LedgerEvent::Rules(_) => self.pending.wake(),
+            LedgerEvent::Appended {
                 kind: EntryKind::Note,
                 ..
             } => self.apply_closed_notes(),
-            News::Approval { id, node, .. } if node == self.deps.key.node_id() => {
+            LedgerEvent::Approval { id, node, .. } if node == self.deps.key.node_id() => {
                 let found = self.deps.consensus.read_stale(|l| l.approval(&id).cloned());
                 if let Some(approval) = found {
                     if approval.answered_by.is_some() {
@@ -121,7 +121,7 @@ impl Context {
                         .send(executor::Message::ApprovalChanged(Box::new(approval)));
                 }
             }
-            News::Frozen { frozen, by, reason } => {
+            LedgerEvent::Frozen { frozen, by, reason } => {
                 let text = if frozen {
                     format!("remediation frozen by {by}: {reason}")
                 } else {

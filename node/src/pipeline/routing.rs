@@ -173,7 +173,7 @@ impl Context {
                 self.slots.decision.send(declined);
             }
             OutcomeStatus::Failed | OutcomeStatus::RolledBack => {
-                let ineffective = hale_decision::actor::Message::RanInVain(id);
+                let ineffective = hale_decision::actor::Message::Ineffective(id);
                 self.slots.decision.send(ineffective);
             }
             // All steps ran, verification failed, and there was nothing to roll back.
@@ -181,7 +181,7 @@ impl Context {
                 if !finished.report.verification_log.is_empty()
                     && finished.report.rollback_log.is_empty() =>
             {
-                let ineffective = hale_decision::actor::Message::RanInVain(id);
+                let ineffective = hale_decision::actor::Message::Ineffective(id);
                 self.slots.decision.send(ineffective);
             }
             OutcomeStatus::Escalated if finished.report.execution_log.is_empty() => {

@@ -30,7 +30,7 @@ impl NodeState {
     /// Returns the audit entries that exist in `range`, from the local log or from the Raft group.
     pub(crate) async fn audit_entries(&self, range: Range<u64>) -> Result<Vec<Entry>, Problem> {
         let damaged = |e: String| Problem::new(hale_api::Code::Internal, e, "hale audit verify");
-        if self.consensus.is_seated() || self.cluster.is_none() {
+        if self.consensus.is_raft_member() || self.cluster.is_none() {
             let read: Result<Vec<Entry>, _> = self.segments()?.read(range).collect();
             return read.map_err(|e| damaged(e.to_string()));
         }
@@ -42,7 +42,7 @@ impl NodeState {
         if query.consistency == Consistency::Linearizable {
             self.consensus.read(|_| ()).await.map_err(Problem::from)?;
         }
-        let total = match self.consensus.is_seated() || self.cluster.is_none() {
+        let total = match self.consensus.is_raft_member() || self.cluster.is_none() {
             true => self.chain.len(),
             false => self.consensus.read_stale(Ledger::tip).entries,
         };

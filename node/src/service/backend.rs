@@ -281,7 +281,7 @@ impl Backend for NodeBackend {
     fn export(&self) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>> {
         let may_forward = self.may_forward;
         boxed(&self.node, move |n| async move {
-            if !n.consensus.is_seated() && may_forward {
+            if !n.consensus.is_raft_member() && may_forward {
                 return n.stream_from_group(Request::get("/v1/audit/export")).await;
             }
             let segments = n.segments()?;
@@ -305,7 +305,7 @@ impl Backend for NodeBackend {
     fn verify(&self) -> Reply<Verification> {
         let may_forward = self.may_forward;
         boxed(&self.node, move |n| async move {
-            if !n.consensus.is_seated() && may_forward {
+            if !n.consensus.is_raft_member() && may_forward {
                 return n.forward_to_group(Request::get("/v1/audit/verify")).await;
             }
             n.consensus.read(|_| ()).await.map_err(Problem::from)?;
@@ -440,7 +440,7 @@ impl Backend for NodeBackend {
     fn backup(&self) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>> {
         let may_forward = self.may_forward;
         boxed(&self.node, move |n| async move {
-            if !n.consensus.is_seated() && may_forward {
+            if !n.consensus.is_raft_member() && may_forward {
                 return n.stream_from_group(Request::get("/v1/backup")).await;
             }
             let copy = n.consensus.copy().await.map_err(Problem::from)?;

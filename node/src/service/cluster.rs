@@ -69,7 +69,7 @@ impl NodeState {
         });
         let tip = self.consensus.read_stale(Ledger::tip);
         let chain = match is_self {
-            true if metrics.is_seated => Some((tip.entries, tip.hash)),
+            true if metrics.is_raft_member => Some((tip.entries, tip.hash)),
             true => None,
             false => profile.and_then(|p| p.chain).map(|t| (t.size, t.hash)),
         };

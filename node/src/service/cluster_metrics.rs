@@ -36,7 +36,7 @@ fn group(n: &NodeState, out: &mut Vec<Family>) {
     out.push(g(
         "hale_raft_seated",
         "1 if this node is a Raft voter or learner.",
-        f64::from(u8::from(m.is_seated)),
+        f64::from(u8::from(m.is_raft_member)),
     ));
     out.push(g("hale_raft_voters", "Raft voters.", m.voters.len() as f64));
     out.push(g(

@@ -8,7 +8,7 @@ use hale_api::{
     Consistency, MAX_STATES, MemberState, MemberView, Problem, StateView, States, StatesRequest,
 };
 use hale_baseline::actor::Message;
-use hale_baseline::host::{Known, MAX_SISTERS};
+use hale_baseline::host::{Known, MAX_PEERS};
 use hale_model::{HostName, NodeId, SeriesKey};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -109,7 +109,7 @@ async fn peers(node: &NodeState) -> Result<Vec<(HostName, NodeId)>, Problem> {
             && m.tags.get(ROLE_TAG) == Some(role)
     };
     let (before, after) = members.split_at(own);
-    let found = after.iter().chain(before).filter(is_peer).take(MAX_SISTERS);
+    let found = after.iter().chain(before).filter(is_peer).take(MAX_PEERS);
     Ok(found.map(|m| (m.host.clone(), m.node)).collect())
 }
 

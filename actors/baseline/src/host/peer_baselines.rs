@@ -46,7 +46,7 @@ const MIN_SEEDED_SHARE_AGE: Duration = Duration::from_secs(7 * 86_400);
 /// The maximum number of series in one request.
 pub const MAX_REQUESTED_SERIES: usize = 1000;
 /// The maximum number of peers whose baselines are merged.
-pub const MAX_SISTERS: usize = 5;
+pub const MAX_PEERS: usize = 5;
 
 /// A series with each peer's host name and encoded baseline.
 pub type Known = (SeriesKey, Vec<(HostName, Vec<u8>)>);
@@ -106,7 +106,7 @@ impl HostBaselines {
                 continue;
             }
             let (mut hosts, mut states) = (vec![], vec![]);
-            for (host, bytes) in peers.into_iter().take(MAX_SISTERS) {
+            for (host, bytes) in peers.into_iter().take(MAX_PEERS) {
                 match Baseline::from_bytes(&bytes) {
                     Ok(state) if state.knows_enough() => {
                         hosts.push(host);

@@ -139,11 +139,11 @@ impl Check {
             .harm(Harm::High)
             .grained(LATENCY_GRAIN_S);
         // Who answers, only later than usual, may be busy for a moment.
-        let waited_in_vain = took >= self.timeout;
+        let timed_out = took >= self.timeout;
         let latency = match result {
             Ok(()) => latency.lasting(SLOW_LASTS_S),
             // It can't be worse.
-            Err(_) if waited_in_vain => latency.up_to(took.as_secs_f64()),
+            Err(_) if timed_out => latency.up_to(took.as_secs_f64()),
             Err(_) => latency,
         };
         found

@@ -3,7 +3,7 @@
 
 use crate::clock::Clock;
 use crate::expiry::{self, Effect, Event, Expiry};
-use crate::ledger::News;
+use crate::ledger::LedgerEvent;
 use crate::shell::{Running, Shell};
 use hale_audit::abandoned;
 use hale_model::ledger::{ApprovalState, Command, Disposition, EntryKind, LedgerError, Signed};
@@ -16,7 +16,7 @@ use tokio::sync::broadcast::{self, error::RecvError};
 const IDLE_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Runs until the node stops, across Raft restarts.
-pub(crate) async fn run(shell: Arc<Shell>, mut news: broadcast::Receiver<News>) {
+pub(crate) async fn run(shell: Arc<Shell>, mut news: broadcast::Receiver<LedgerEvent>) {
     let clock = Clock::start();
     let mut runs = shell.watch_running();
     loop {
@@ -35,7 +35,7 @@ async fn drive(
     shell: &Arc<Shell>,
     running: &Running,
     clock: &Clock,
-    news: &mut broadcast::Receiver<News>,
+    news: &mut broadcast::Receiver<LedgerEvent>,
 ) {
     let mut server = running.raft.server_metrics();
     let mut expiry = Expiry::default();

@@ -1,6 +1,6 @@
 //! Questions to humans: asked, answered, run out, used by a grant.
 
-use super::{Applied, Asked, Ledger, News, Row, check, limits};
+use super::{Applied, Asked, Ledger, LedgerEvent, Row, check, limits};
 use hale_model::ledger::{Answer, Approval, ApprovalState, EntryKind, Refusal, Signed};
 use hale_model::{ApprovalId, Digest, Fence, NodeId};
 
@@ -197,7 +197,7 @@ impl Ledger {
         let Some(approval) = self.approval(id) else {
             return;
         };
-        let news = News::Approval {
+        let news = LedgerEvent::Approval {
             id: id.clone(),
             incident: approval.incident.clone(),
             node: approval.node,

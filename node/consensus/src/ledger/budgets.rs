@@ -1,7 +1,7 @@
 //! Budgets: how much may be done at once or within an hour, counted here, so that no partition
 //! spends one twice.
 
-use super::{Applied, Ledger, News, Row, check, limits};
+use super::{Applied, Ledger, LedgerEvent, Row, check, limits};
 use hale_model::ledger::{
     Answer, Budget, BudgetLimit, EntryKind, Lease, MAX_SERVICES, Refusal, Signed,
 };
@@ -89,7 +89,7 @@ impl Ledger {
             if self.budgets.get(name).is_some_and(is_hourly) {
                 self.marks.entry(name.clone()).or_default().insert(fence);
                 self.touched.insert(Row::Mark(name.clone(), fence));
-                out.news.push(News::Marked {
+                out.news.push(LedgerEvent::Marked {
                     budget: name.clone(),
                     fence,
                 });
@@ -131,7 +131,7 @@ impl Ledger {
         }
         self.budgets.insert(name.clone(), budget);
         self.touched.insert(Row::Budget(name.clone()));
-        out.news.push(News::Budget { name, exists: true });
+        out.news.push(LedgerEvent::Budget { name, exists: true });
         let place = self.write(Fence(0), entry, &mut out);
         out.answer = Answer::Done { entry: Some(place) };
         Ok(out)
@@ -151,7 +151,7 @@ impl Ledger {
         let mut out = Applied::nothing();
         self.drop_marks(&name, &mut out);
         self.touched.insert(Row::Budget(name.clone()));
-        out.news.push(News::Budget {
+        out.news.push(LedgerEvent::Budget {
             name,
             exists: false,
         });
@@ -168,7 +168,7 @@ impl Ledger {
 
     fn unmarked(&mut self, name: &str, fence: Fence, out: &mut Applied) {
         self.touched.insert(Row::Mark(name.to_owned(), fence));
-        out.news.push(News::Refilled {
+        out.news.push(LedgerEvent::Refilled {
             budget: name.to_owned(),
             fence,
         });

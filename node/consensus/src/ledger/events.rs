@@ -16,7 +16,7 @@ pub struct Applied {
     /// The entries appended to the audit log.
     pub entries: Vec<Entry>,
     /// The events for subscribers.
-    pub news: Vec<News>,
+    pub news: Vec<LedgerEvent>,
 }
 
 impl Applied {
@@ -36,7 +36,7 @@ impl Applied {
 
 /// A change in the ledger.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum News {
+pub enum LedgerEvent {
     /// A node was registered.
     Enrolled {
         /// Its key.

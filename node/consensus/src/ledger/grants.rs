@@ -2,7 +2,7 @@
 
 use super::queue::Kept;
 use super::roster::signature_of;
-use super::{Applied, Ledger, News, Row, check, limits};
+use super::{Applied, Ledger, LedgerEvent, Row, check, limits};
 use hale_model::ledger::{
     Acquire, Answer, ApprovalState, Disposition, EntryKind, Lease, Refusal, Scope, Signed, WaitsFor,
 };
@@ -166,7 +166,7 @@ impl Ledger {
         };
         self.grants.insert(fence, lease.clone());
         self.touched.insert(Row::Grant(fence));
-        out.news.push(News::Granted(lease));
+        out.news.push(LedgerEvent::Granted(lease));
         self.write(fence, ask.entry, &mut out);
         out
     }
@@ -190,7 +190,7 @@ impl Ledger {
         let mut out = Applied::done(Answer::Renewed {
             generation: lease.generation,
         });
-        out.news.push(News::Renewed(lease.clone()));
+        out.news.push(LedgerEvent::Renewed(lease.clone()));
         self.touched.insert(Row::Grant(fence));
         Ok(out)
     }
@@ -203,7 +203,7 @@ impl Ledger {
             .ok_or(Refusal::StaleFence(fence))?;
         lease.live = false;
         let mut out = Applied::done(Answer::Done { entry: None });
-        out.news.push(News::Expired(lease.clone()));
+        out.news.push(LedgerEvent::Expired(lease.clone()));
         self.touched.insert(Row::Grant(fence));
         Ok(out)
     }
@@ -253,7 +253,7 @@ impl Ledger {
             place.clone(),
             Some((fence, lease.execution.clone())),
         );
-        out.news.push(News::Closed {
+        out.news.push(LedgerEvent::Closed {
             lease,
             disposition,
             outcome,
@@ -268,9 +268,9 @@ impl Ledger {
             if lease.live {
                 lease.live = false;
                 self.touched.insert(Row::Grant(lease.fence));
-                out.news.push(News::Expired(lease.clone()));
+                out.news.push(LedgerEvent::Expired(lease.clone()));
             }
-            out.news.push(News::Orphaned(lease.clone()));
+            out.news.push(LedgerEvent::Orphaned(lease.clone()));
         }
     }
 

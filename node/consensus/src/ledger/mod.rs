@@ -24,7 +24,7 @@ mod tests;
 mod tokens;
 
 pub use authority::may_forward;
-pub use events::{Applied, News};
+pub use events::{Applied, LedgerEvent};
 use levels::Earned;
 use record::{Outcomes, Place, Sightings};
 pub use rows::{Change, Row, StateError};
@@ -345,7 +345,7 @@ impl Ledger {
         if version > self.rules() {
             self.rules = version;
             self.touched.insert(Row::Rules);
-            out.news.push(News::Rules(version));
+            out.news.push(LedgerEvent::Rules(version));
         }
         out
     }
@@ -359,7 +359,7 @@ impl Ledger {
         self.head.tip = place.hash;
         self.touched.insert(Row::Head);
         out.entries.push(entry);
-        out.news.push(News::Appended {
+        out.news.push(LedgerEvent::Appended {
             entry: place.clone(),
             kind,
             signer,
@@ -377,7 +377,7 @@ impl Ledger {
             return Ok(out);
         }
         self.head.frozen = wanted;
-        out.news.push(News::Frozen {
+        out.news.push(LedgerEvent::Frozen {
             frozen,
             by: by.by,
             reason: by.reason,

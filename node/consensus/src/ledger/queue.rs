@@ -1,7 +1,7 @@
 //! Who waits for a lease: first come, first served among those that can't go at once. Whoever
 //! waits asks again and again; one that stops asking loses its place by the leader's clock.
 
-use super::{Applied, Ledger, News, RULES_WITH_QUEUE, Row, limits};
+use super::{Applied, Ledger, LedgerEvent, RULES_WITH_QUEUE, Row, limits};
 use hale_model::ledger::{Acquire, Answer, Refusal, Waiting, WaitsFor};
 use hale_model::{ExecutionId, NodeId};
 
@@ -112,7 +112,7 @@ impl Ledger {
         };
         self.places.insert(waiting.execution.clone(), place);
         self.touched.insert(Row::Wait(place));
-        out.news.push(News::Waits(waiting.clone()));
+        out.news.push(LedgerEvent::Waits(waiting.clone()));
         self.waiting.insert(place, waiting);
         Ok(out)
     }
@@ -145,7 +145,7 @@ impl Ledger {
         if let Some(place) = self.places.remove(execution) {
             self.waiting.remove(&place);
             self.touched.insert(Row::Wait(place));
-            out.news.push(News::WaitEnded(execution.clone()));
+            out.news.push(LedgerEvent::WaitEnded(execution.clone()));
         }
     }
 

@@ -1,6 +1,6 @@
 //! The ledger goes on from one node's copy, after its quorum or all of its nodes were lost.
 
-use super::{Applied, Ledger, News, Row, limits};
+use super::{Applied, Ledger, LedgerEvent, Row, limits};
 use hale_audit::recovery::Recovery;
 use hale_model::ledger::{Answer, EntryKind, Refusal, Signed};
 use hale_model::{Fence, HostName, NodeId};
@@ -49,7 +49,7 @@ impl Ledger {
             if !self.is_enrolled(&by) {
                 self.roster.insert(by, host.clone());
                 self.touched.insert(Row::Node(by));
-                out.news.push(News::Enrolled { node: by, host });
+                out.news.push(LedgerEvent::Enrolled { node: by, host });
             }
         }
         let signature = super::roster::signature_of(&entry);

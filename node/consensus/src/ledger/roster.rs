@@ -1,6 +1,6 @@
 //! Who belongs to the cluster, and records that need no lease.
 
-use super::{Applied, Ledger, News, Recent, Row, check, limits};
+use super::{Applied, Ledger, LedgerEvent, Recent, Row, check, limits};
 use hale_audit::{enrolment, removal};
 use hale_model::ledger::{Answer, EntryKind, EntryRef, Refusal, Signed};
 use hale_model::{Digest, ExecutionId, Fence, HostName, NodeId, TokenId};
@@ -72,7 +72,7 @@ impl Ledger {
         let mut out = Applied::nothing();
         self.roster.insert(node, host.clone());
         self.touched.insert(Row::Node(node));
-        out.news.push(News::Enrolled { node, host });
+        out.news.push(LedgerEvent::Enrolled { node, host });
         let place = self.write(Fence(0), entry, &mut out);
         out.answer = Answer::Done { entry: Some(place) };
         out
@@ -124,7 +124,7 @@ impl Ledger {
             self.touched.insert(Row::Environment(node));
         }
         self.remember_removed(index, node);
-        out.news.push(News::Removed { node, host });
+        out.news.push(LedgerEvent::Removed { node, host });
         self.orphan_grants_of(&node, out);
         self.end_waits_of(&node, out);
         self.release_shared_leases_of(&node, out);

@@ -2,7 +2,7 @@
 //! is itself refused while an exclusive lease is held or queued. Shared leases are not written to
 //! the audit log and permit no changes.
 
-use super::{Applied, Ledger, News, RULES_WITH_LOOKS, Row, check, limits};
+use super::{Applied, Ledger, LedgerEvent, RULES_WITH_LOOKS, Row, check, limits};
 use hale_model::ledger::{Acquire, Answer, Look, Refusal, Scope, SharedLease, Waiting, WaitsFor};
 use hale_model::planted::{self, Mistake};
 use hale_model::{ExecutionId, Fence, NodeId};
@@ -42,7 +42,7 @@ impl Ledger {
         let share = SharedLease { fence, look };
         let mut out = granted(&share);
         self.touched.extend([Row::Head, Row::Look(fence)]);
-        out.news.push(News::Looks(share.clone()));
+        out.news.push(LedgerEvent::Looks(share.clone()));
         self.looks.insert(fence, share);
         Ok(out)
     }
@@ -129,7 +129,7 @@ impl Ledger {
     fn remove_shared_lease(&mut self, fence: Fence, out: &mut Applied) {
         self.looks.remove(&fence);
         self.touched.insert(Row::Look(fence));
-        out.news.push(News::LookEnded(fence));
+        out.news.push(LedgerEvent::LookEnded(fence));
     }
 }
 

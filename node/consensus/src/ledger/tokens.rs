@@ -1,6 +1,6 @@
 //! Join tokens: made, used, revoked, run out.
 
-use super::{Applied, Ledger, Made, News, Row, check, limits};
+use super::{Applied, Ledger, LedgerEvent, Made, Row, check, limits};
 use hale_model::ledger::{Answer, EntryKind, Refusal, Signed, Token};
 use hale_model::{Fence, TokenId};
 
@@ -132,7 +132,7 @@ impl Ledger {
         let Some(token) = self.token(id) else {
             return;
         };
-        let news = News::Token {
+        let news = LedgerEvent::Token {
             id: id.clone(),
             uses_left: token.uses_left,
             live: token.live,

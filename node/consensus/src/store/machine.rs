@@ -6,7 +6,7 @@ use super::snapshot::SnapshotFile;
 use super::state::{Progress, StateStore};
 use super::{StoreError, blocking, fatal, locked};
 use crate::chain_store::ChainStore;
-use crate::ledger::{Ledger, News, RULES, StateError};
+use crate::ledger::{Ledger, LedgerEvent, RULES, StateError};
 use crate::network::Followed;
 use crate::recent::RecentPacks;
 use crate::types::{LogEntry, LogId, Membership, SnapshotMeta, StorageError, Types};
@@ -72,10 +72,10 @@ impl LiveLedger {
 /// Tells whoever listens what changed. What was told up to a log index is not told again: not by
 /// a log that is applied anew after a crash, nor by another way the same news come.
 pub(crate) struct Teller {
-    news: broadcast::Sender<News>,
+    news: broadcast::Sender<LedgerEvent>,
     told: Mutex<u64>,
     /// All that this node's own log leads to, told before or not: a leader's clock hangs on it.
-    own: broadcast::Sender<News>,
+    own: broadcast::Sender<LedgerEvent>,
 }
 
 impl Teller {
@@ -89,19 +89,19 @@ impl Teller {
     }
 
     /// What this node's own log led to.
-    fn applied(&self, index: u64, news: Vec<News>) {
+    fn applied(&self, index: u64, news: Vec<LedgerEvent>) {
         for one in &news {
             let _ = self.own.send(one.clone());
         }
         self.tell(index, news);
     }
 
-    pub(crate) fn subscribe_own(&self) -> broadcast::Receiver<News> {
+    pub(crate) fn subscribe_own(&self) -> broadcast::Receiver<LedgerEvent> {
         self.own.subscribe()
     }
 
     /// What changed with one log index.
-    pub(crate) fn tell(&self, index: u64, news: Vec<News>) {
+    pub(crate) fn tell(&self, index: u64, news: Vec<LedgerEvent>) {
         let mut told = locked(&self.told);
         if index <= *told {
             return;
@@ -116,10 +116,10 @@ impl Teller {
     /// All is another state now, which may be of a lower log index: its changes are told from here.
     pub(crate) fn replaced(&self, index: u64) {
         *locked(&self.told) = index;
-        let _ = self.news.send(News::Replaced);
+        let _ = self.news.send(LedgerEvent::Replaced);
     }
 
-    pub(crate) fn subscribe(&self) -> broadcast::Receiver<News> {
+    pub(crate) fn subscribe(&self) -> broadcast::Receiver<LedgerEvent> {
         self.news.subscribe()
     }
 }
@@ -366,7 +366,7 @@ impl Machine {
         inner.recent = RecentPacks::after(applied);
         *self.ledger.write() = ledger;
         self.ledger.set_applied(applied);
-        self.teller.applied(applied, vec![News::Replaced]);
+        self.teller.applied(applied, vec![LedgerEvent::Replaced]);
         self.snapshot.write(meta, bytes)
     }
 

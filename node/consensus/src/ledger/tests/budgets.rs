@@ -115,7 +115,7 @@ fn an_hourly_budget_is_refilled_grant_by_grant() {
     let refilled = done(&mut ledger, 14, refill.clone());
     assert_eq!(
         refilled.news,
-        [News::Refilled {
+        [LedgerEvent::Refilled {
             budget: "all".into(),
             fence: first
         }]
@@ -125,7 +125,9 @@ fn an_hourly_budget_is_refilled_grant_by_grant() {
     let dropped = done(&mut ledger, 17, drop_it("all"));
     let marks = dropped.news.iter();
     assert_eq!(
-        marks.filter(|n| matches!(n, News::Refilled { .. })).count(),
+        marks
+            .filter(|n| matches!(n, LedgerEvent::Refilled { .. }))
+            .count(),
         2
     );
     assert_eq!(ledger.marks().count(), 0);

@@ -66,7 +66,7 @@ fn whoever_does_not_ask_again_loses_its_place_and_whoever_does_keeps_it() {
     done(&mut ledger, 13, expire(2, 10));
     assert_eq!(line(&ledger), ["exe_2", "exe_3"], "it asked again since");
     let gone = done(&mut ledger, 14, expire(2, 12));
-    assert_eq!(gone.news, [News::WaitEnded(run(2))]);
+    assert_eq!(gone.news, [LedgerEvent::WaitEnded(run(2))]);
     ask(&mut ledger, 15, 1, 0, 2);
     assert_eq!(line(&ledger), ["exe_3", "exe_2"]);
 }
@@ -79,7 +79,7 @@ fn an_older_ledger_has_no_line_until_it_is_told_the_rules() {
     let refused = refusal(&mut ledger, 10, other);
     assert!(matches!(refused, Refusal::Held { .. }));
     let told = done(&mut ledger, 11, Command::Rules { version: RULES });
-    assert_eq!(told.news, [News::Rules(RULES)]);
+    assert_eq!(told.news, [LedgerEvent::Rules(RULES)]);
     let again = done(&mut ledger, 12, Command::Rules { version: 1 });
     assert!(again.news.is_empty() && ledger.rules() == RULES);
     ask(&mut ledger, 13, 1, 0, 2);
@@ -125,7 +125,7 @@ fn a_removed_node_waits_no_more_and_nobody_takes_anothers_place() {
     let refused = refusal(&mut ledger, 12, taken);
     assert!(matches!(refused, Refusal::BadEntry(_)));
     let applied = done(&mut ledger, 13, remove(2, 0));
-    assert!(applied.news.contains(&News::WaitEnded(run(2))));
+    assert!(applied.news.contains(&LedgerEvent::WaitEnded(run(2))));
     assert_eq!(line(&ledger), ["exe_3"]);
 }
 

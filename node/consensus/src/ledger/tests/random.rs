@@ -411,17 +411,17 @@ impl Seen {
         }
         for news in &applied.news {
             match news {
-                News::Granted(lease) => self.granted(lease, before),
-                News::Looks(share) => {
+                LedgerEvent::Granted(lease) => self.granted(lease, before),
+                LedgerEvent::Looks(share) => {
                     assert!(self.fences.last() < Some(&share.fence), "fences rise");
                     self.fences_of_looks.push(share.fence);
                 }
-                News::Closed { lease, .. } => {
+                LedgerEvent::Closed { lease, .. } => {
                     assert!(self.open.remove(&lease.fence).is_some());
                     assert!(self.closed.insert(lease.fence), "closed once");
                 }
-                News::Enrolled { node, .. } => assert!(!self.removed.contains(node)),
-                News::Removed { node, .. } => {
+                LedgerEvent::Enrolled { node, .. } => assert!(!self.removed.contains(node)),
+                LedgerEvent::Removed { node, .. } => {
                     assert!(self.removed.insert(*node), "removed once");
                     // What it held at that moment it may still act under, not knowing better.
                     let held = before.leases().filter(|l| l.holder == *node && l.live);

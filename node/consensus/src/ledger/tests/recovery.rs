@@ -26,7 +26,12 @@ fn the_lost_are_off_the_roster_and_their_grants_wait_to_be_closed() {
     assert_eq!(left, [key(0).node_id()]);
     assert!(ledger.was_removed(&key(1).node_id()));
     assert!(!ledger.lease(fence).unwrap().live);
-    assert!(applied.news.iter().any(|n| matches!(n, News::Orphaned(_))));
+    assert!(
+        applied
+            .news
+            .iter()
+            .any(|n| matches!(n, LedgerEvent::Orphaned(_)))
+    );
     // Told again, it is written once.
     let again = ledger.apply(21, command);
     assert!(again.entries.is_empty());

@@ -167,7 +167,7 @@ fn a_removed_node_is_out_for_good() {
     );
     let applied = done(&mut ledger, 11, remove(2, 0));
     assert_eq!(applied.entries[0].kind, EntryKind::Removal);
-    assert!(applied.news.contains(&News::Removed { node, host }));
+    assert!(applied.news.contains(&LedgerEvent::Removed { node, host }));
     assert!(!ledger.is_enrolled(&node) && ledger.services(&node).is_empty());
     let late = Command::Append {
         entry: signed(EntryKind::Record, 2, "late"),
@@ -212,7 +212,8 @@ fn what_a_removed_node_left_open_excludes_others_until_it_is_closed() {
     let fence = granted(&mut ledger, 9, ask_for(2, 5, 1, None));
     done(&mut ledger, 10, Command::AskApproval(question(1, 2)));
     let applied = done(&mut ledger, 11, remove(2, 0));
-    let orphaned = |n: &News| matches!(n, News::Orphaned(l) if l.fence == fence && !l.live);
+    let orphaned =
+        |n: &LedgerEvent| matches!(n, LedgerEvent::Orphaned(l) if l.fence == fence && !l.live);
     assert!(applied.news.iter().any(orphaned));
     assert!(!ledger.lease(fence).unwrap().live);
     let approval = ledger.approval(&approval_id(1)).unwrap();

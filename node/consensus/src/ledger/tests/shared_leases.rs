@@ -133,7 +133,7 @@ fn a_shared_lease_ends_on_expiry_or_node_removal() {
     let fence = share(&mut ledger, 10, at(0, 0, 1));
     share(&mut ledger, 11, at(1, 1, 2));
     let gone = done(&mut ledger, 12, Command::ExpireLook { fence });
-    assert_eq!(gone.news, [News::LookEnded(fence)]);
+    assert_eq!(gone.news, [LedgerEvent::LookEnded(fence)]);
     done(&mut ledger, 13, Command::ExpireLook { fence });
     done(&mut ledger, 14, remove(1, 0));
     assert_eq!(ledger.looks().count(), 0);
