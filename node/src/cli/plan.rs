@@ -79,7 +79,10 @@ pub(super) fn print(
     if run.dry_run && !out.verbose {
         out.hint("Add --verbose for all parameters, pre-checks, conditions and commands.")?;
     }
-    out.hint(&format!("Next: {}", run.next))
+    match run.dry_run {
+        true => out.hint("To start it, repeat the command without --dry-run."),
+        false => out.hint(&format!("Next: {}", run.next)),
+    }
 }
 
 /// Counts the pre-checks by result, if the node reported any result.

@@ -85,7 +85,7 @@ pub(crate) fn wrap(text: &str, columns: usize) -> Vec<String> {
 
 /// Replaces each CEL expression in backticks with `the condition`. Names and commands stay.
 pub(crate) fn hide_expressions(text: &str) -> String {
-    const CEL_TOKENS: [&str; 8] = ["==", "!=", "&&", "||", "<", ">", "(", "result."];
+    const CEL_TOKENS: [&str; 9] = ["==", "!=", "&&", "||", "<", ">", "(", " in [", "result."];
     let mut shown = String::new();
     let mut rest = text;
     while let Some((before, quoted)) = rest.split_once('`') {

@@ -101,6 +101,10 @@ fn failed_gates(decision: &Decision) -> Option<String> {
 
 /// Formats a confidence rounded down, so that a value below a threshold never appears to reach it.
 pub(super) fn floor(confidence: f64) -> String {
+    // Near 1, round as all other output does.
+    if confidence >= 0.995 {
+        return format!("{confidence:.2}");
+    }
     // The small addend keeps 0.29, which is 28.999… hundredths in binary, from becoming 0.28.
     format!("{:.2}", (confidence * 100.0 + 1e-6).floor() / 100.0)
 }
