@@ -422,6 +422,13 @@ pub struct PlannedStep {
     pub kind: String,
     /// The step summary, with every value that is known before the run.
     pub does: String,
+    /// The result of a pre-check that was evaluated, such as `success`, `failed` or `skipped`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub status: Option<hale_model::StepStatus>,
+    /// Whether the step runs only if a condition holds.
+    #[serde(default)]
+    pub conditional: bool,
 }
 
 /// A manually started run, or its plan.

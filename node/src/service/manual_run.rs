@@ -104,8 +104,11 @@ fn view(planned_run: DryRun, name: &PlaybookName) -> RunView {
         kind: line.kind.clone(),
         does: match line.status {
             StepStatus::Success => format!("passes now: {}", line.message),
+            StepStatus::Skipped => "does not apply now".into(),
             _ => format!("FAILS now: {}", line.message),
         },
+        status: Some(line.status),
+        conditional: false,
     });
     let planned = planned_run.steps.iter().map(|step| {
         let mut does = step
@@ -123,6 +126,8 @@ fn view(planned_run: DryRun, name: &PlaybookName) -> RunView {
             name: step.name.clone(),
             kind: step.kind.clone(),
             does,
+            status: None,
+            conditional: step.when.is_some(),
         }
     });
     RunView {

@@ -254,6 +254,8 @@ impl Backend for Fake {
                 name: "terminate_idle".into(),
                 kind: "sql_query".into(),
                 does: "SELECT 1".into(),
+                status: None,
+                conditional: false,
             }],
             dry_run: request.dry_run,
             execution: None,
