@@ -106,26 +106,31 @@ fn why_of_a_repair(mood: Mood, timeout: &str) -> String {
     let record = scene.record(&mut scene.break_it(), "echo");
     assert_eq!(record["outcome"]["status"], "success", "{record:#}");
     let incident = record["incident_id"].as_str().unwrap();
-    let why = scene.node.cli(&["why", incident]).succeeded().stdout;
+    let why = scene
+        .node
+        .cli(&["why", incident, "--verbose"])
+        .succeeded()
+        .stdout;
     assert!(!why.contains(&key()) && !scene.node.log().contains(&key()));
-    why
+    // Undoes the line wrapping.
+    why.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[test]
 fn why_names_the_model_that_read_the_incident() {
     let why = why_of_a_repair(Mood::Answers, "10s");
-    assert!(why.contains("read by letters (endpoint)"), "{why}");
+    assert!(why.contains("model: letters (endpoint)"), "{why}");
 }
 
 #[test]
-fn an_endpoint_that_refuses_keeps_nothing_from_being_mended() {
+fn an_endpoint_that_refuses_does_not_prevent_remediation() {
     let why = why_of_a_repair(Mood::Refuses, "10s");
     let told = "(embedded), not letters: the endpoint returned 401 Unauthorized; check the key";
     assert!(why.contains(told), "{why}");
 }
 
 #[test]
-fn an_endpoint_that_hangs_keeps_nothing_from_being_mended() {
+fn an_endpoint_that_hangs_does_not_prevent_remediation() {
     let why = why_of_a_repair(Mood::Hangs, "300ms");
     let told = "(embedded), not letters: request timed out after 300ms";
     assert!(why.contains(told), "{why}");

@@ -54,7 +54,11 @@ fn held(scene: &Scene, window: &Value) -> String {
         let gate = why["decision"]["gates"].as_array()?.last()?;
         (gate["name"] == "maintenance" && gate["value"].as_str()?.contains(window)).then_some(id)
     });
-    assert!(node.cli(&["why", &id]).stdout.contains("→ held"));
+    assert!(
+        node.cli(&["why", &id])
+            .stdout
+            .contains("Held for maintenance")
+    );
     assert!(scene.service.is_broken());
     assert_eq!(node.get("/v1/approvals")["approvals"], json!([]));
     assert!(node.chain().records_of(&id).is_empty());

@@ -84,6 +84,7 @@ fn a_new_directory_is_safe_and_one_from_0_5_is_auto_until_a_mode_is_set() {
         node.start_again();
         assert_eq!(node.get("/v1/status")["mode"], expected);
         let shown = node.cli(&["status"]).stdout;
+        let shown = shown.split_whitespace().collect::<Vec<_>>().join(" ");
         assert_eq!(
             shown.contains("written by 0.5.0"),
             expected == "auto",

@@ -17,7 +17,7 @@
 //! | `cluster` | gossip, joining, leaving, Raft transport and backups |
 //! | `storage` | the data directory and the local store |
 //! | `config` | the configuration file |
-//! | `support` | the clock, logging and TLS set-up |
+//! | `support` | the clock, logging, TLS set-up and terminal text |
 
 mod cli;
 mod cluster;

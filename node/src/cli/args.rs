@@ -6,7 +6,7 @@ use super::{
     manual, members, metrics, note, playbook, recover, restore, status, token, voters, why,
     why_not,
 };
-use crate::demo::text::MAX_WIDTH;
+use crate::support::text::MAX_WIDTH;
 use clap::{Args, Parser, Subcommand};
 use std::net::SocketAddr;
 use std::path::PathBuf;

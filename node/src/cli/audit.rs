@@ -4,8 +4,8 @@
 use super::client::{Lines, part};
 use super::out::{Out, Style, ago, count, many, size};
 use super::{CliError, Client, ok_unless};
-use crate::demo::summary::step_status;
-use crate::demo::text::clean;
+use crate::support::display::step_status;
+use crate::support::text::clean;
 use clap::{Args, Subcommand};
 use hale_api::{ChainProblem, EntryView, Status, Verification};
 use hale_audit::recovery::Cause;

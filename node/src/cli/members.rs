@@ -3,7 +3,7 @@
 use super::client::part;
 use super::out::{Out, Style, Table, count, maybe, plain};
 use super::{CliError, Client, ok_unless, operator};
-use crate::demo::text::clean;
+use crate::support::text::clean;
 use clap::Args;
 use hale_api::{Code, MemberName, MemberState, MemberView, Problem, RemoveRequest, Seat};
 use reqwest::Method;

@@ -2,7 +2,7 @@
 //! node cannot send control sequences to the terminal.
 
 use super::CliError;
-use crate::demo::text::{self, MAX_WIDTH, clean};
+use crate::support::text::{self, MAX_WIDTH, clean};
 use crate::support::{now, with_causes};
 use hale_model::Timestamp;
 use serde::Serialize;

@@ -4,43 +4,28 @@ use super::CliError;
 use super::out::{Out, Style, Table, many, plain};
 use hale_api::{PlannedStep, RunView};
 use hale_model::StepStatus;
-use serde::Deserialize;
 
-/// A step of a plan. Older nodes send neither `status` nor `conditional`.
-#[derive(Debug, Deserialize)]
-pub(super) struct Step {
-    #[serde(flatten)]
-    planned: PlannedStep,
-    /// The result of a pre-check that the dry run evaluated.
-    status: Option<StepStatus>,
-    /// Whether the step has a `when` condition.
-    #[serde(default)]
-    conditional: bool,
+fn has_failed(step: &PlannedStep) -> bool {
+    use StepStatus::{Failed, Interrupted, TimedOut};
+    matches!(step.status, Some(Failed | TimedOut | Interrupted))
 }
 
-impl Step {
-    fn has_failed(&self) -> bool {
-        use StepStatus::{Failed, Interrupted, TimedOut};
-        matches!(self.status, Some(Failed | TimedOut | Interrupted))
-    }
-
-    /// Returns whether the step is listed without `--verbose`.
-    fn is_notable(&self) -> bool {
-        match self.status {
-            Some(status) => !matches!(status, StepStatus::Success | StepStatus::Skipped),
-            None => self.planned.phase != "pre_check" || !self.conditional,
-        }
+/// Returns whether the step is listed without `--verbose`. Older nodes send neither `status` nor
+/// `conditional`, so all of their steps are.
+fn is_notable(step: &PlannedStep) -> bool {
+    match step.status {
+        Some(status) => !matches!(status, StepStatus::Success | StepStatus::Skipped),
+        None => step.phase != "pre_check" || !step.conditional,
     }
 }
 
 /// Prints the result first, then the plan. `given` names the parameters from the command line.
 pub(super) fn print(
     run: &RunView,
-    steps: &[Step],
     given: impl Fn(&str) -> bool,
     out: &Out,
 ) -> Result<(), CliError> {
-    let plan = &run.plan;
+    let (plan, steps) = (&run.plan, &run.steps);
     let what = format!("{} {} on {}", plan.playbook, plan.version, plan.scope);
     let (style, result) = match (&run.execution, &run.approval) {
         _ if run.dry_run => (
@@ -56,8 +41,8 @@ pub(super) fn print(
     };
     out.wrapped("", &out.paint(style, &result))?;
     if let Some(checks) = pre_checks(steps) {
-        let has_failed = steps.iter().any(Step::has_failed);
-        let style = if has_failed { Style::Bad } else { Style::Plain };
+        let any_failed = steps.iter().any(has_failed);
+        let style = if any_failed { Style::Bad } else { Style::Plain };
         out.fact("pre-checks", &out.paint(style, &checks))?;
     }
     let shown = plan
@@ -86,37 +71,38 @@ pub(super) fn print(
 }
 
 /// Counts the pre-checks by result, if the node reported any result.
-fn pre_checks(steps: &[Step]) -> Option<String> {
-    let count = |is: &dyn Fn(&Step) -> bool| steps.iter().filter(|step| is(step)).count();
+fn pre_checks(steps: &[PlannedStep]) -> Option<String> {
+    let count = |is: &dyn Fn(&PlannedStep) -> bool| steps.iter().filter(|step| is(step)).count();
     steps.iter().find_map(|step| step.status)?;
     let with = |status| count(&|step| step.status == Some(status));
-    let deferred = count(&|step| step.planned.phase == "pre_check" && step.status.is_none());
+    let deferred = count(&|step| step.phase == "pre_check" && step.status.is_none());
     Some(format!(
         "{} failed, {} passed, {}, {} not applicable, {deferred} left for the real run",
-        count(&Step::has_failed),
+        count(&has_failed),
         with(StepStatus::Success),
         many(with(StepStatus::Warned) as u64, "warning", "warnings"),
         with(StepStatus::Skipped),
     ))
 }
 
-fn table(steps: &[Step], out: &Out) -> Table {
+fn table(steps: &[PlannedStep], out: &Out) -> Table {
     let mut table = Table::new(["PHASE", "STEP", "ACTION"]).with_flexible_end();
-    for step in steps.iter().filter(|step| out.verbose || step.is_notable()) {
+    for step in steps.iter().filter(|step| out.verbose || is_notable(step)) {
         let PlannedStep {
             phase,
             name,
             kind,
             does,
-        } = &step.planned;
-        let style = if step.has_failed() {
+            ..
+        } = step;
+        let style = if has_failed(step) {
             Style::Bad
         } else {
             Style::Plain
         };
         let has_detail = out.verbose || step.status.is_some();
         let action = match () {
-            () if step.has_failed() => format!("{kind}, failed"),
+            () if has_failed(step) => format!("{kind}, failed"),
             () if has_detail => kind.clone(),
             () if step.conditional => format!("{kind}, only if its condition holds"),
             () => out.readable(does),
@@ -134,7 +120,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn steps() -> Vec<Step> {
+    fn steps() -> Vec<PlannedStep> {
         let step = |phase: &str, name: &str, status: Option<&str>, conditional: bool| {
             json!({
                 "phase": phase, "name": name, "kind": "command", "does": "`a.b > 0` is false",

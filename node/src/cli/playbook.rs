@@ -1,16 +1,15 @@
 //! `hale playbook`: lists, shows, lints and runs playbooks. Linting works without a node.
 
-use super::client::{malformed, part};
+use super::client::part;
 use super::out::{Out, Style, Table, plain};
 use super::{CliError, Client, ok_unless, operator, plan};
-use crate::demo::text;
+use crate::support::text;
 use clap::{Args, Subcommand};
 use hale_api::{PlaybookRow, PlaybookView, RunRequest, RunView};
 use hale_model::Route;
 use hale_model::ledger::History;
 use hale_model::{HostName, IncidentId, ServiceName};
 use reqwest::Method;
-use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -337,12 +336,9 @@ async fn start(args: RunArgs, client: &Client, out: &Out) -> Result<ExitCode, Cl
         by: operator(args.by),
     };
     let path = format!("/v1/playbooks/{}/run", part(&args.name));
-    let response: Value = client.send(Method::POST, &path, &request).await?;
-    let run = RunView::deserialize(&response).map_err(|e| malformed(&path, &e))?;
-    let steps =
-        Vec::<plan::Step>::deserialize(&response["steps"]).map_err(|e| malformed(&path, &e))?;
+    let run: RunView = client.send(Method::POST, &path, &request).await?;
     out.value(&run)?;
-    plan::print(&run, &steps, |name| request.params.contains_key(name), out)?;
+    plan::print(&run, |name| request.params.contains_key(name), out)?;
     Ok(ExitCode::SUCCESS)
 }
 

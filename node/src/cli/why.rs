@@ -10,7 +10,7 @@ mod tests;
 use super::client::part;
 use super::out::{Out, number};
 use super::{CliError, Client};
-use crate::demo::summary::is_match;
+use crate::support::display::is_match;
 use clap::Args;
 use hale_api::{ApprovalView, IncidentView, Why};
 use hale_model::ledger::ApprovalState;

@@ -12,8 +12,7 @@ mod postgres;
 mod screen;
 pub(crate) mod service;
 mod story;
-pub(crate) mod summary;
-pub(crate) mod text;
+mod summary;
 mod world;
 
 use faults::Fault;

@@ -16,7 +16,7 @@ use crate::demo::fleet::Fleet;
 use crate::demo::loss::Survival;
 use crate::demo::outcome::Chains;
 use crate::demo::summary::Summary;
-use crate::demo::text::{self, MAX_WIDTH};
+use crate::support::text::{self, MAX_WIDTH};
 use hale_model::{Stage, TimelineEvent};
 use serde_json::Value;
 use std::io::{IsTerminal, Write};

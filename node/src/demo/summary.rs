@@ -1,7 +1,7 @@
-//! Condenses an incident's events into a fixed number of rows. Also decides which playbook, if any,
-//! is shown for a decision.
+//! Condenses an incident's events into a fixed number of rows.
 
 use crate::demo::screen::Style;
+use crate::support::display::{is_match, step_status};
 use hale_model::{Gate, Route, Stage, StepStatus, TimelineEvent};
 use serde::Deserialize;
 
@@ -15,18 +15,6 @@ const MAX_ROWS: [(&str, usize); 6] = [
     ("problem", 1),
     ("recorded", 1),
 ];
-
-/// Returns whether a decision's best match is good enough to be shown as the incident's playbook.
-pub(crate) fn is_match(route: Route, gates: &[Gate]) -> bool {
-    let reached_threshold = |gate: &Gate| gate.name == "confidence_to_ask" && gate.passed;
-    route != Route::Escalate || gates.iter().any(reached_threshold)
-}
-
-/// Returns the status of the check or step that an event reports.
-pub(crate) fn step_status(event: &TimelineEvent) -> Option<StepStatus> {
-    event.detail.get("step")?;
-    StepStatus::deserialize(&event.detail["status"]).ok()
-}
 
 /// One line of the demo's account of a fault.
 #[derive(Debug, PartialEq)]

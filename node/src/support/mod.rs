@@ -1,6 +1,8 @@
-//! Process-wide helpers that depend on no other module: the clock, logging and TLS set-up.
+//! Helpers that depend on no other module: the clock, logging, TLS set-up and terminal text.
 
+pub(crate) mod display;
 pub(crate) mod logging;
+pub(crate) mod text;
 pub(crate) mod tls;
 
 use hale_model::Timestamp;

@@ -3,8 +3,8 @@
 use super::{Context, gates, lead, matched};
 use crate::cli::CliError;
 use crate::cli::out::{Out, Style, ago, number, span};
-use crate::demo::summary::step_status;
-use crate::demo::text::{self, MAX_WIDTH};
+use crate::support::display::step_status;
+use crate::support::text::{self, MAX_WIDTH};
 use hale_api::Why;
 use hale_model::{Decision, Gate, IncidentState, Match, Stage, StepStatus, TimelineEvent};
 use std::time::Duration;
