@@ -64,7 +64,7 @@ pub struct Ports {
     /// The host's tags as they are now.
     pub tags: Port<(), BTreeMap<String, String>>,
     /// What the guards ask.
-    pub guards: crate::actions::guards::Ports,
+    pub guards: crate::guards::Ports,
 }
 
 /// What the actor is given.

@@ -3,7 +3,7 @@
 use super::{Context, context_port};
 use crate::support::now;
 use hale_consensus::ledger::RULES_WITH_SAFETY;
-use hale_executor::actions::guards::{self, Checks};
+use hale_executor::guards::{self, Checks};
 use hale_model::ledger::{Answer, Command, HOST_SHARE_BREAKER, LedgerError, Refusal};
 use hale_model::{
     Batch, ExecutionId, ExecutionReport, OutcomeStatus, PlaybookName, SeriesKey, ServiceName,

@@ -15,7 +15,6 @@ mod sql_query;
 mod systemd_unit;
 mod tag_check;
 
-pub use crate::guards;
 pub use command::transient::helper::serve as serve_step;
 pub use command::{Leftover, end_leftovers};
 pub use hale_host::stop::{Level, Stop};
@@ -25,7 +24,7 @@ pub use sql_query::Databases;
 
 use crate::config::ExecutorConfig;
 use crate::env::Secrets;
-use crate::guards::{operator_activity, packages, settling};
+use crate::guards::{self, operator_activity, packages, settling};
 use crate::journal::Phase;
 use crate::run::{ActionResult, Perform, rollback};
 use command::transient;

@@ -3,7 +3,7 @@
 use super::shared::{Shared, wall};
 use super::{Message, State};
 use crate::actions::Stop;
-use crate::actions::guards::WITHDRAWAL;
+use crate::guards::WITHDRAWAL;
 use crate::journal::{Intent, without_run};
 use crate::plan;
 use crate::run::{Event, Setup};

@@ -1,10 +1,10 @@
 //! What the actor and the tasks beside it share: configuration, ports, tools, clocks, keys.
 
 use super::Ports;
-use crate::actions::guards::Guards;
 use crate::actions::{Lookups, Stop, Tools};
 use crate::config::ExecutorConfig;
 use crate::error::Error;
+use crate::guards::Guards;
 use crate::journal::{Finished, Intent, JournalRecord, JournalWrite};
 use crate::run::{Limits, Progress, Setup};
 use crate::{env, plan};

@@ -276,7 +276,7 @@ fn ports(outside: &Arc<Mutex<Outside>>) -> Ports {
         readings: lookups.readings,
         secrets: lookups.secrets,
         tags: lookups.tags,
-        guards: hale_executor::actions::guards::Ports::unrestricted(),
+        guards: hale_executor::guards::Ports::unrestricted(),
     }
 }
 

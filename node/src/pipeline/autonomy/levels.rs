@@ -8,7 +8,7 @@ use hale_consensus::Ledger;
 use hale_consensus::ledger::RULES_WITH_LEVELS;
 use hale_decision::autonomy::{self, Autonomy, Level, Origin, Place, Rule};
 use hale_decision::confidence::Policy;
-use hale_executor::actions::guards::Permit;
+use hale_executor::guards::Permit;
 use hale_model::ledger::{History, LEVEL_SCHEMA, LevelChange};
 use hale_model::{NodeMode, PlaybookName, ServiceName, Timestamp};
 use hale_playbooks::Impact;
