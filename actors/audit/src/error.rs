@@ -65,8 +65,8 @@ pub enum AuditError {
     },
     /// A sealed segment is in the directory already, with other bytes.
     #[error(
-        "{} already exists with different contents; one of the 2 audit logs is from another \
-         cluster. Nothing was overwritten. Point `audit.archive` at an empty directory and \
+        "{} already exists with different contents; one of the audit logs is from another \
+         cluster. Nothing was overwritten. Use an empty archive directory, and \
          compare both with `hale audit verify`", .0.display()
     )]
     Conflict(PathBuf),

@@ -103,11 +103,10 @@ fn decision(report: &ExecutionReport, fence: Option<Fence>) -> DecisionSummary {
         .and_then(|d| d.chosen());
     let (rationale, confidence) = match (decision, &report.mode) {
         (Some(d), _) => (d.rationale.clone(), finite(d.confidence.total)),
-        (None, Mode::Manual { by } | Mode::Approved { by }) => (
-            format!("started by {by}, without a decision of Hale's"),
-            0.0,
-        ),
-        (None, Mode::Autonomous) => ("nothing was decided".into(), 0.0),
+        (None, Mode::Manual { by } | Mode::Approved { by }) => {
+            (format!("started manually by {by}"), 0.0)
+        }
+        (None, Mode::Autonomous) => ("no decision was made".into(), 0.0),
     };
     let agreed = match &report.mode {
         Mode::Approved { by } | Mode::Manual { by } => Some(by.clone()),

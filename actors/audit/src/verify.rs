@@ -324,7 +324,7 @@ impl Verifier {
             EntryKind::Record if fence != 0 => {
                 if self.open.remove(&fence).is_none() {
                     let what =
-                        format!("closes grant {fence}, which was already closed or never granted");
+                        format!("closes lease {fence}, which was already closed or never granted");
                     self.fault(place, Check::Grants, what);
                 }
                 let said = body_of(&entry.body)
@@ -356,7 +356,7 @@ impl Verifier {
             return self.fault(
                 place,
                 Check::Grants,
-                format!("more than {MAX_OPEN} grants are open"),
+                format!("more than {MAX_OPEN} leases are open"),
             );
         }
         let incident = body_of(&entry.body).and_then(|b| b.incident_id.or(b.incident));

@@ -330,7 +330,8 @@ fn rationale(
         return "No playbook is loaded, so the incident is escalated.".into();
     };
     let sureness = format!(
-        "{} matches with confidence {:.2} (similarity {:.2}, history {:+.2}, recurrence {:+.2})",
+        "The top candidate is {}, with confidence {:.2} (similarity {:.2}, history {:+.2}, \
+         recurrence {:+.2})",
         first.playbook,
         round_down(c.total),
         c.similarity,
@@ -346,11 +347,11 @@ fn rationale(
         // `Decision::require_approval` looks for "; every gate passed".
         (Route::Execute, _) => format!("{sureness}; every gate passed, so it runs."),
         (Route::Ask, _) => format!(
-            "{sureness}; held back by {}, so approval is requested.",
+            "{sureness}; approval is required (failed gates: {}).",
             held_back.join(", ")
         ),
         (Route::Escalate, _) => format!(
-            "{sureness}; held back by {}, so the incident is escalated.",
+            "{sureness}; the incident is escalated (failed gates: {}).",
             held_back.join(", ")
         ),
     }

@@ -71,7 +71,7 @@ impl LogPattern {
                 .build();
             built
                 .inspect_err(|e| {
-                    tracing::warn!("the log expression `{}` is left out: {e}", self.text)
+                    tracing::warn!("ignoring invalid log pattern `{}`: {e}", self.text)
                 })
                 .ok()
         };

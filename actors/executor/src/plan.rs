@@ -160,7 +160,7 @@ pub fn rationale(decision: &Decision) -> String {
     let mut text = decision.rationale.clone();
     for gate in decision.gates.iter().filter(|g| !g.passed) {
         text.push_str(&format!(
-            "; {}: {} (needed: {})",
+            " Gate {}: {} (required: {}).",
             gate.name, gate.value, gate.needed
         ));
     }

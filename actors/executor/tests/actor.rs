@@ -544,7 +544,7 @@ async fn probes_wait_for_who_acts_there_and_then_look_all_the_same() {
     let Some(Share::Without(why)) = told.share else {
         panic!("{told:?}");
     };
-    assert!(why.contains("is leased under fence 1"), "{why}");
+    assert!(why.contains("(fencing token 1)"), "{why}");
     assert_eq!(told.found[0].1[0].found, Some(true));
 }
 

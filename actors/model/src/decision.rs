@@ -201,10 +201,7 @@ impl Decision {
     /// Adds a gate that the host closed after the decision was made. The route becomes `ask`.
     pub fn require_approval(&mut self, gate: Gate) {
         self.rationale = match self.rationale.split_once("; every gate passed") {
-            Some((fit, _)) => format!(
-                "{fit}; held back by {}, so approval is requested.",
-                gate.name
-            ),
+            Some((fit, _)) => format!("{fit}; approval is required (failed gates: {}).", gate.name),
             None => std::mem::take(&mut self.rationale),
         };
         self.route = self.route.min(Route::Ask);

@@ -17,7 +17,7 @@ Examples:
   hale approve apr_... --by ana --reason 'checked the replica first'
   hale approve apr_... --plan sha256:...            only if the plan has not changed
 
-Exits with 4 if the plan changed, or the request was already answered or has expired.")]
+Exits with 4 if the plan changed, or the request is no longer pending.")]
 pub(crate) struct ApproveArgs {
     /// Approval ID; omit it to list pending approvals
     #[arg(value_name = "APPROVAL")]

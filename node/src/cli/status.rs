@@ -14,6 +14,9 @@ Examples:
   hale status
   hale status --json | jq .ledger.role
 
+In JSON and messages, the ledger is the cluster state that Raft replicates: members, leases,
+approvals and budgets. It is distinct from the audit log.
+
 Exits with 1 if the node is not ready or an incident is open.")]
 pub(crate) struct StatusArgs {
     /// Read this node's local state, which works without a Raft leader

@@ -34,7 +34,7 @@ pub(crate) enum NodeError {
     Store(#[from] StoreError),
     #[error("cannot open the audit log")]
     Chain(#[source] std::io::Error),
-    #[error("cannot start the ledger")]
+    #[error("cannot start the ledger (Raft state)")]
     Consensus(#[from] ConsensusError),
     #[error(transparent)]
     Pipeline(#[from] PipelineError),

@@ -101,7 +101,7 @@ impl Fault {
                         source,
                     }),
                     Err(_) => Err(DemoError::Failed(
-                        "the demo's log writer ended early".into(),
+                        "the demo's log writer exited early".into(),
                     )),
                 }
             }
@@ -117,13 +117,13 @@ impl Fault {
         match self {
             Self::HungService => {
                 match service::wait_until_healthy(world.shop_port, Duration::from_secs(2)).await {
-                    Ok(()) => (true, "the shop answers 200 again".into()),
+                    Ok(()) => (true, "the shop returns HTTP 200 again".into()),
                     Err(e) => (false, e.to_string()),
                 }
             }
             Self::RunawayLog => {
                 let bytes = std::fs::metadata(world.log_file()).map_or(0, |m| m.len());
-                let text = format!("the log has {:.1} MB", bytes as f64 / 1e6);
+                let text = format!("the log is {:.1} MB", bytes as f64 / 1e6);
                 (bytes > 0 && bytes < HEALTHY_LOG_BYTES, text)
             }
             Self::ExhaustedPool => {
@@ -135,9 +135,9 @@ impl Fault {
                 match (connected, busy_left) {
                     (Ok(_), true) => (
                         true,
-                        "a new connection works, the busy session is untouched".into(),
+                        "new connections succeed; the busy session is intact".into(),
                     ),
-                    (Ok(_), false) => (false, "the busy session was ended too".into()),
+                    (Ok(_), false) => (false, "the busy session was also terminated".into()),
                     (Err(e), _) => (false, format!("a new connection is refused: {e}")),
                 }
             }

@@ -71,7 +71,7 @@ pub(crate) struct Slots {
 
 /// An error in starting the pipeline.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot start an actor: {0}")]
+#[error("cannot start the node: {0}")]
 pub(crate) struct PipelineError(String);
 
 /// The running pipeline.

@@ -52,7 +52,7 @@ fn group(n: &NodeState, out: &mut Vec<Family>) {
     let age = n.consensus.age().map_or(f64::INFINITY, |a| a.as_secs_f64());
     out.push(g(
         "hale_ledger_age_seconds",
-        "Maximum staleness of this node's copy of the ledger, in seconds.",
+        "Maximum staleness of this node's copy of the Raft state, in seconds.",
         age,
     ));
     if m.leads {
@@ -78,7 +78,7 @@ fn group(n: &NodeState, out: &mut Vec<Family>) {
     }
     out.push(Family::counter(
         "hale_ledger_refused_total",
-        "Ledger requests from peers that were rejected.",
+        "Raft and replicated state requests from peers that were rejected.",
         m.refused as f64,
     ));
     out.push(g(

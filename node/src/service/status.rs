@@ -45,7 +45,7 @@ impl NodeState {
             ));
         }
         if let Some(error) = metrics.trouble {
-            reasons.push(format!("the ledger has stopped: {error}"));
+            reasons.push(format!("the ledger (Raft state) has stopped: {error}"));
         }
         let interval = self.config.telemetry.interval.0;
         // Events arrive every 5 s even when the collection interval is longer.

@@ -60,7 +60,7 @@ pub(super) fn make_sayable(record: &mut Record) {
 fn sayable(value: &mut Value, depth: usize) {
     match value {
         Value::Array(_) | Value::Object(_) if depth >= MAX_DEPTH => {
-            *value = Value::from("(nested too deep to be told)");
+            *value = Value::from("(omitted: nested too deeply)");
         }
         Value::Array(items) => items.iter_mut().for_each(|v| sayable(v, depth + 1)),
         Value::Object(map) => map.values_mut().for_each(|v| sayable(v, depth + 1)),
@@ -159,7 +159,7 @@ fn shorten_log(log: &mut Vec<LogLine>, most: usize) {
         duration_ms: 0,
         status: StepStatus::Skipped,
         result: Value::Null,
-        message: format!("{left_out} lines are left out here: the record was over the size limit"),
+        message: format!("{left_out} lines omitted: the record exceeded the size limit"),
         attempts: 0,
     };
     log.splice(head..head + left_out, [note]);
@@ -169,7 +169,7 @@ fn shorten_list(list: &mut Vec<String>, most: usize) {
     if list.len() > most {
         let left_out = list.len() - most;
         list.truncate(most);
-        list.push(format!("({left_out} more are left out)"));
+        list.push(format!("({left_out} more omitted)"));
     }
 }
 
@@ -180,6 +180,6 @@ fn shorten_text(text: &mut String, most: usize) {
     }
     let head = text.floor_char_boundary(most / 2);
     let tail = text.ceil_char_boundary(text.len() - most / 2);
-    let note = format!("… ({} bytes are left out) …", tail - head);
+    let note = format!("… ({} bytes omitted) …", tail - head);
     text.replace_range(head..tail, &note);
 }

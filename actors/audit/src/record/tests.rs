@@ -221,7 +221,7 @@ fn a_record_over_the_limit_loses_the_middle_of_its_logs_and_says_so() {
     assert!(
         kept.execution_log
             .iter()
-            .any(|l| l.message.contains("49800 lines are left out"))
+            .any(|l| l.message.contains("49800 lines omitted"))
     );
 }
 
@@ -235,7 +235,7 @@ fn one_endless_text_is_cut_in_its_middle() {
         t["execution_log"][0]["message"]
             .as_str()
             .unwrap()
-            .contains("bytes are left out")
+            .contains("bytes omitted")
     );
     assert_eq!(t["execution_log"][0]["status"], "success");
 }

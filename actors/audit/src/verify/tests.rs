@@ -196,7 +196,7 @@ fn an_open_grant_is_listed_and_a_second_close_is_a_fault() {
     extend(&mut c, 10, record(&key(1), "inc_0", 10));
     let report = verify_entries(&c);
     assert!(
-        report.faults[0].what.contains("closes grant 10"),
+        report.faults[0].what.contains("closes lease 10"),
         "{:?}",
         report.faults
     );

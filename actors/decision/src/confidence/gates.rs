@@ -373,7 +373,7 @@ fn runner_up(g: &GateInput<'_>) -> (Route, Gate) {
         Some(second) => format!("the playbook leads {second} by {lead:.2}"),
         None => format!("the playbook has no competitor and scores {lead:.2}"),
     };
-    let flip = "evidence that distinguishes the 2 playbooks";
+    let flip = "evidence that distinguishes the playbooks";
     gate(
         Route::Ask,
         "runner_up",
@@ -402,7 +402,7 @@ fn known_long_enough(g: &GateInput<'_>) -> (Route, Gate) {
         "known_long_enough",
         passed,
         format!(
-            "the baseline has {age} s of history, and the incident has {} events",
+            "the baseline has {age} s of history (events in the incident: {})",
             incident.events.len()
         ),
         format!("{needed} s of history, an event, or a value at its limit"),

@@ -60,7 +60,7 @@ impl Rounded {
 impl Linear {
     pub(super) fn read(c: &mut Cursor, rows: usize, columns: usize) -> Result<Self, BadModel> {
         if !rows.is_multiple_of(OUTPUTS) || !columns.is_multiple_of(LANES) {
-            return Err(BadModel("a matrix is no whole number of blocks"));
+            return Err(BadModel("a matrix has a partial block"));
         }
         Ok(Self {
             weight: c.matrix(rows, columns)?,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// Another execution holds a conflicting lease.
-    #[error("{scope} is leased under fence {fence} by node {} for {playbook}", holder.short())]
+    #[error("{scope} is leased by node {} for {playbook} (fencing token {fence})", holder.short())]
     Held {
         /// The leased scope.
         scope: Scope,
@@ -30,10 +30,10 @@ pub enum Refusal {
         reason: String,
     },
     /// The lease does not exist or has ended.
-    #[error("fence {0} does not match an active lease of this node")]
+    #[error("fencing token {0} does not match an active lease of this node")]
     StaleFence(Fence),
     /// The grant is already closed.
-    #[error("the lease with fence {0} is already closed")]
+    #[error("the lease with fencing token {0} is already closed")]
     AlreadyClosed(Fence),
     /// The node is not a registered member.
     #[error("node {} is not a cluster member", .0.short())]
@@ -56,7 +56,7 @@ pub enum Refusal {
         state: ApprovalState,
     },
     /// The plan differs from the approved one.
-    #[error("plan digest mismatch: approved {approved}, requested {asked}")]
+    #[error("plan digest mismatch: expected {approved}, got {asked}")]
     PlanChanged {
         /// The approved plan's digest.
         approved: Digest,

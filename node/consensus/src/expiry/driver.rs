@@ -137,7 +137,7 @@ fn close_approval(shell: &Shell, id: &ApprovalId) -> Option<Command> {
 /// Builds the command that closes a removed node's grant with an unknown outcome.
 fn close_orphan(shell: &Shell, fence: Fence) -> Option<Command> {
     let lease = shell.ledger.read().lease(fence).cloned()?;
-    let reason = "its node was removed from the cluster; how far it came is not known";
+    let reason = "its node was removed from the cluster; the run's progress is unknown";
     let at = crate::shell::wall_clock();
     Some(Command::Close {
         fence,

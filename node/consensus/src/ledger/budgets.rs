@@ -120,7 +120,7 @@ impl Ledger {
         }
         if known.is_none() && self.budgets.len() >= limits::MAX_BUDGETS {
             return Err(Refusal::Full {
-                what: "budgets (remove one with `hale budget drop`)".into(),
+                what: "budgets (remove one with `hale budget rm`)".into(),
                 limit: limits::MAX_BUDGETS as u64,
             });
         }

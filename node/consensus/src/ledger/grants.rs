@@ -119,7 +119,7 @@ impl Ledger {
             })
         };
         if self.grants.len() >= limits::MAX_OPEN_GRANTS {
-            return full("open grants in the cluster", limits::MAX_OPEN_GRANTS);
+            return full("open leases in the cluster", limits::MAX_OPEN_GRANTS);
         }
         let own = self
             .grants
@@ -127,7 +127,7 @@ impl Ledger {
             .filter(|l| l.holder == ask.holder)
             .count();
         if own >= limits::MAX_OPEN_GRANTS_PER_NODE {
-            return full("open grants of one node", limits::MAX_OPEN_GRANTS_PER_NODE);
+            return full("open leases of one node", limits::MAX_OPEN_GRANTS_PER_NODE);
         }
         Ok(())
     }

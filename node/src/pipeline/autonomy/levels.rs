@@ -52,7 +52,7 @@ impl Levels<'_> {
         let decision = &self.config.decision;
         let ruled = autonomy::ruled(&decision.rules, &self.place(playbook, service));
         let (level, why) = match ruled.level {
-            Some(level) => (level, "by the operator's rule".to_owned()),
+            Some(level) => (level, "set in `[[decision.rules]]`".to_owned()),
             None => self.within_safe_mode(playbook, service),
         };
         let (level, why) = match decision.mode() {
@@ -170,7 +170,7 @@ impl Levels<'_> {
             let earned = earned.as_str();
             return (
                 signed,
-                format!("until `{earned}` is signed on the ledger; {why}"),
+                format!("until the promotion to `{earned}` is in the audit log; {why}"),
             );
         }
         (earned, why)
