@@ -7,6 +7,7 @@ use crate::catalogue::Entry;
 use crate::coefficients::Support;
 use crate::features;
 use crate::rank::{Candidate, Ranking, Stage};
+use hale_model::decision::format_confidence;
 use hale_model::ledger::History;
 use hale_model::{Confidence, Decision, Incident, Match, Route, Share};
 use serde::{Deserialize, Serialize};
@@ -314,12 +315,6 @@ fn matched(entry: &Entry, candidate: &Candidate, similarity: f64) -> Match {
     }
 }
 
-/// Rounds down to 2 decimals, so a confidence below a threshold is never shown as reaching it.
-fn round_down(confidence: f64) -> f64 {
-    // The offset keeps 0.29, which is stored as 0.28999…, from becoming 0.28.
-    (confidence * 100.0 + 1e-9).floor() / 100.0
-}
-
 fn rationale(
     matches: &[Match],
     c: &Confidence,
@@ -329,11 +324,17 @@ fn rationale(
     let Some(first) = matches.first() else {
         return "No playbook is loaded, so the incident is escalated.".into();
     };
+    if gates.iter().any(hale_model::Gate::rejects_match) {
+        return format!(
+            "No playbook matches (best confidence {}), so the incident is escalated.",
+            format_confidence(c.total)
+        );
+    }
     let sureness = format!(
-        "The top candidate is {}, with confidence {:.2} (similarity {:.2}, history {:+.2}, \
+        "The top candidate is {}, with confidence {} (similarity {:.2}, history {:+.2}, \
          recurrence {:+.2})",
         first.playbook,
-        round_down(c.total),
+        format_confidence(c.total),
         c.similarity,
         c.history,
         c.recurrence
@@ -361,6 +362,33 @@ fn rationale(
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    #[test]
+    fn the_rationale_does_not_name_a_poor_match() {
+        let explain = |similarity, failed_gate: &str| {
+            let candidate = Match {
+                playbook: "service_restart".parse().unwrap(),
+                version: "1.0.0".into(),
+                similarity,
+                features: BTreeMap::new(),
+                findings: vec![],
+            };
+            let gate = hale_model::Gate {
+                name: failed_gate.into(),
+                passed: false,
+                value: String::new(),
+                needed: String::new(),
+                flip: String::new(),
+            };
+            let c = confidence(similarity, History::default(), 0, &Policy::default());
+            rationale(&[candidate], &c, Route::Escalate, &[gate])
+        };
+        assert_eq!(
+            explain(0.07, "confidence_to_ask"),
+            "No playbook matches (best confidence 0.07), so the incident is escalated."
+        );
+        assert!(explain(0.95, "level").contains("service_restart"));
+    }
 
     #[test]
     fn without_a_history_nothing_is_added() {
@@ -397,7 +425,8 @@ mod tests {
 
     #[test]
     fn a_confidence_below_a_threshold_is_shown_below_it() {
-        assert_eq!([0.8999, 0.9, 0.29].map(round_down), [0.89, 0.9, 0.29]);
+        let shown = [0.8999, 0.9, 0.29, 0.9969].map(format_confidence);
+        assert_eq!(shown, ["0.89", "0.90", "0.29", "1.00"]);
     }
 
     proptest! {

@@ -163,6 +163,28 @@ pub struct Gate {
     pub flip: String,
 }
 
+impl Gate {
+    /// Returns whether this gate found even the top candidate too poor a match to propose.
+    pub fn rejects_match(&self) -> bool {
+        self.name == "confidence_to_ask" && !self.passed
+    }
+}
+
+/// Rounds a confidence down to 2 decimals, so that a value below a threshold never appears to
+/// reach it. Only a value that is nearly 1 rounds up.
+pub fn round_confidence(confidence: f64) -> f64 {
+    if confidence >= 0.995 {
+        return 1.0;
+    }
+    // The addend keeps 0.29, which is 28.999… hundredths in binary, from becoming 0.28.
+    (confidence * 100.0 + 1e-6).floor() / 100.0
+}
+
+/// Formats a confidence as [`round_confidence`] rounds it.
+pub fn format_confidence(confidence: f64) -> String {
+    format!("{:.2}", round_confidence(confidence))
+}
+
 /// The chosen playbook with a calibrated confidence and an automation level.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(transform = Optional(&["read_by"]))]
@@ -196,6 +218,19 @@ impl Decision {
     /// Returns the best candidate, if there is one.
     pub fn chosen(&self) -> Option<&Match> {
         self.matches.first()
+    }
+
+    /// Returns whether the top candidate is too poor a match to be proposed.
+    pub fn is_poor_match(&self) -> bool {
+        self.gates.iter().any(Gate::rejects_match)
+    }
+
+    /// Returns the failed gates that explain the route. For a poor match that is only the
+    /// confidence, because the other gates judge an unrelated playbook.
+    pub fn blocking_gates(&self) -> impl Iterator<Item = &Gate> {
+        let is_poor_match = self.is_poor_match();
+        let failed = self.gates.iter().filter(|gate| !gate.passed);
+        failed.filter(move |gate| !is_poor_match || gate.rejects_match())
     }
 
     /// Adds a gate that the host closed after the decision was made. The route becomes `ask`.

@@ -420,6 +420,9 @@ fn gist(body: &Value) -> String {
     let is_chosen = !matches!(status.as_deref(), Some("escalated" | "self_resolved"));
     let parts = [
         status,
+        body["frozen"]
+            .as_bool()
+            .map(|frozen| if frozen { "frozen" } else { "thawed" }.into()),
         text("/decision/playbook_selected")
             .filter(|_| is_chosen)
             .or_else(|| text("/playbook")),

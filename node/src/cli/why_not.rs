@@ -272,11 +272,11 @@ fn changes(decision: &Decision) -> Vec<String> {
     if decision.route == Route::Execute {
         return vec![];
     }
-    flips(&decision.gates)
+    flips(decision.blocking_gates())
 }
 
-fn flips(gates: &[Gate]) -> Vec<String> {
-    let failed = gates.iter().filter(|g| !g.passed);
+fn flips<'a>(gates: impl IntoIterator<Item = &'a Gate>) -> Vec<String> {
+    let failed = gates.into_iter().filter(|g| !g.passed);
     failed.map(|g| format!("{}: {}", g.name, g.flip)).collect()
 }
 

@@ -2,6 +2,7 @@
 
 use crate::demo::screen::Style;
 use crate::support::display::{is_match, step_status};
+use hale_model::decision::format_confidence;
 use hale_model::{Gate, Route, Stage, StepStatus, TimelineEvent};
 use serde::Deserialize;
 
@@ -116,7 +117,7 @@ fn decision(event: &TimelineEvent) -> (String, String) {
         (Some(name), Route::Escalate) => format!("escalate instead of running {name}"),
     };
     let confidence = detail["confidence"]["total"].as_f64().unwrap_or_default();
-    let text = format!("{action} (confidence {confidence:.2})");
+    let text = format!("{action} (confidence {})", format_confidence(confidence));
     (action, text)
 }
 

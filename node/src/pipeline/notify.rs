@@ -5,9 +5,10 @@
 
 use super::timeline::human_duration;
 use crate::config::NotifyConfig;
+use hale_model::decision::format_confidence;
 use hale_model::execution::OutcomeStatus;
 use hale_model::ledger::{Approval, EntryRef, Note};
-use hale_model::record::{DecisionSummary, Record};
+use hale_model::record::Record;
 use hale_model::{HostName, PlaybookName};
 use reqwest::{StatusCode, header};
 use serde_json::json;
@@ -106,15 +107,14 @@ impl Notifier {
         self.enqueue(|| note_text(note));
     }
 
-    /// Notifies of an outcome. `entry` is `None` while the record waits for the ledger. Below
-    /// `ask_at`, the confidence needed to request approval, no playbook counts as a match.
-    pub(crate) fn recorded(&self, record: &Record, entry: Option<&EntryRef>, ask_at: f64) {
+    /// Notifies of an outcome. `entry` is `None` while the record waits for the ledger.
+    pub(crate) fn recorded(&self, record: &Record, entry: Option<&EntryRef>) {
         // A run that a guard stopped for approval is followed by the request, which notifies.
         let is_followed = record.outcome.status == OutcomeStatus::Escalated
             && record.decision.approval_required
             && record.decision.execution_mode == "autonomous";
         if needs_notification(record.outcome.status) && !is_followed {
-            self.enqueue(|| record_text(record, entry, ask_at));
+            self.enqueue(|| record_text(record, entry));
         }
     }
 
@@ -298,7 +298,7 @@ fn note_text(note: &Note) -> String {
     ))
 }
 
-fn record_text(record: &Record, entry: Option<&EntryRef>, ask_at: f64) -> String {
+fn record_text(record: &Record, entry: Option<&EntryRef>) -> String {
     let o = &record.outcome;
     let head = match o.status {
         OutcomeStatus::Success => "✅ *Resolved*",
@@ -326,15 +326,15 @@ fn record_text(record: &Record, entry: Option<&EntryRef>, ask_at: f64) -> String
             .as_deref()
             .map(|by| format!(", approved by {}", escaped(by)));
         text += &format!(
-            "{} {} ({}, confidence {:.2}{}): ",
+            "{} {} ({}, confidence {}{}): ",
             escaped(playbook),
             escaped(version),
             human_duration(o.resolution_time_seconds),
-            record.decision.confidence,
+            format_confidence(record.decision.confidence),
             by.unwrap_or_default()
         );
     }
-    text += &reason_text(&record.decision, &o.reason, ask_at);
+    text += &escaped(&o.reason);
     text += &match entry {
         Some(e) => format!("\nAudit entry {} ({}). ", e.index, e.hash.short()),
         None => "\nThe audit record is not committed yet. ".to_owned(),
@@ -348,21 +348,6 @@ fn headline(result: &str, host: &str, title: &str) -> String {
     match title.contains(&format!("{host}: ")) {
         true => format!("{result}: {}", escaped(title)),
         false => format!("{result} on {}: {}", escaped(host), escaped(title)),
-    }
-}
-
-/// Returns the reason for an outcome. The rationale of a poor match is replaced, because it names
-/// a playbook that has nothing to do with the incident.
-fn reason_text(decision: &DecisionSummary, reason: &str, ask_at: f64) -> String {
-    let is_unmatched = decision.playbook_selected.is_none()
-        && reason == decision.decision_rationale
-        && decision.confidence < ask_at;
-    match is_unmatched {
-        true => format!(
-            "No playbook matches (best confidence {:.2}).",
-            decision.confidence
-        ),
-        false => escaped(reason),
     }
 }
 

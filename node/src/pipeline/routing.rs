@@ -217,7 +217,6 @@ impl Context {
             outcome = record.outcome.status.as_str(),
             "{}", record.outcome.reason
         );
-        let ask_at = self.deps.config.decision.ask_at;
-        self.notifier.recorded(&record, entry.as_ref(), ask_at);
+        self.notifier.recorded(&record, entry.as_ref());
     }
 }

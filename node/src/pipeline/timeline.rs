@@ -1,6 +1,7 @@
 //! Builds the timeline events of an incident. The text of an event is one short line; `detail`
 //! has the exact values.
 
+use hale_model::decision::format_confidence;
 use hale_model::ledger::EntryRef;
 use hale_model::record::Record;
 use hale_model::{
@@ -10,8 +11,6 @@ use hale_model::{
 use serde_json::{Value, json};
 use std::fmt::Write;
 
-/// The gate that fails when even the best candidate is too poor a match to propose.
-const MATCH_GATE: &str = "confidence_to_ask";
 /// Maximum number of characters quoted from an incident's description.
 const MAX_EXCERPT_CHARS: usize = 80;
 
@@ -166,32 +165,28 @@ fn failed_gates(decision: &Decision) -> impl Iterator<Item = &str> {
     failed.map(|gate| gate.name.as_str())
 }
 
-fn is_poor_match(decision: &Decision) -> bool {
-    failed_gates(decision).any(|gate| gate == MATCH_GATE)
-}
-
 fn match_text(decision: &Decision) -> String {
     let Some(best) = decision.chosen() else {
         return "no playbook matches".into();
     };
     let best = format!("{} (similarity {:.2})", best.playbook, best.similarity);
-    match is_poor_match(decision) {
+    match decision.is_poor_match() {
         true => format!("no playbook matches; the closest candidate is {best}"),
         false => best,
     }
 }
 
 fn route_text(decision: &Decision) -> String {
-    let confidence = decision.confidence.total;
-    if is_poor_match(decision) {
-        return format!("escalating: confidence {confidence:.2} is too low to propose a playbook");
+    let confidence = format_confidence(decision.confidence.total);
+    if decision.is_poor_match() {
+        return format!("escalating: confidence {confidence} is too low to propose a playbook");
     }
     let route = match decision.route {
         Route::Execute => "approval not required",
         Route::Ask => "approval required",
         Route::Escalate => "escalating",
     };
-    let mut text = format!("{route}: confidence {confidence:.2}");
+    let mut text = format!("{route}: confidence {confidence}");
     let failed: Vec<&str> = failed_gates(decision).collect();
     if !failed.is_empty() {
         let _ = write!(text, ", blocked by {}", failed.join(", "));

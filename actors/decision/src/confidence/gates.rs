@@ -95,7 +95,7 @@ fn some_playbook(g: &GateInput<'_>) -> (Route, Gate) {
 
 fn threshold(name: &str, left: Route, total: f64, needed: f64) -> (Route, Gate) {
     let passed = total >= needed;
-    let shown = super::round_down(total);
+    let shown = hale_model::decision::round_confidence(total);
     let flip = if passed {
         format!("confidence below {needed:.2}")
     } else {

@@ -48,7 +48,7 @@ pub enum Refusal {
     #[error("approval {0} not found; run `hale approve` to list pending approvals")]
     UnknownApproval(ApprovalId),
     /// The approval request is no longer pending.
-    #[error("approval {id} is no longer pending (state: {state:?})")]
+    #[error("approval {id} is no longer pending (state: {})", format!("{state:?}").to_lowercase())]
     NotWaiting {
         /// The request's ID.
         id: ApprovalId,

@@ -1,6 +1,6 @@
 //! Explains a failed gate by its name, which is stable across releases.
 
-use hale_model::{Decision, Gate};
+use hale_model::Gate;
 
 /// Each gate's name and what its failure means, as a clause.
 const MEANINGS: [(&str, &str); 20] = [
@@ -42,8 +42,4 @@ const MEANINGS: [(&str, &str); 20] = [
 pub(super) fn meaning(gate: &Gate) -> &str {
     let known = MEANINGS.iter().find(|(name, _)| *name == gate.name);
     known.map_or(&gate.value, |(_, meaning)| meaning)
-}
-
-pub(super) fn failed(decision: &Decision) -> impl Iterator<Item = &Gate> {
-    decision.gates.iter().filter(|gate| !gate.passed)
 }

@@ -3,6 +3,8 @@
 use super::{Context, gates, is_run, last_run, matched};
 use hale_api::Why;
 use hale_decision::actor::is_held;
+use hale_model::decision::format_confidence;
+use hale_model::ledger::ApprovalState;
 use hale_model::{Decision, Outcome, OutcomeStatus, Route, Stage};
 
 /// Returns the three labels and their texts.
@@ -33,7 +35,9 @@ fn action(why: &Why, context: &Context) -> String {
     let best = why.decision.as_ref().and_then(matched);
     let ran = last_run(why).filter(|_| status.is_some_and(is_run));
     let name = ran.or(best).unwrap_or("a playbook");
+    let is_approved = matches!(&context.approval, Some(a) if a.state == ApprovalState::Used);
     match (status, &why.decision) {
+        (Some(S::Success), _) if is_approved => format!("Ran {name} after approval; it succeeded"),
         (Some(S::Success), _) => format!("Ran {name}, which succeeded"),
         (Some(S::RolledBack), _) => format!("Ran {name}, which failed and was rolled back"),
         (Some(S::Failed), _) => format!("Ran {name}, which failed"),
@@ -66,7 +70,7 @@ fn reason(why: &Why, context: &Context) -> String {
         let waiting = || "Hale is still collecting the incident's signals".to_owned();
         return outcome.map_or_else(waiting, |outcome| outcome.reason.clone());
     };
-    let confidence = floor(decision.confidence.total);
+    let confidence = format_confidence(decision.confidence.total);
     if is_held(decision) {
         return "A maintenance window pauses remediation and notifications".into();
     }
@@ -91,20 +95,15 @@ fn reason(why: &Why, context: &Context) -> String {
 }
 
 fn failed_gates(decision: &Decision) -> Option<String> {
-    let mut failed = gates::failed(decision);
-    let first = gates::meaning(failed.next()?);
+    let mut failed = decision.blocking_gates();
+    let gate = failed.next()?;
+    // In the value of `level`, the cause (the node's mode, a rule) follows the level's name.
+    let first = match gate.value.split_once(", ") {
+        Some((_, cause)) if gate.name == "level" => format!("autonomy is limited: {cause}"),
+        _ => gates::meaning(gate).to_owned(),
+    };
     Some(match failed.count() {
-        0 => first.to_owned(),
+        0 => first,
         n => format!("{first} (+{n} more)"),
     })
-}
-
-/// Formats a confidence rounded down, so that a value below a threshold never appears to reach it.
-pub(super) fn floor(confidence: f64) -> String {
-    // Near 1, round as all other output does.
-    if confidence >= 0.995 {
-        return format!("{confidence:.2}");
-    }
-    // The small addend keeps 0.29, which is 28.999… hundredths in binary, from becoming 0.28.
-    format!("{:.2}", (confidence * 100.0 + 1e-6).floor() / 100.0)
 }

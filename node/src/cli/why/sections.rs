@@ -6,6 +6,7 @@ use crate::cli::out::{Out, Style, ago, number, span};
 use crate::support::display::step_status;
 use crate::support::text::{self, MAX_WIDTH};
 use hale_api::Why;
+use hale_model::decision::format_confidence;
 use hale_model::{Decision, Gate, IncidentState, Match, Stage, StepStatus, TimelineEvent};
 use std::time::Duration;
 
@@ -137,7 +138,7 @@ fn candidates(page: &mut Page<'_>, decision: &Decision) {
     });
     let limit = if verbose { usize::MAX } else { MAX_CANDIDATES };
     for candidate in decision.matches.iter().take(limit) {
-        let score = format!("  {}  ", lead::floor(candidate.similarity));
+        let score = format!("  {}  ", format_confidence(candidate.similarity));
         page.item(&score, Style::Plain, candidate.playbook.as_str());
         candidate_details(page, candidate);
     }
@@ -194,7 +195,7 @@ fn candidate_details(page: &mut Page<'_>, candidate: &Match) {
 }
 
 fn gate_list(page: &mut Page<'_>, decision: &Decision) {
-    let failed: Vec<&Gate> = gates::failed(decision).collect();
+    let failed: Vec<&Gate> = decision.blocking_gates().collect();
     if !failed.is_empty() {
         page.heading("Failed gates");
         for gate in failed {

@@ -174,6 +174,25 @@ fn a_good_match_is_shown_when_another_gate_stops_it() {
 }
 
 #[test]
+fn the_reason_names_the_cause_of_a_lowered_level() {
+    let mut why = incident(0.95, "ask", &["level"], None);
+    why["decision"]["gates"][3]["value"] =
+        json!("the playbook needs approval: ask, the node is in ask mode");
+    let lines = rendered(&why, &Context::default(), false);
+    assert_eq!(
+        lines[2],
+        "Reason:   Confidence is 0.95, but autonomy is limited: the node is in ask mode"
+    );
+}
+
+#[test]
+fn the_other_gates_of_a_poor_match_are_not_listed() {
+    let why = incident(0.07, "escalate", &["confidence_to_ask", "runner_up"], None);
+    let page = rendered(&why, &Context::default(), false).concat();
+    assert!(page.contains("confidence_to_ask") && !page.contains("runner_up"));
+}
+
+#[test]
 fn the_outcome_of_an_earlier_playbook_is_not_attributed_to_the_next() {
     let mut why = incident(0.98, "execute", &[], Some("failed"));
     why["story"] = json!([

@@ -55,25 +55,6 @@ fn a_headline_names_the_host_once() {
 }
 
 #[test]
-fn a_poor_match_is_not_named() {
-    let reason = |confidence| {
-        let decision = DecisionSummary {
-            playbook_selected: None,
-            playbook_version: None,
-            confidence,
-            decision_rationale: "restart ranks first".into(),
-            execution_mode: "none".into(),
-            approval_required: false,
-            approved_by: None,
-            plan_digest: None,
-        };
-        reason_text(&decision, &decision.decision_rationale, 0.7)
-    };
-    assert_eq!(reason(0.07), "No playbook matches (best confidence 0.07).");
-    assert_eq!(reason(0.95), "restart ranks first");
-}
-
-#[test]
 fn a_long_message_is_truncated_at_a_character_boundary() {
     let text = truncate("ä".repeat(MAX_TEXT_CHARS + 10));
     assert_eq!(text.chars().count(), MAX_TEXT_CHARS + 1);
