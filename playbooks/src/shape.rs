@@ -192,6 +192,11 @@ const METADATA: &[Field] = &[
         "How much the steps can change. In `safe` mode a `change`, the default, needs approval \
          until it has earned autonomy.",
     ),
+    may(
+        "remedy",
+        Want::OneOf(&["generic_restart", "partial_restart", "other"]),
+        "Keeps equivalent playbooks from competing in ranking. `generic_restart` restarts the incident's service, whatever the product; `partial_restart` does part of that, such as flushing a cache. Default: the value of the built-in playbook with the same name, otherwise `other`.",
+    ),
     may("references", Want::List(&LINE), "Sources of the procedure."),
     may(
         "compliance",

@@ -76,43 +76,43 @@ fn unknown_fields_and_values_are_told_with_the_nearest_known() {
         "idempotent: true",
         "idempotant: true",
         &expect![[r#"
-        p.yaml:2:3: error: `metadata` has no `idempotent`
-            add `idempotent:`. Whether it may run again without harm. If not, it always asks.
-        p.yaml:7:3: error: `metadata` has no field `idempotant`
-            write `idempotent`
-    "#]],
+            p.yaml:2:3: error: `metadata` is missing the required field `idempotent`
+                add `idempotent:`. Whether the playbook is safe to run again. If not, it always needs approval.
+            p.yaml:7:3: error: unknown field `idempotant` in `metadata`
+                did you mean `idempotent`?
+        "#]],
     );
     spoilt(
         "    argv: [example, stop]",
         "    argv: [example, stop]\n    timout: 5s",
         &expect![[r#"
-            p.yaml:43:5: error: a `command` has no field `timout`
-                write `timeout`
+            p.yaml:43:5: error: unknown field `timout` in a step of type `command`
+                did you mean `timeout`?
         "#]],
     );
     spoilt(
         "    hold: 2s",
         "    hold: 2s\n    expect_rows: 1",
         &expect![[r#"
-            p.yaml:38:5: error: a `http_check` has no field `expect_rows`
-                `expect_rows` belongs to `type: sql_query`; a `http_check` has name, type, reason, when, expect, timeout, fail_action, max_wait, retries, retry_delay, hold, weight, ripens, measures, impact, reverses, undoes, url, method, expect_status, expect_body
+            p.yaml:38:5: error: unknown field `expect_rows` in a step of type `http_check`
+                `expect_rows` belongs to `type: sql_query`; valid fields here: name, type, reason, when, expect, timeout, fail_action, max_wait, retries, retry_delay, hold, weight, recheck, measures, impact, reverses, undoes, url, method, expect_status, expect_body
         "#]],
     );
     spoilt(
         "type: http_check",
         "type: htp_check",
         &expect![[r#"
-            p.yaml:35:11: error: `type` should be one of condition, sql_query, tag_check, concurrency_check, command, http_check, systemd_unit, process, file, wait, log_check, metric_check and is the text `htp_check`
-                write `http_check`
+            p.yaml:35:11: error: `type` must be one of condition, sql_query, tag_check, concurrency_check, command, http_check, systemd_unit, process, file, wait, log_check, metric_check, found the string `htp_check`
+                did you mean `http_check`?
         "#]],
     );
     spoilt(
         "fail_action: wait",
         "fail_action: wiat",
         &expect![[r#"
-            p.yaml:26:70: error: `fail_action` should be one of abort, wait, rollback, escalate, warn and is the text `wiat`
-                write `wait`
-            p.yaml:26:94: warning: nothing waits
+            p.yaml:26:70: error: `fail_action` must be one of abort, wait, rollback, escalate, warn, found the string `wiat`
+                did you mean `wait`?
+            p.yaml:26:94: warning: `max_wait` has no effect without `fail_action: wait`
                 add `fail_action: wait`, or remove it
         "#]],
     );
@@ -120,16 +120,16 @@ fn unknown_fields_and_values_are_told_with_the_nearest_known() {
         "steps:",
         "stepps:",
         &expect![[r#"
-            p.yaml:1:1: error: it does nothing
-                add `steps:`, or `max_route: escalate` if a person has to act
-            p.yaml:12:3: warning: nothing reads the parameter `grace`
+            p.yaml:1:1: error: the playbook has no steps
+                add `steps:`, or set `max_route: escalate` if an operator must act
+            p.yaml:12:3: warning: parameter `grace` is unused
                 read it as `params.grace`, or remove it
-            p.yaml:16:3: warning: nothing reads the parameter `names`
+            p.yaml:16:3: warning: parameter `names` is unused
                 read it as `params.names`, or remove it
-            p.yaml:28:1: error: a playbook has no field `stepps`
-                write `steps`
-            p.yaml:43:13: error: it undoes `restart`, which is no step
-                the steps are 
+            p.yaml:28:1: error: unknown field `stepps` in the playbook
+                did you mean `steps`?
+            p.yaml:43:13: error: `undoes` refers to unknown step `restart`
+                defined steps: 
         "#]],
     );
 }
@@ -140,10 +140,10 @@ fn a_number_that_would_be_another_as_a_text_is_told() {
         "argv: [example, stop]",
         "argv: [exämple, -5, 1.5, +5, 010]",
         &expect![[r#"
-            p.yaml:42:30: error: `+5` is read as the number 5
-                write "+5"
-            p.yaml:42:34: error: `010` is read as the number 10.0
-                write "010"
+            p.yaml:42:30: error: YAML parses `+5` as the number 5
+                quote it: "+5"
+            p.yaml:42:34: error: YAML parses `010` as the number 10.0
+                quote it: "010"
         "#]],
     );
 }
@@ -154,72 +154,72 @@ fn wrong_values_say_what_fits() {
         r#"version: "1.0.0""#,
         "version: 1.0",
         &expect![[r#"
-        p.yaml:3:12: error: `version` should be a text of 1 to 100 bytes and is the number 1.0
-            write a text, in quotes if it looks like a number
-    "#]],
+            p.yaml:3:12: error: `version` must be a string of 1 to 100 bytes, found the number 1.0
+                use a string, quoted if it looks like a number
+        "#]],
     );
     spoilt(
         r#"version: "1.0.0""#,
         r#"version: "1.0""#,
         &expect![[r#"
-        p.yaml:3:12: error: `1.0` is not a semantic version
-            write MAJOR.MINOR.PATCH in quotes: "1.0.0"
-    "#]],
+            p.yaml:3:12: error: `1.0` is not a semantic version
+                use MAJOR.MINOR.PATCH in quotes: "1.0.0"
+        "#]],
     );
     spoilt(
         "hold: 2s",
         "hold: 2 parsecs",
         &expect![[r#"
-            p.yaml:37:11: error: `hold` should be a duration of at most 3600 s and is the text `2 parsecs`
-                write `90s` or `5m`, or `hold_seconds: 90`; at most 3600 s
+            p.yaml:37:11: error: `hold` must be a duration of at most 3600 s, found the string `2 parsecs`
+                use a duration such as `90s` or `5m`, or `hold_seconds: 90`
         "#]],
     );
     spoilt(
         "hold: 2s",
         "timeout: 2d",
         &expect![[r#"
-            p.yaml:37:14: error: `timeout` should be a duration of at most 3600 s and is the text `2d`
-                write `90s` or `5m`, or `timeout_seconds: 90`; at most 3600 s
+            p.yaml:37:14: error: `timeout` must be a duration of at most 3600 s, found the string `2d`
+                use a duration such as `90s` or `5m`, or `timeout_seconds: 90`
         "#]],
     );
     spoilt(
         "hold: 2s",
         "timeout: 2s\n    timeout_seconds: 3",
         &expect![[r#"
-            p.yaml:38:5: error: `timeout` is given twice
-                keep one of the two
+            p.yaml:38:5: error: `timeout` and `timeout_seconds` set the same field
+                remove one of them
         "#]],
     );
     spoilt(
         "default: 5s",
         "default: soon",
         &expect![[r#"
-        p.yaml:15:14: error: the default of `grace` should be a duration like `90s` or a number of seconds and is "soon"
-            write one that fits
-    "#]],
+            p.yaml:15:14: error: the default of `grace` must be a duration such as `90s`, or a number of seconds, found "soon"
+                use a valid default
+        "#]],
     );
     spoilt(
         "default: 5s",
         "default: 5s\n    max: 3",
         &expect![[r#"
-        p.yaml:15:14: error: the default of `grace` is 5 and must be at most 3
-            write one that fits
-    "#]],
+            p.yaml:15:14: error: the default of `grace` must be at most 3, found 5
+                use a valid default
+        "#]],
     );
     spoilt(
         "series: [{ metric: health.up, direction: below }]",
         "logs: [\"(?=x)\"]",
         &expect![[r#"
-            p.yaml:9:12: error: `logs` is not a regular expression: look-around, including look-ahead and look-behind, is not supported
-                write RE2 syntax: no look-around, no back references; `\(` for a bracket
+            p.yaml:9:12: error: `logs` is not a valid regular expression: look-around, including look-ahead and look-behind, is not supported
+                use RE2 syntax, without lookaround or backreferences; escape a parenthesis as `\(`
         "#]],
     );
     spoilt(
         "name: example_restart",
         "name: Example Restart",
         &expect![[r#"
-            p.yaml:2:9: error: `Example Restart` is no name of a playbook
-                write lower-case words joined by `_`, the product first: `redis_memory_purge`
+            p.yaml:2:9: error: `Example Restart` is not a valid playbook name
+                use lowercase words joined by `_`, starting with the product: `redis_memory_purge`
         "#]],
     );
 }
@@ -231,63 +231,63 @@ fn expressions_are_checked_for_what_they_read() {
         "    when: params.grace >",
         &expect![[r#"
             p.yaml:37:11: error: `params.grace >` is not a valid expression: at character 15: Syntax error: mismatched input '<EOF>' expecting expression
-                write CEL: `incident.sigma >= 3.0`, `has(service.unit)`, `steps.count.rows[0].idle > 0`
+                use CEL, for example `incident.sigma >= 3.0`, `has(service.unit)` or `steps.count.rows[0].idle > 0`
         "#]],
     );
     spoilt(
         "    hold: 2s",
         "    when: \"${params.grace > 3}\"",
         &expect![[r#"
-            p.yaml:37:11: error: `when` is an expression already
-                write the expression itself, without `${` and `}`
+            p.yaml:37:11: error: `when` is an expression, not a template
+                remove `${` and `}`
         "#]],
     );
     spoilt(
         "    hold: 2s",
         "    when: \"'[a]'.matches('[[]')\"",
         &expect![[r#"
-            p.yaml:37:11: error: `[[]` is not a regular expression: unclosed character class
-                write RE2 syntax: no look-around, no back references; `\(` for a bracket
+            p.yaml:37:11: error: `[[]` is not a valid regular expression: unclosed character class
+                use RE2 syntax, without lookaround or backreferences; escape a parenthesis as `\(`
         "#]],
     );
     spoilt(
         "    hold: 2s",
         "    when: params.graze > 3",
         &expect![[r#"
-            p.yaml:37:11: error: there is no parameter `graze`
-                write `params.grace`
+            p.yaml:37:11: error: unknown parameter `graze`
+                did you mean `params.grace`?
         "#]],
     );
     spoilt(
         "    hold: 2s",
         "    when: incidnt.sigma > 3",
         &expect![[r#"
-            p.yaml:37:11: error: nothing is called `incidnt` here
-                write `incident`
+            p.yaml:37:11: error: unknown variable `incidnt`
+                did you mean `incident`?
         "#]],
     );
     spoilt(
         "    hold: 2s",
         "    when: incident.sigmma > 3",
         &expect![[r#"
-            p.yaml:37:11: error: an incident has no `sigmma`
-                write `incident.sigma`
+            p.yaml:37:11: error: unknown field `incident.sigmma`
+                did you mean `incident.sigma`?
         "#]],
     );
     spoilt(
         "    hold: 2s",
         "    when: result.status == 200",
         &expect![[r#"
-            p.yaml:37:11: error: nothing is called `result` here
-                it sees incident, params, tags, steps, checks, service, secret, anomaly_sigma
+            p.yaml:37:11: error: unknown variable `result`
+                available variables: incident, params, tags, steps, checks, service, secret, anomaly_sigma
         "#]],
     );
     spoilt(
         "    hold: 2s",
         "    when: steps.restrat.exit == 0",
         &expect![[r#"
-            p.yaml:37:11: error: there is no check or step `restrat`
-                write `steps.restart`
+            p.yaml:37:11: error: unknown check or step `restrat`
+                did you mean `steps.restart`?
         "#]],
     );
     spoilt(
@@ -295,15 +295,15 @@ fn expressions_are_checked_for_what_they_read() {
         "    when: steps.it_answers.status == 200",
         &expect![[r#"
             p.yaml:37:11: error: `it_answers` reads its own result
-                write `result`, in `expect`
+                use `result` in `expect`
         "#]],
     );
     spoilt(
         "    hold: 2s",
         "    when: steps.stop.exit == 0",
         &expect![[r#"
-            p.yaml:37:11: error: `stop` runs only later
-                move `stop` before it
+            p.yaml:37:11: error: the result of `stop` is read before that step runs
+                move `stop` before this step
         "#]],
     );
     spoilt(
@@ -325,31 +325,31 @@ fn what_keeps_a_run_safe_is_asked_for() {
     check(
         &without("verification:", "rollback:"),
         &expect![[r#"
-        p.yaml:1:1: error: nothing verifies that it helped
-            add `verification:` with checks of what users see: a new connection, a write, a health check
-    "#]],
+            p.yaml:1:1: error: the playbook has no verification
+                add `verification:` with checks of user-visible behaviour: a new connection, a write, a health check
+        "#]],
     );
     check(
         &without("rollback:", "no such"),
         &expect![[r#"
-        p.yaml:1:1: error: nothing undoes it
-            add `rollback:`, or `no_rollback_reason:` that says why there is nothing to undo
-    "#]],
+            p.yaml:1:1: error: the playbook has no rollback
+                add `rollback:`, or explain in `no_rollback_reason:` why none is needed
+        "#]],
     );
     check(
         &without("pre_execution_checks:", "steps:"),
         &expect![[r#"
-        p.yaml:1:1: warning: it would run in maintenance
-            add to `pre_execution_checks`: `{name: not_in_maintenance, type: tag_check, tag: maintenance_mode, expect_value: false}`
-        p.yaml:1:1: warning: it would run beside another playbook
-            add to `pre_execution_checks`: `{name: nothing_else_runs, type: concurrency_check, scope: host, fail_action: wait, max_wait: 60s}`
-    "#]],
+            p.yaml:1:1: warning: the playbook does not check for maintenance mode
+                add to `pre_execution_checks`: `{name: not_in_maintenance, type: tag_check, tag: maintenance_mode, expect_value: false}`
+            p.yaml:1:1: warning: the playbook does not check for concurrent runs
+                add to `pre_execution_checks`: `{name: nothing_else_runs, type: concurrency_check, scope: host, fail_action: wait, max_wait: 60s}`
+        "#]],
     );
     spoilt(
         ", max_wait_seconds: 60",
         "",
         &expect![[r#"
-            p.yaml:26:70: error: it would wait without a bound
+            p.yaml:26:70: error: `fail_action: wait` has no time limit
                 add `max_wait_seconds: 60`
         "#]],
     );
@@ -357,32 +357,32 @@ fn what_keeps_a_run_safe_is_asked_for() {
         "fail_action: wait, max_wait_seconds: 60",
         "fail_action: rollback",
         &expect![[r#"
-            p.yaml:26:70: error: nothing has been done yet that could be undone
-                write `abort` or `escalate`
+            p.yaml:26:70: error: a pre-execution check has nothing to roll back
+                use `abort` or `escalate`
         "#]],
     );
     spoilt(
         "undoes: restart",
         "undoes: restrat",
         &expect![[r#"
-            p.yaml:43:13: error: it undoes `restrat`, which is no step
-                write `restart`
+            p.yaml:43:13: error: `undoes` refers to unknown step `restrat`
+                did you mean `restart`?
         "#]],
     );
     spoilt(
         "idempotent: true",
         "idempotent: false\n  max_route: execute",
         &expect![[r#"
-            p.yaml:8:14: warning: it is not idempotent, so it always asks
-                write `max_route: ask`, or make every step safe to repeat
+            p.yaml:8:14: warning: the playbook is not idempotent, so it always needs approval
+                set `max_route: ask`, or make every step safe to repeat
         "#]],
     );
     spoilt(
         "name: it_answers",
         "name: restart",
         &expect![[r#"
-            p.yaml:34:11: error: two checks or steps are called `restart`
-                name it differently; the first is on line 29
+            p.yaml:34:11: error: duplicate step name `restart`
+                rename one of them; the first is on line 29
         "#]],
     );
 }
@@ -394,52 +394,52 @@ fn a_probe_is_a_quick_look_that_finds_something() {
         probe,
         "- { name: is_down, type: process, operation: count, match: { name: example } }",
         &expect![[r#"
-            p.yaml:22:5: error: nothing says what it finds
-                add `expect:` with a condition over `result`
+            p.yaml:22:5: error: the probe has no expected result
+                add `expect:` with a condition on `result`
         "#]],
     );
     spoilt(
         probe,
         "- { name: is_down, type: process, operation: signal, match: { name: example }, expect: result.count == 0 }",
         &expect![[r#"
-            p.yaml:22:48: error: it changes processes before the run has begun
-                move it to `steps`; a check before the run only looks
+            p.yaml:22:48: error: a probe or pre-execution check must not change processes
+                move it to `steps`; probes and pre-execution checks must be read-only
         "#]],
     );
     spoilt(
         probe,
         "- { name: is_down, type: wait, duration: 1s }",
         &expect![[r#"
-            p.yaml:22:5: error: a `wait` finds out nothing
-                write it under `pre_execution_checks`; log lines that tell belong in `signature.logs`
+            p.yaml:22:5: error: a `wait` step cannot be a probe
+                move it to `pre_execution_checks`; put identifying log lines in `signature.logs`
         "#]],
     );
     spoilt(
         probe,
         "- { name: is_down, type: http_check, url: \"http://127.0.0.1/\", method: POST, timeout: 9s, retries: 2 }",
         &expect![[r#"
-            p.yaml:22:74: error: it posts before the run has begun
-                move it to `steps`; a check before the run only looks
-            p.yaml:22:89: error: a probe that takes long
-                write at most `7s`: the decision waits for it
-            p.yaml:22:102: error: `retries` means nothing for a probe
-                remove it: what can't be found out speaks neither for nor against
+            p.yaml:22:74: error: a probe or pre-execution check must not send a POST request
+                move it to `steps`; probes and pre-execution checks must be read-only
+            p.yaml:22:89: error: the probe's time limit is too long
+                use at most `7s`; the decision waits for the probe
+            p.yaml:22:102: error: `retries` does not apply to a probe
+                remove it; a probe without a result counts neither for nor against the playbook
         "#]],
     );
     spoilt(
         "hold: 2s",
         "hold: 2s\n    weight: weak",
         &expect![[r#"
-        p.yaml:38:13: error: only a probe has a weight
-            move it to `diagnose`, or remove `weight`
-    "#]],
+            p.yaml:38:13: error: `weight` applies only in `diagnose`
+                move it to `diagnose`, or remove `weight`
+        "#]],
     );
     spoilt(
         "argv: [example, stop]",
         "argv: [example, stop, \"${steps.is_down.count}\"]",
         &expect![[r#"
-            p.yaml:42:27: error: there is no check or step `is_down`
-                there is not_in_maintenance, nothing_else_runs, restart, it_answers, stop
+            p.yaml:42:27: error: unknown check or step `is_down`
+                defined checks and steps: not_in_maintenance, nothing_else_runs, restart, it_answers, stop
         "#]],
     );
 }
@@ -451,55 +451,55 @@ fn commands_are_no_shell_strings() {
         argv,
         r#"argv: [sh, -c, "example ${params.grace} ${params.names}"]"#,
         &expect![[r#"
-            p.yaml:31:12: error: it is a shell string
-                write the program and each argument as its own element; use several steps, `file` or `process` for the rest
-            p.yaml:31:20: error: `names` is a list and can't stand within a text
-                write `- ${params.names}` as an element of its own
+            p.yaml:31:12: error: shell command strings are not allowed
+                put the program and each argument in its own element; for more, use several steps or the `file` and `process` types
+            p.yaml:31:20: error: list parameter `names` cannot be embedded in a string
+                use `- ${params.names}` as a separate element
         "#]],
     );
     spoilt(
         argv,
         r#"argv: [/usr/bin/env, bash, -ec, "example"]"#,
         &expect![[r#"
-            p.yaml:12:3: warning: nothing reads the parameter `grace`
+            p.yaml:12:3: warning: parameter `grace` is unused
                 read it as `params.grace`, or remove it
-            p.yaml:16:3: warning: nothing reads the parameter `names`
+            p.yaml:16:3: warning: parameter `names` is unused
                 read it as `params.names`, or remove it
-            p.yaml:31:12: error: it is a shell string
-                write the program and each argument as its own element; use several steps, `file` or `process` for the rest
+            p.yaml:31:12: error: shell command strings are not allowed
+                put the program and each argument in its own element; for more, use several steps or the `file` and `process` types
         "#]],
     );
     spoilt(
         argv,
         r#"argv: ["example ${params.grace}", "${params.names}"]"#,
         &expect![[r#"
-            p.yaml:31:12: error: the program is not settled before the run
-                write the program's name, or `${service.restart_command}` as the operator configured it
+            p.yaml:31:12: error: the program is chosen at run time
+                use a literal program name, or a configured one such as `${service.restart_command}`
         "#]],
     );
     spoilt(
         argv,
         r#"argv: ["systemctl restart example"]"#,
         &expect![[r#"
-            p.yaml:12:3: warning: nothing reads the parameter `grace`
+            p.yaml:12:3: warning: parameter `grace` is unused
                 read it as `params.grace`, or remove it
-            p.yaml:16:3: warning: nothing reads the parameter `names`
+            p.yaml:16:3: warning: parameter `names` is unused
                 read it as `params.names`, or remove it
-            p.yaml:31:12: error: program and arguments stand in one element
-                write `argv: [systemctl, restart, example]`
+            p.yaml:31:12: error: the program and its arguments are in one element
+                use `argv: [systemctl, restart, example]`
         "#]],
     );
     spoilt(
         argv,
         r#"argv: ["${incident.title}"]"#,
         &expect![[r#"
-            p.yaml:12:3: warning: nothing reads the parameter `grace`
+            p.yaml:12:3: warning: parameter `grace` is unused
                 read it as `params.grace`, or remove it
-            p.yaml:16:3: warning: nothing reads the parameter `names`
+            p.yaml:16:3: warning: parameter `names` is unused
                 read it as `params.names`, or remove it
-            p.yaml:31:12: error: the program is not settled before the run
-                write the program's name, or `${service.restart_command}` as the operator configured it
-            p.yaml:31:12: warning: what was observed becomes an argument unchecked
+            p.yaml:31:12: error: the program is chosen at run time
+                use a literal program name, or a configured one such as `${service.restart_command}`
+            p.yaml:31:12: warning: incident data is used as an argument without validation
                 make it a parameter with `from:` and a `pattern:` or `one_of:`
         "#]],
     );
@@ -507,12 +507,12 @@ fn commands_are_no_shell_strings() {
         argv,
         r#"argv: [example, "${secret.token}"]"#,
         &expect![[r#"
-            p.yaml:12:3: warning: nothing reads the parameter `grace`
+            p.yaml:12:3: warning: parameter `grace` is unused
                 read it as `params.grace`, or remove it
-            p.yaml:16:3: warning: nothing reads the parameter `names`
+            p.yaml:16:3: warning: parameter `names` is unused
                 read it as `params.names`, or remove it
-            p.yaml:31:21: error: a secret in `argv` can be seen
-                pass it under `env:` of a command or `bind:` of a query
+            p.yaml:31:21: error: a secret in `argv` would be exposed
+                pass it in a command's `env:` or a query's `bind:`
         "#]],
     );
 }
@@ -531,22 +531,22 @@ fn queries_take_values_bound() {
     check(
         &sql("    query: SELECT '${params.grace}'"),
         &expect![[r#"
-            p.yaml:36:12: error: a value is pasted into SQL
-                write `$1` in the query and put `${…}` under `bind:`
+            p.yaml:36:12: error: the query interpolates a value into SQL
+                use `$1` in the query and put `${…}` under `bind:`
         "#]],
     );
     check(
         &sql("    query: SELECT $1::float8, $2::text\n    bind: [\"${params.grace}\"]"),
         &expect![[r#"
-            p.yaml:36:12: error: the query has 2 values, `bind` gives 1
-                give one under `bind:` for each of `$1`, `$2`, …
+            p.yaml:36:12: error: the query has 2 placeholders, but `bind` has 1 values
+                add one `bind:` value for each of `$1`, `$2`, …
         "#]],
     );
     check(
         &sql("    query: SELECT 1; DROP TABLE x;"),
         &expect![[r#"
-            p.yaml:36:12: error: it is more than one statement
-                write one step for each statement
+            p.yaml:36:12: error: the query has more than 1 statement
+                use one step per statement
         "#]],
     );
     check(
@@ -560,36 +560,36 @@ fn what_is_no_playbook_is_one_clear_error() {
     check(
         "",
         &expect![[r#"
-            p.yaml:1:1: error: a playbook is a map, not nothing
-                write `metadata:`, `steps:`, `verification:` and `rollback:` at the top
+            p.yaml:1:1: error: a playbook must be a map, found no value
+                start with `metadata:`, `steps:`, `verification:` and `rollback:`
         "#]],
     );
     check(
         "- a\n- b",
         &expect![[r#"
-            p.yaml:1:1: error: a playbook is a map, not a list
-                write `metadata:`, `steps:`, `verification:` and `rollback:` at the top
+            p.yaml:1:1: error: a playbook must be a map, found a list
+                start with `metadata:`, `steps:`, `verification:` and `rollback:`
         "#]],
     );
     check(
         "metadata: {name: [",
         &expect![[r#"
-        p.yaml:1:18: error: it is not a playbook's YAML: unclosed bracket '[' at line 1, column 18
-            write plain YAML: two spaces for each level, `key: value`, no anchors, texts with `: ` or `#` in quotes
-    "#]],
+            p.yaml:1:18: error: failed to parse YAML: unclosed bracket '[' at line 1, column 18
+                use plain YAML: indent by 2 spaces, write `key: value`, avoid anchors, and quote strings that contain `: ` or `#`
+        "#]],
     );
     check(
         "metadata:\n  name: a\n  name: b\n",
         &expect![[r#"
-            p.yaml:3:3: error: it is not a playbook's YAML: duplicate mapping key: name
-                write plain YAML: two spaces for each level, `key: value`, no anchors, texts with `: ` or `#` in quotes
+            p.yaml:3:3: error: failed to parse YAML: duplicate mapping key: name
+                use plain YAML: indent by 2 spaces, write `key: value`, avoid anchors, and quote strings that contain `: ` or `#`
         "#]],
     );
     check(
         "a: &x [1]\nb: *x\n",
         &expect![[r#"
-            p.yaml:1:7: error: it is not a playbook's YAML: anchors and aliases are no part of the language
-                write plain YAML: two spaces for each level, `key: value`, no anchors, texts with `: ` or `#` in quotes
+            p.yaml:1:7: error: failed to parse YAML: anchors and aliases are not supported
+                use plain YAML: indent by 2 spaces, write `key: value`, avoid anchors, and quote strings that contain `: ` or `#`
         "#]],
     );
 }

@@ -77,7 +77,7 @@ fn durations_become_seconds_whatever_they_were_written_as() {
     let error = settled(p, &json!({}), json!("3h")).unwrap_err();
     assert_eq!(
         error,
-        "`p` is 10800 and must be at most 7200; give another with `--param p=VALUE`"
+        "`p` must be at most 7200, found 10800; set another value with `--param p=VALUE`"
     );
     assert!(settled(p, &json!({}), json!("-5")).is_err());
 }

@@ -43,7 +43,7 @@ pub(crate) fn find(path: &[&str]) -> Option<(usize, &'static str)> {
     };
     let field = path.get(position)?;
     let (_, stored) = aliases.iter().find(|(alias, _)| alias == field)?;
-    Some((position, stored))
+    Some((position, *stored))
 }
 
 /// Replaces the aliases in an expression and keeps every other byte.
