@@ -9,7 +9,7 @@ use hale_model::{EarlyStop, Finding, PlaybookName};
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
-/// Minimum worst-case lead, chosen to exceed any lead that the configuration requires.
+/// Minimum worst-case lead. It is taken to satisfy any configured lead.
 const MIN_LEAD: f64 = 0.9;
 /// Minimum worst-case confidence.
 const MIN_CONFIDENCE: f64 = 0.95;

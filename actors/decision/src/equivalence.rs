@@ -1,7 +1,7 @@
 //! Merges the shares of playbooks that have the same effect.
 //!
 //! Confidence is the probability that the remedy is right. If several playbooks would restart the
-//! same service, it is_restart not matter which diagnosis is correct, so the first gets all their shares.
+//! same service, it does not matter which diagnosis is correct, so the first gets their shares.
 
 use crate::catalogue::Entry;
 use crate::rank::Candidate;

@@ -71,7 +71,7 @@ impl Asked {
             if texts.is_empty() {
                 tracing::info!(
                     model = self.model(),
-                    "the endpoint has embedded all playbooks"
+                    "the playbooks are embedded by the endpoint"
                 );
                 self.is_emptied.notified().await;
                 continue;

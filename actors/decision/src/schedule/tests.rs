@@ -98,8 +98,9 @@ fn a_recovering_incident_is_given_60_more_seconds() {
             step,
         ]
     };
-    check(&after(Stop("db")), "eval@0 eval@2 eval@5");
-    check(&after(Until(1)), "eval@0 eval@2 eval@5 ask:a@66");
+    let evaluations = "eval@0 eval@2 eval@5 eval@15 eval@45";
+    check(&after(Stop("db")), evaluations);
+    check(&after(Until(1)), &format!("{evaluations} ask:a@66"));
 }
 
 #[test]
