@@ -142,7 +142,7 @@ fn a_window_is_selected_unambiguously_and_survives_a_restore() {
     assert!(service["warnings"][0].as_str().unwrap().contains("typo"));
     assert_refused(node, "maintenance end", "2 windows match");
     assert_refused(node, "maintenance end --service echo", "no active window");
-    assert_refused(node, "maintenance end mnt_0", "no active maintenance");
+    assert_refused(node, "maintenance end mnt_0", "window mnt_0 not found");
     let ended = run(node, "maintenance end --host test-host");
     assert_eq!(ended["id"], host["window"]["id"]);
 
