@@ -317,7 +317,7 @@ fn a_step_runs_once_in_the_node_when_systemd_hangs() {
     node.signal_systemd(Signal::CONT);
     assert_eq!(line(&record, "once")["status"], "success");
     assert!(stdout(&record, "once").contains("/hale.service"));
-    node.wait_until("journalctl --unit hale --grep 'cannot start a transient unit'");
+    node.wait_until("journalctl --unit hale --grep 'failed to start a transient unit'");
     node.wait_for_cleanup();
     assert_eq!(node.shell("cat /gallery/runs"), "ran");
 }
