@@ -83,7 +83,7 @@ async fn fetch_from_peers(node: &Arc<NodeState>) -> Result<(), Problem> {
     let names: Vec<&str> = peers.iter().map(|(h, _)| h.as_str()).collect();
     tracing::info!(
         series = candidates,
-        sisters = names.join(", "),
+        peers = names.join(", "),
         "validating baselines from peers with the same role against this host's samples"
     );
     Ok(())

@@ -105,9 +105,9 @@ pub(crate) fn record(text: &str) -> Option<(Level, String)> {
         return None;
     }
     let message = message.lines().next()?.trim();
-    let grave = SEVERE_PHRASES.iter().any(|g| message.contains(g));
+    let is_severe = SEVERE_PHRASES.iter().any(|g| message.contains(g));
     let level = syslog_level(priority);
-    let level = if grave {
+    let level = if is_severe {
         level.max(Level::Error)
     } else {
         level
