@@ -10,7 +10,7 @@ metadata:
   tags: [logs, rsyslog, queue, spool, crash, qi]
   impact: change
   idempotent: true
-  proof: proven
+  proof: linted
   services: [rsyslog]
   not_when:
     - the log server is down

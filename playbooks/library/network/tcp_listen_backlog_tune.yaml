@@ -10,7 +10,7 @@ metadata:
   tags: [network, tcp, backlog, somaxconn, syn]
   impact: change
   idempotent: true
-  proof: proven
+  proof: linted
   services: []
   not_when:
     - an attack or a flood from few addresses

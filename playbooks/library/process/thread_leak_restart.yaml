@@ -10,7 +10,7 @@ metadata:
   tags: [process, threads, leak, restart]
   impact: routine
   idempotent: true
-  proof: proven
+  proof: linted
   services: []
   not_when:
     - fork rejected by pids controller

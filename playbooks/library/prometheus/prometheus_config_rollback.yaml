@@ -26,7 +26,7 @@ metadata:
   max_route: execute
   scope: service
   max_duration: 8m
-  proof: proven
+  proof: linted
   references:
     - https://prometheus.io/docs/prometheus/latest/configuration/configuration/
     - https://prometheus.io/docs/prometheus/latest/command-line/promtool/
