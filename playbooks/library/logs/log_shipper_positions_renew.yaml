@@ -9,7 +9,7 @@ metadata:
   tags: [logs, shipper, positions, registry, offset, corrupt, truncated]
   impact: change
   idempotent: true
-  proof: proven
+  proof: linted
   services: []
   not_when:
     - its configuration has a syntax error

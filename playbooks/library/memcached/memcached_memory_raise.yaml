@@ -20,7 +20,7 @@ metadata:
   max_route: execute
   scope: service
   max_duration: 20m
-  proof: proven
+  proof: linted
   references:
     - https://github.com/memcached/memcached/blob/master/doc/protocol.txt
 

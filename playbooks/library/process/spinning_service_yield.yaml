@@ -8,7 +8,7 @@ metadata:
   tags: [process, cpu, runaway, loop, thread, nice]
   impact: change
   idempotent: true
-  proof: proven
+  proof: linted
   services: []
   not_when:
     - the load is spread over many processes
