@@ -94,6 +94,7 @@ const IMPURE: &[&str] = &[
     "src/actions/",
     "src/guards/",
     "src/archive/",
+    "src/log/",
 ];
 const IMPURE_NAMES: &str = r"\b(tokio|ractor|reqwest)::|std::(fs|net|process|thread|env)\b|Instant::now|SystemTime|getrandom|rand::|Timestamp::now";
 

@@ -2,8 +2,8 @@
 //! `cargo run --release -p hale-audit --example verify_speed`.
 #![allow(clippy::unwrap_used, reason = "an example ends where it fails")]
 
-use hale_audit::archive::{Options, Segments};
 use hale_audit::checkpoint::Checkpoint;
+use hale_audit::log::{Options, Segments};
 use hale_audit::verify::{ExportVerifier, Trust};
 use hale_audit::{enrolment, export};
 use hale_model::chain::Entry;

@@ -2,8 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
-use crate::archive::fuzz as segments;
 use crate::checkpoint::Checkpoint;
+use crate::log::fuzz as segments;
 use crate::merkle::{self, Frontier, MAX_PATH, Tree};
 use crate::prove::{Proof, prove};
 use crate::tests_support::{chain, key};

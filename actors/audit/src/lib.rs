@@ -8,13 +8,13 @@
 
 pub mod abandoned;
 pub mod actor;
-pub mod archive;
 pub mod checkpoint;
 pub mod enrolment;
 mod error;
 pub mod export;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+pub mod log;
 pub mod merkle;
 pub mod prove;
 pub mod record;

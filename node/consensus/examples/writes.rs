@@ -10,7 +10,7 @@
 #[path = "../tests/support/mod.rs"]
 mod support;
 
-use hale_audit::archive::Options;
+use hale_audit::log::Options;
 use hale_consensus::{Consensus, NoPeers, SegmentChain};
 use hale_model::ledger::{Command, EntryKind, Signed};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The chain in the audit archive's segment files, as the ledger's [`ChainStore`].
 
 use crate::chain_store::ChainStore;
-use hale_audit::archive::{Options, Segments};
+use hale_audit::log::{Options, Segments};
 use hale_model::Digest;
 use hale_model::chain::Entry;
 use std::io;

@@ -5,7 +5,7 @@ use super::{CliError, Globals};
 use crate::cluster::address_book::AddressBook;
 use crate::storage::data_dir::{self, DataDir};
 use clap::Args;
-use hale_audit::archive::Options;
+use hale_audit::log::Options;
 use hale_consensus::recovery::{self, Recovered, RecoveryError, Survey};
 use hale_consensus::{SegmentChain, StoreError};
 use hale_model::{HostName, Keypair, NodeId, Timestamp};

@@ -13,7 +13,7 @@ use crate::pipeline::PipelineError;
 use crate::storage::data_dir::DataDirError;
 use crate::storage::store::StoreError;
 use hale_api::ServerError;
-use hale_audit::archive::Options;
+use hale_audit::log::Options;
 use hale_consensus::{Consensus, ConsensusError, NoPeers, SegmentChain};
 use hale_membership::join::JoinToken;
 use node::Node;

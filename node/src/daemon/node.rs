@@ -15,7 +15,7 @@ use crate::storage::data_dir::DataDir;
 use crate::storage::store::HostStore;
 use crate::support::now;
 use hale_api::{ApiConfig, Feed, Internal, Token};
-use hale_audit::archive::Options;
+use hale_audit::log::Options;
 use hale_consensus::{Consensus, NoPeers, PeerTransport, SegmentChain};
 use hale_membership::join::JoinToken;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! A bounded cache of the latest samples and of incident outcomes. The audit log is the source of
 //! truth for outcomes, which are reloaded from it at start-up.
 
-use hale_audit::archive::Segments;
+use hale_audit::log::Segments;
 use hale_baseline::SeriesView;
 use hale_model::ledger::{EntryKind, EntryRef};
 use hale_model::record::Record;

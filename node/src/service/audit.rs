@@ -2,8 +2,8 @@
 
 use super::NodeState;
 use hale_api::{ChainProblem, Consistency, EntryPage, EntryQuery, Problem, Verification};
-use hale_audit::archive::Segments;
 use hale_audit::checkpoint::Checkpoint;
+use hale_audit::log::Segments;
 use hale_audit::verify::{Trust, Verifier};
 use hale_audit::{AuditError, export};
 use hale_consensus::{ChainStore, Ledger};

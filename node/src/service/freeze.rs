@@ -4,7 +4,7 @@ use super::NodeState;
 use super::audit::MAX_SCAN_ENTRIES;
 use crate::support::now;
 use hale_api::{Consistency, FreezeRequest, FreezeState, Problem};
-use hale_audit::archive::Segments;
+use hale_audit::log::Segments;
 use hale_consensus::Ledger;
 use hale_model::ledger::{Command, EntryKind};
 use hale_model::{Timestamp, redact};

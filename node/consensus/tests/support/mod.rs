@@ -9,7 +9,7 @@
 
 pub mod cluster;
 
-use hale_audit::archive::Options;
+use hale_audit::log::Options;
 use hale_consensus::{ChainStore, Config, Consensus, NoPeers, SegmentChain};
 use hale_model::ledger::{
     Acquire, Answer, Command, Disposition, EntryKind, EntryRef, Scope, Signed,

@@ -3,7 +3,7 @@
 use super::{Backup, BackupError, read};
 use crate::cluster::address_book::Settings;
 use crate::storage::data_dir::{DataDir, DataDirError, io_error, write_private};
-use hale_audit::archive::Options;
+use hale_audit::log::Options;
 use hale_consensus::recovery::{self, Recovered, RecoveryError, Restoring};
 use hale_consensus::{ChainStore, SegmentChain};
 use hale_model::chain::Entry;

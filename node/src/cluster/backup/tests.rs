@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use super::*;
-use hale_audit::archive::{Options, Segments};
+use hale_audit::log::{Options, Segments};
 use hale_consensus::{Consensus, NoPeers, SegmentChain};
 use hale_model::ledger::{Command, EntryKind, Signed};
 use hale_model::{Keypair, canonical};

@@ -2,7 +2,7 @@
 
 use super::signed_bytes;
 use super::{END, ENTRY, HEADER, Header, MAGIC, STATE, STATE_CHUNK_BYTES, VERSION, WriteError};
-use hale_audit::archive::Segments;
+use hale_audit::log::Segments;
 use hale_consensus::Copy;
 use hale_model::{Hasher, HostName, Keypair, Timestamp};
 

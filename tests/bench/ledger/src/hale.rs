@@ -2,7 +2,7 @@
 //! QUIC port each. Who writes is a node, as in the product: it signs, and forwards to the leader.
 
 use crate::{load, seconds};
-use hale_audit::archive::Options;
+use hale_audit::log::Options;
 use hale_consensus::{Config, Consensus, Lane, Peer, PeerTransport, SegmentChain, TransportError};
 use hale_model::ledger::{Answer, Command, EntryKind, Signed};
 use hale_model::port::Later;
