@@ -13,12 +13,14 @@
 //! | `daemon` | start-up and shutdown of `hale node` |
 //! | `service` | the API's backend: requests from operators and from other nodes |
 //! | `pipeline` | the five actors, their order and their supervision |
+//! | `audit` | archiving, pruning and outside witnesses |
 //! | `library` | built-in and custom playbooks |
 //! | `cluster` | gossip, joining, leaving, Raft transport and backups |
 //! | `storage` | the data directory and the local store |
 //! | `config` | the configuration file |
 //! | `support` | the clock, logging, TLS set-up and terminal text |
 
+mod audit;
 mod cli;
 mod cluster;
 mod config;

@@ -1,7 +1,7 @@
-//! The chain in a few bytes: how many entries, their Merkle root, the last one's hash, and who
-//! says so. It carries no time, so that several nodes can sign the same one.
+//! The exporting node's own statement of the log's size, Merkle root and head. It has one signer;
+//! [`crate::note`] has the checkpoints that the voters cosign.
 
-use crate::merkle::Frontier;
+use crate::merkle::Tree;
 use hale_model::crypto::CryptoError;
 use hale_model::{Digest, Keypair, NodeId, Signature};
 use serde::{Deserialize, Serialize};
@@ -31,9 +31,8 @@ fn signing_bytes(size: u64, root: &Digest, tip: &Digest) -> Vec<u8> {
 }
 
 impl Checkpoint {
-    /// Signs what the chain is now.
-    pub fn sign(frontier: &Frontier, tip: Digest, key: &Keypair) -> Self {
-        let (size, root) = (frontier.size(), frontier.root());
+    /// Signs a tree and the hash of its last entry.
+    pub fn sign(Tree { size, root }: Tree, tip: Digest, key: &Keypair) -> Self {
         let signature = key.sign(&signing_bytes(size, &root, &tip));
         Self {
             size,
@@ -49,7 +48,7 @@ impl Checkpoint {
     /// # Errors
     /// If it is not.
     pub fn verify(&self) -> Result<(), CryptoError> {
-        self.signer.verify(
+        self.signer.verify_as_openssl(
             &signing_bytes(self.size, &self.root, &self.tip),
             &self.signature,
         )

@@ -65,6 +65,15 @@ pub fn node_of(body: &[u8]) -> Option<NodeId> {
     serde_json::from_slice::<Body>(body).ok().map(|b| b.node)
 }
 
+/// Returns the host that the body of an enrolment or a recovery names.
+pub fn host_of(body: &[u8]) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Body {
+        host: String,
+    }
+    serde_json::from_slice::<Body>(body).ok().map(|b| b.host)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

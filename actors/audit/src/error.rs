@@ -44,17 +44,12 @@ pub enum AuditError {
          `dmesg` and `df` show a healthy disk", .0.display()
     )]
     Failed(PathBuf),
-    /// Entries that are published can't be taken back.
+    /// The entries were deleted locally after they were archived.
     #[error(
-        "cannot truncate the audit log to {asked} entries: {published} are published in the \
-         segment archive; restore from it instead (`hale restore`)"
+        "entries before {0} were pruned from this node; configure the archive that holds them in \
+         `[audit]`, or read it with `hale audit verify --archive`"
     )]
-    Published {
-        /// How many entries were to remain.
-        asked: u64,
-        /// How many are published.
-        published: u64,
-    },
+    Pruned(u64),
     /// There are not that many entries.
     #[error("the audit log has {have} entries, but {asked} were requested")]
     TooShort {
@@ -63,27 +58,12 @@ pub enum AuditError {
         /// How many there are.
         have: u64,
     },
-    /// A sealed segment is in the directory already, with other bytes.
-    #[error(
-        "{} already exists with different contents; one of the audit logs is from another \
-         cluster. Nothing was overwritten. Use an empty archive directory, and \
-         compare both with `hale audit verify`", .0.display()
-    )]
-    Conflict(PathBuf),
     /// An entry can't be exported as text.
     #[error("the body of entry {0} is not UTF-8; export the segment files instead")]
     NotText(u64),
     /// Nothing in the chain is about this incident.
     #[error("no audit log entry refers to {0}; `hale incidents` lists the recorded incidents")]
     UnknownIncident(String),
-    /// The chain grew or shrank while it was being read.
-    #[error("the audit log has {found} entries, but the checkpoint covers {size}; retry")]
-    Moved {
-        /// What the checkpoint says.
-        size: u64,
-        /// What was read.
-        found: u64,
-    },
     /// An incident with more entries than a proof may have.
     #[error(
         "the incident has {found} entries, but a proof is limited to {limit}; use `hale audit export`"
@@ -94,9 +74,15 @@ pub enum AuditError {
         /// How many there may be.
         limit: usize,
     },
-    /// A proof file that can't be read or does not hold.
-    #[error("invalid proof: {0}")]
-    BadProof(String),
+    /// A summary of pruned entries is malformed or does not continue the log.
+    #[error("invalid summary of pruned audit entries: {0}")]
+    BadSummary(&'static str),
+    /// A `handover` entry in the local log cannot be decoded.
+    #[error("audit log entry {0} is not a valid handover; run `hale audit verify`")]
+    BadHandover(u64),
+    /// The archive failed.
+    #[error(transparent)]
+    Archive(#[from] crate::archive::ArchiveError),
     /// The actor has too much waiting.
     #[error(
         "{0} records are already waiting for the ledger; retry when it is available (`hale status`)"

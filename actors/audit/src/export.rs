@@ -1,59 +1,88 @@
-//! The chain as text: one JSON object a line. A header, every entry in order, a signed
-//! checkpoint. A line has exactly one form, so that any flipped byte of a file shows.
+//! The lines of exports, extracts and archive segments. A line has exactly one valid form, so that
+//! any changed byte is detected.
 
 use crate::checkpoint::Checkpoint;
 use crate::error::AuditError;
+use crate::prove::Proven;
 use hale_model::chain::Entry;
 use hale_model::ledger::{EntryKind, MAX_BODY_BYTES};
 use hale_model::{Digest, Fence, NodeId, Signature};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// The format's name, in the header.
-pub const FORMAT: &str = "hale.audit.export";
-/// Its version.
+/// The version of all three formats.
 pub const VERSION: u32 = 1;
-/// The longest line: a body of control characters alone grows sixfold as a JSON string.
+/// The longest line. A body of control characters grows sixfold as a JSON string.
 pub const MAX_LINE_BYTES: usize = MAX_BODY_BYTES * 6 + 1024;
 
-/// The first line.
+/// The first line of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Header {
-    /// Always [`FORMAT`].
-    pub format: String,
-    /// Always [`VERSION`].
-    pub version: u32,
+#[serde(tag = "format")]
+pub enum Header {
+    /// The whole log.
+    #[serde(rename = "hale.audit.export")]
+    Export {
+        /// Always [`VERSION`].
+        version: u32,
+    },
+    /// Consecutive entries in an archive.
+    #[serde(rename = "hale.audit.segment")]
+    Segment {
+        /// Always [`VERSION`].
+        version: u32,
+        /// The origin when the segment was written.
+        origin: String,
+        /// The index of the first entry.
+        first: u64,
+        /// The preceding segment.
+        previous: Option<ObjectRef>,
+    },
+    /// Selected entries, each with its inclusion proof.
+    #[serde(rename = "hale.audit.extract")]
+    Extract {
+        /// Always [`VERSION`].
+        version: u32,
+        /// The selection, for readers.
+        filter: String,
+        /// The checkpoint that includes the entries.
+        note: Option<String>,
+        /// The voter changes that lead to the checkpoint's cosigners.
+        changes: Vec<Proven>,
+    },
 }
 
-impl Default for Header {
-    fn default() -> Self {
-        Self {
-            format: FORMAT.into(),
-            version: VERSION,
-        }
-    }
+/// An object in an archive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ObjectRef {
+    /// The key below the prefix.
+    pub key: String,
+    /// The version, if the store has versions.
+    pub version_id: Option<String>,
 }
 
-/// An entry as a line, or as a part of a proof.
+/// An entry as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EntryLine {
-    /// Its number.
+    /// The entry's index.
     pub index: u64,
-    /// What it tells.
+    /// The entry's kind.
     pub kind: EntryKind,
-    /// The grant it belongs to; zero if none.
+    /// The fencing token of its lease, or 0.
     pub fence: u64,
-    /// The hash of the entry before it.
+    /// The previous entry's hash.
     pub previous_hash: Digest,
-    /// Its own.
+    /// The entry's hash.
     pub hash: Digest,
-    /// Who says it.
+    /// The signing node.
     pub signer: NodeId,
-    /// The signer's, over kind and body.
+    /// The signature over the kind and the body.
     pub signature: Signature,
-    /// The canonical bytes that were signed, as text.
+    /// The signed bytes.
     pub body: String,
+    /// The inclusion proof, in an extract.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inclusion: Option<Vec<Digest>>,
 }
 
 impl TryFrom<&Entry> for EntryLine {
@@ -70,12 +99,13 @@ impl TryFrom<&Entry> for EntryLine {
             signer: e.signer,
             signature: e.signature,
             body,
+            inclusion: None,
         })
     }
 }
 
-impl From<&EntryLine> for Entry {
-    fn from(line: &EntryLine) -> Self {
+impl From<EntryLine> for Entry {
+    fn from(line: EntryLine) -> Self {
         Self {
             index: line.index,
             kind: line.kind,
@@ -83,120 +113,114 @@ impl From<&EntryLine> for Entry {
             previous: line.previous_hash,
             signer: line.signer,
             signature: line.signature,
-            body: line.body.clone().into_bytes(),
+            body: line.body.into_bytes(),
         }
     }
 }
 
+/// The last line of an export.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct CheckpointLine {
-    checkpoint: Checkpoint,
+pub struct ExportEnd {
+    /// The exporting node's statement.
+    pub checkpoint: Checkpoint,
+    /// The cosigned checkpoint.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+    /// Proves that the export extends `note`, if that covers fewer entries.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consistency: Option<Vec<Digest>>,
 }
 
-/// The line that comes first, with its line feed.
-pub fn header_line() -> String {
-    line(&Header::default())
+/// The last line of a segment.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SegmentEnd {
+    /// A cosigned checkpoint that ends with the segment.
+    pub note: String,
 }
 
-/// An entry's line, with its line feed.
-///
-/// # Errors
-/// If its body is not UTF-8.
-pub fn entry_line(entry: &Entry) -> Result<String, AuditError> {
-    EntryLine::try_from(entry).map(|l| line(&l))
+/// The last line of an extract.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExtractEnd {
+    /// The number of entries.
+    pub entries: u64,
 }
 
-/// The line that comes last, with its line feed.
-pub fn checkpoint_line(checkpoint: &Checkpoint) -> String {
-    line(&CheckpointLine {
-        checkpoint: checkpoint.clone(),
-    })
-}
-
-/// All lines of an export, one after the other. `entries` are those of the checkpoint.
-///
-/// # Errors
-/// Those of `entries`; if a body is not UTF-8; if there are more or fewer entries than the
-/// checkpoint says.
-pub fn lines<I>(
-    entries: I,
-    checkpoint: &Checkpoint,
-) -> impl Iterator<Item = Result<String, AuditError>> + use<I>
-where
-    I: IntoIterator<Item = Result<Entry, AuditError>>,
-{
-    let (size, last) = (checkpoint.size, checkpoint_line(checkpoint));
-    let mut found = 0;
-    let mut entries = entries.into_iter();
-    let mut last = Some(last);
-    let body = std::iter::from_fn(move || match entries.next() {
-        Some(entry) => {
-            found += 1;
-            Some(entry.and_then(|e| entry_line(&e)))
-        }
-        None => last.take().map(|l| {
-            if found == size {
-                Ok(l)
-            } else {
-                Err(AuditError::Moved { size, found })
-            }
-        }),
-    });
-    std::iter::once(Ok(header_line())).chain(body)
-}
-
-/// A line has one form: the fields in their order, no spaces, the shortest escapes.
-fn line<T: Serialize>(value: &T) -> String {
-    // These types have no maps and no floats: nothing in them can fail to be written.
-    let mut text = serde_json::to_string(value).unwrap_or_default();
-    text.push('\n');
-    text
-}
-
-/// A line that was read.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// A line of any of the formats.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(untagged)]
 pub enum Line {
-    /// The first.
+    /// The first line.
     Header(Header),
     /// An entry.
     Entry(EntryLine),
-    /// The last.
-    Checkpoint(Checkpoint),
+    /// The last line of an export.
+    ExportEnd(ExportEnd),
+    /// The last line of a segment.
+    SegmentEnd(SegmentEnd),
+    /// The last line of an extract.
+    ExtractEnd(ExtractEnd),
 }
 
-/// Why a line is none, and at which of its bytes.
+/// The position and cause of an error in a line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BadLine {
-    /// From 0, in the line.
+    /// The byte in the line, from 0.
     pub column: usize,
-    /// What is wrong.
+    /// The cause.
     pub what: String,
 }
 
-/// Reads a line without its line feed, strictly.
-///
-/// # Errors
-/// If it is not exactly what would be written for what it says.
-pub fn read_line(bytes: &[u8]) -> Result<Line, BadLine> {
-    let bad = |column: usize, what: String| BadLine { column, what };
-    let text =
-        std::str::from_utf8(bytes).map_err(|e| bad(e.valid_up_to(), "invalid UTF-8".into()))?;
-    let not_json = |e: serde_json::Error| bad(e.column().saturating_sub(1), e.to_string());
-    let (read, again) = if text.starts_with("{\"checkpoint\"") {
-        let l: CheckpointLine = serde_json::from_str(text).map_err(not_json)?;
-        (Line::Checkpoint(l.checkpoint.clone()), line(&l))
-    } else if text.starts_with("{\"format\"") {
-        let l: Header = serde_json::from_str(text).map_err(not_json)?;
-        (Line::Header(l.clone()), line(&l))
-    } else {
-        let l: EntryLine = serde_json::from_str(text).map_err(not_json)?;
-        (Line::Entry(l.clone()), line(&l))
-    };
-    let again = again.trim_end_matches('\n').as_bytes();
-    if again == bytes {
-        return Ok(read);
+impl Line {
+    /// The first line of an export.
+    pub const EXPORT_HEADER: Self = Self::Header(Header::Export { version: VERSION });
+
+    /// Returns the line of an entry.
+    ///
+    /// # Errors
+    /// Fails if the body is not UTF-8.
+    pub fn entry(entry: &Entry) -> Result<Self, AuditError> {
+        EntryLine::try_from(entry).map(Self::Entry)
     }
-    let column = again.iter().zip(bytes).take_while(|(a, b)| a == b).count();
-    Err(bad(column, "the line is not in canonical form".into()))
+
+    /// Appends the line and its line feed.
+    pub fn write(&self, out: &mut Vec<u8>) {
+        // These types have no maps and no floats, and a vector accepts every write.
+        let _ = serde_json::to_writer(&mut *out, self);
+        out.push(b'\n');
+    }
+
+    /// Reads a line without its line feed.
+    ///
+    /// # Errors
+    /// Fails unless the bytes are exactly what [`Line::write`] writes for their value.
+    pub fn read(bytes: &[u8]) -> Result<Self, BadLine> {
+        let text = std::str::from_utf8(bytes).map_err(|e| BadLine {
+            column: e.valid_up_to(),
+            what: "invalid UTF-8".into(),
+        })?;
+        let line = match text.split('"').nth(1) {
+            Some("format") => Self::Header(parse(text)?),
+            Some("checkpoint") => Self::ExportEnd(parse(text)?),
+            Some("note") => Self::SegmentEnd(parse(text)?),
+            Some("entries") => Self::ExtractEnd(parse(text)?),
+            _ => Self::Entry(parse(text)?),
+        };
+        let mut again = Vec::with_capacity(bytes.len() + 1);
+        line.write(&mut again);
+        again.pop();
+        if again == bytes {
+            return Ok(line);
+        }
+        Err(BadLine {
+            column: again.iter().zip(bytes).take_while(|(a, b)| a == b).count(),
+            what: "the line is not in canonical form".into(),
+        })
+    }
+}
+
+fn parse<T: DeserializeOwned>(text: &str) -> Result<T, BadLine> {
+    serde_json::from_str(text).map_err(|e| BadLine {
+        column: e.column().saturating_sub(1),
+        what: e.to_string(),
+    })
 }

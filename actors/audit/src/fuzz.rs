@@ -2,16 +2,15 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
-use crate::checkpoint::Checkpoint;
-use crate::log::fuzz as segments;
+use crate::log::{Summary, fuzz as segments};
 use crate::merkle::{self, Frontier, MAX_PATH, Tree};
-use crate::prove::{Proof, prove};
-use crate::tests_support::{chain, key};
-use crate::verify::{ExportVerifier, Trust};
-use crate::{enrolment, export, recovery::Recovery, removal};
+use crate::tests_support::CosignedLog;
+use crate::trust::TrustFile;
+use crate::verify::{FileVerifier, Report, Trust};
+use crate::{enrolment, export::Line, recovery::Recovery};
 use hale_hostile::Parser;
-use hale_model::chain::Entry;
-use hale_model::{Digest, IncidentId};
+use hale_model::Digest;
+use std::sync::LazyLock;
 
 /// All of them.
 pub const PARSERS: &[Parser] = &[
@@ -32,58 +31,82 @@ pub const PARSERS: &[Parser] = &[
     },
     segments::FILE,
     segments::FOOTER,
+    Parser {
+        name: "audit_trust",
+        seeds: || vec![LOG.trust().to_string().into_bytes()],
+        feed: read_trust,
+    },
+    Parser {
+        name: "segment_summary",
+        seeds: || vec![summarized()],
+        feed: read_summary,
+    },
 ];
 
-fn checkpoint(chain: &[Entry]) -> Checkpoint {
-    let mut frontier = Frontier::default();
-    chain
-        .iter()
-        .for_each(|e| frontier.push(merkle::leaf(&e.to_bytes())));
-    Checkpoint::sign(&frontier, chain.last().unwrap().hash(), &key(1))
+static LOG: LazyLock<CosignedLog> = LazyLock::new(|| {
+    let mut log = CosignedLog::new(1);
+    log.run(1, "inc_a");
+    log
+});
+
+fn verify(pieces: std::slice::Chunks<'_, u8>) -> Report {
+    let mut verifier = FileVerifier::new(Trust {
+        file: Some(LOG.trust()),
+        ..Trust::default()
+    });
+    pieces.for_each(|piece| verifier.feed(piece));
+    verifier.finish()
 }
 
 fn exported() -> Vec<u8> {
-    let chain = chain(4);
-    let lines = export::lines(chain.iter().cloned().map(Ok), &checkpoint(&chain));
-    lines.collect::<Result<String, _>>().unwrap().into_bytes()
+    LOG.export()
 }
 
-/// Whatever pieces it comes in, the same is found; and nothing but what was written is sound.
+/// The result does not depend on the size of the pieces, and only the original is sound.
 fn verify_export(bytes: &[u8]) {
-    let mut whole = ExportVerifier::new(Trust::FirstEnrolment);
-    whole.feed(bytes);
-    let mut pieces = ExportVerifier::new(Trust::FirstEnrolment);
-    bytes.chunks(37).for_each(|piece| pieces.feed(piece));
-    let (whole, pieces) = (whole.finish(), pieces.finish());
-    assert_eq!(whole.fault_count, pieces.fault_count);
-    assert_eq!(whole.tip, pieces.tip);
+    let whole = verify(bytes.chunks(usize::MAX));
+    assert_eq!(whole, verify(bytes.chunks(37)));
     assert!(!whole.is_sound() || bytes == exported());
     for line in bytes.split(|b| *b == b'\n') {
-        let _ = export::read_line(line);
         let _ = (
+            Line::read(line),
             enrolment::node_of(line),
-            removal::node_of(line),
             Recovery::of(line),
         );
     }
 }
 
 fn proven() -> Vec<u8> {
-    let chain = chain(9);
-    let incident = IncidentId::new("inc_3").unwrap();
-    let proof = prove(
-        &incident,
-        || chain.iter().cloned().map(Ok),
-        &checkpoint(&chain),
-    );
-    proof.unwrap().to_text().into_bytes()
+    serde_json::to_vec(&LOG.prove(Some("inc_a"), &LOG.entries[3..])).unwrap()
 }
 
+/// A sound proof ends with an entry of the log.
 fn verify_proof(bytes: &[u8]) {
-    if let Ok(proof) = Proof::from_text(bytes) {
-        assert_eq!(proof.to_text().into_bytes(), bytes);
-        let holds = proof.verify(&Trust::FirstEnrolment).is_ok();
-        assert!(!holds || bytes == proven());
+    let report = verify(bytes.chunks(usize::MAX));
+    assert!(!report.is_sound() || LOG.entries.iter().any(|e| e.hash() == report.tip));
+}
+
+fn read_trust(bytes: &[u8]) {
+    if let Ok(trust) = String::from_utf8_lossy(bytes).parse::<TrustFile>() {
+        assert_eq!(trust.to_string().parse(), Ok(trust));
+    }
+}
+
+/// Returns a summary without its checksum, which [`read_summary`] adds.
+fn summarized() -> Vec<u8> {
+    let mut summary = Summary::after(Frontier::default());
+    LOG.entries
+        .iter()
+        .for_each(|entry| summary.push(entry.clone()));
+    let bytes = summary.to_bytes();
+    bytes[..bytes.len() - 32].to_vec()
+}
+
+fn read_summary(bytes: &[u8]) {
+    let bytes = [bytes, Digest::of(bytes).as_bytes()].concat();
+    if let Ok(summary) = Summary::from_bytes(&bytes) {
+        assert_eq!(summary.to_bytes(), bytes);
+        assert_eq!(summary.leaves().frontier().size(), summary.range().end);
     }
 }
 
@@ -131,7 +154,13 @@ mod tests {
 
     #[test]
     fn a_proof_may_be_anything_and_only_what_was_written_holds() {
-        hold(&PARSERS[1]);
+        hold_for(&PARSERS[1], 96);
+    }
+
+    #[test]
+    fn trust_files_and_summaries_may_be_anything() {
+        hold(&PARSERS[5]);
+        hold(&PARSERS[6]);
     }
 
     #[test]

@@ -1,14 +1,19 @@
-//! The audit log: signed execution records in a hash chain that an auditor can verify without
-//! trusting Hale.
+//! The audit log: signed records in a Merkle tree that an auditor can verify without trusting Hale.
+//! `docs/audit-format.md` specifies its formats and checks.
 //!
-//! [`record`] builds and signs the record of an execution, and [`actor`] delivers it to the ledger
-//! exactly once. [`archive`] stores entries on disk and copies sealed segments. [`merkle`] and
-//! [`checkpoint`] commit to the whole log in 32 bytes. [`export`], [`verify`] and [`prove`] serve
-//! auditors. Signed bytes are never re-encoded.
+//! | modules | job |
+//! | --- | --- |
+//! | [`record`], [`actor`] | build and sign a run's record, and deliver it to the ledger once |
+//! | [`log`], [`archive`] | store entries locally, and in S3 or another directory |
+//! | [`merkle`], [`note`], [`voters`], [`trust`] | the tree, its checkpoints, and who cosigns them |
+//! | [`export`], [`prove`], [`verify`] | the files for auditors, and their verifier |
+//! | [`stats`], [`reports`] | statistics and compliance reports |
 
 pub mod abandoned;
 pub mod actor;
+pub mod archive;
 pub mod checkpoint;
+pub mod claims;
 pub mod enrolment;
 mod error;
 pub mod export;
@@ -16,11 +21,16 @@ pub mod export;
 pub mod fuzz;
 pub mod log;
 pub mod merkle;
+pub mod note;
 pub mod prove;
 pub mod record;
 pub mod recovery;
 pub mod removal;
+pub mod reports;
+pub mod stats;
+pub mod trust;
 pub mod verify;
+pub mod voters;
 
 pub use error::AuditError;
 

@@ -1,6 +1,7 @@
 //! The Merkle tree over the chain's entries, after RFC 6962 section 2.1 (and RFC 9162, which keeps
 //! it): its root from a stream, proofs that an entry is in it, proofs that it only ever grew.
 
+use crate::error::AuditError;
 use hale_model::Digest;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -53,6 +54,14 @@ impl Frontier {
         self.size += 1;
     }
 
+    /// Returns the tree's size and root.
+    pub fn tree(&self) -> Tree {
+        Tree {
+            size: self.size,
+            root: self.root(),
+        }
+    }
+
     /// The tree's root; SHA-256 of nothing if it has no leaves.
     pub fn root(&self) -> Digest {
         let mut peaks = self.peaks.iter().rev();
@@ -63,23 +72,102 @@ impl Frontier {
     }
 }
 
-/// Collects a proof while the leaves go by, once and in order, in memory that does not grow with
-/// the tree.
-#[derive(Debug)]
-pub struct Prover {
-    /// The subtrees whose roots the proof needs, by place, each with its place in the proof.
-    wanted: Vec<(Range<u64>, usize)>,
-    path: Vec<Digest>,
-    seen: u64,
-    subtree: Frontier,
+/// The number of leaves between two stored frontiers of [`Leaves`].
+const MARK_INTERVAL: usize = 64;
+
+/// The leaves from some index on, with enough frontiers to compute any subtree that ends in them.
+#[derive(Debug, Clone, Default)]
+pub struct Leaves {
+    /// The frontier before every [`MARK_INTERVAL`]th leaf.
+    marks: Vec<Frontier>,
+    hashes: Vec<Digest>,
+    frontier: Frontier,
 }
 
-impl Prover {
-    /// Proves that leaf `index` is in the tree of the first `size` leaves (RFC 6962 section
-    /// 2.1.1); `None` if it is not.
-    pub fn inclusion(index: u64, size: u64) -> Option<Self> {
+impl Leaves {
+    /// Starts after the leaves that `frontier` summarizes.
+    pub fn after(frontier: Frontier) -> Self {
+        Self {
+            frontier,
+            ..Self::default()
+        }
+    }
+
+    /// Appends a leaf hash.
+    pub fn push(&mut self, leaf: Digest) {
+        if self.hashes.len().is_multiple_of(MARK_INTERVAL) {
+            self.marks.push(self.frontier.clone());
+        }
+        self.hashes.push(leaf);
+        self.frontier.push(leaf);
+    }
+
+    /// Returns the frontier after the last leaf.
+    pub fn frontier(&self) -> &Frontier {
+        &self.frontier
+    }
+
+    /// Returns the hash of a leaf, if it is one of these.
+    pub fn get(&self, index: u64) -> Option<Digest> {
+        self.position(index).map(|at| self.hashes[at])
+    }
+
+    fn position(&self, index: u64) -> Option<usize> {
+        let first = self.frontier.size - self.hashes.len() as u64;
+        let at = usize::try_from(index.checked_sub(first)?).ok()?;
+        (at < self.hashes.len()).then_some(at)
+    }
+
+    /// Returns the frontier before a leaf, if it is one of these.
+    pub fn frontier_before(&self, index: u64) -> Option<Frontier> {
+        let at = self.position(index)?;
+        let mut frontier = self.marks[at / MARK_INTERVAL].clone();
+        let since_mark = &self.hashes[at - at % MARK_INTERVAL..at];
+        since_mark.iter().for_each(|leaf| frontier.push(*leaf));
+        Some(frontier)
+    }
+
+    /// Returns the root of a subtree whose last leaf is one of these. The frontier before that leaf
+    /// ends with the peaks of the rest of the subtree, because RFC 6962 aligns subtrees.
+    pub fn subtree_root(&self, range: &Range<u64>) -> Option<Digest> {
+        let last = range.end.checked_sub(1)?;
+        let peaks = last.checked_sub(range.start)?.count_ones() as usize;
+        let before = self.frontier_before(last)?;
+        let left = before.peaks.iter().rev().take(peaks);
+        Some(left.fold(self.get(last)?, |right, left| node(left, &right)))
+    }
+}
+
+/// A source of subtree roots, from which proofs are built.
+pub trait Subtrees {
+    /// Returns the root of a non-empty range of leaves that is a subtree in RFC 6962's splitting.
+    ///
+    /// # Errors
+    /// Fails if the leaves do not exist or cannot be read.
+    fn root(&mut self, range: Range<u64>) -> Result<Digest, AuditError>;
+
+    /// Returns the tree of the first `size` leaves.
+    ///
+    /// # Errors
+    /// See [`Subtrees::root`].
+    fn tree(&mut self, size: u64) -> Result<Tree, AuditError> {
+        let root = match size {
+            0 => Digest::of(b""),
+            _ => self.root(0..size)?,
+        };
+        Ok(Tree { size, root })
+    }
+
+    /// Proves that a leaf is in the tree of the first `size` leaves (RFC 6962 section 2.1.1).
+    ///
+    /// # Errors
+    /// Fails if it is not; see also [`Subtrees::root`].
+    fn inclusion(&mut self, index: u64, size: u64) -> Result<Vec<Digest>, AuditError> {
         if index >= size {
-            return None;
+            return Err(AuditError::TooShort {
+                asked: index.saturating_add(1),
+                have: size,
+            });
         }
         let (mut low, mut high, mut ranges) = (0, size, vec![]);
         while high - low > 1 {
@@ -92,16 +180,24 @@ impl Prover {
                 low = middle;
             }
         }
-        Some(Self::over(ranges))
+        ranges.into_iter().rev().map(|r| self.root(r)).collect()
     }
 
-    /// Proves that the tree of the first `old` leaves is how the tree of the first `new` began
-    /// (RFC 6962 section 2.1.2); `None` if `old` is zero or larger than `new`.
-    pub fn consistency(old: u64, new: u64) -> Option<Self> {
-        if old == 0 || old > new {
-            return None;
+    /// Proves that the tree of `new` leaves extends that of `old` (RFC 6962 section 2.1.2).
+    ///
+    /// # Errors
+    /// Fails if `old` is larger than `new`; see also [`Subtrees::root`].
+    fn consistency(&mut self, old: u64, new: u64) -> Result<Vec<Digest>, AuditError> {
+        if old > new {
+            return Err(AuditError::TooShort {
+                asked: old,
+                have: new,
+            });
         }
-        let (mut low, mut high, mut ranges, mut whole) = (0, new, vec![], true);
+        if old == 0 {
+            return Ok(vec![]);
+        }
+        let (mut low, mut high, mut ranges) = (0, new, vec![]);
         while high != old {
             let middle = low + split(high - low);
             if old <= middle {
@@ -110,47 +206,22 @@ impl Prover {
             } else {
                 ranges.push(low..middle);
                 low = middle;
-                whole = false;
             }
         }
-        if !whole {
+        // The verifier already knows the old root if the old tree is a full subtree.
+        if low > 0 {
             ranges.push(low..high);
         }
-        Some(Self::over(ranges))
+        ranges.into_iter().rev().map(|r| self.root(r)).collect()
     }
+}
 
-    /// `ranges` from the proof's end to its beginning.
-    fn over(ranges: Vec<Range<u64>>) -> Self {
-        let path = vec![Digest::ZERO; ranges.len()];
-        let mut wanted: Vec<_> = ranges.into_iter().rev().zip(0..).collect();
-        // The next one to come is popped from the end.
-        wanted.sort_by_key(|(range, _)| std::cmp::Reverse(range.start));
-        Self {
-            wanted,
-            path,
-            seen: 0,
-            subtree: Frontier::default(),
-        }
-    }
-
-    /// The next leaf's hash, from the first on.
-    pub fn push(&mut self, leaf: Digest) {
-        if let Some((range, place)) = self.wanted.last()
-            && range.contains(&self.seen)
-        {
-            self.subtree.push(leaf);
-            if self.seen + 1 == range.end {
-                self.path[*place] = self.subtree.root();
-                self.subtree = Frontier::default();
-                self.wanted.pop();
-            }
-        }
-        self.seen += 1;
-    }
-
-    /// The proof, once all the leaves that it is about went by.
-    pub fn finish(self) -> Option<Vec<Digest>> {
-        self.wanted.is_empty().then_some(self.path)
+impl Subtrees for Leaves {
+    fn root(&mut self, range: Range<u64>) -> Result<Digest, AuditError> {
+        self.subtree_root(&range).ok_or(AuditError::TooShort {
+            asked: range.end,
+            have: self.frontier.size,
+        })
     }
 }
 
@@ -186,7 +257,7 @@ pub fn includes(leaf: Digest, index: u64, size: u64, path: &[Digest], root: &Dig
 }
 
 /// A tree by its size and root.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tree {
     /// How many leaves.
     pub size: u64,
@@ -280,10 +351,10 @@ mod tests {
         }
     }
 
-    fn prove(prover: Option<Prover>, n: usize) -> Vec<Digest> {
-        let mut prover = prover.unwrap();
-        leaves(n).into_iter().for_each(|l| prover.push(l));
-        prover.finish().unwrap()
+    fn stored(n: usize) -> Leaves {
+        let mut stored = Leaves::default();
+        leaves(n).into_iter().for_each(|l| stored.push(l));
+        stored
     }
 
     fn digests(hex: &[&str]) -> Vec<Digest> {
@@ -322,13 +393,13 @@ mod tests {
             "5f083f0a1a33ca076a95279832580db3e0ef4584bdff1f54c8a360f50de3031e",
             "6b47aaf29ee3c2af9af889bc1fb9254dabd31177f16232dd6aab035ca39bf6e4",
         ];
-        assert_eq!(prove(Prover::inclusion(0, 8), 8), digests(&first_of_eight));
+        assert_eq!(stored(8).inclusion(0, 8).unwrap(), digests(&first_of_eight));
         let six_to_eight = [
             "0ebc5d3437fbe2db158b9f126a1d118e308181031d0a949f8dededebc558ef6a",
             "ca854ea128ed050b41b35ffc1b87b8eb2bde461e9e3b5596ece6b9d5975a0ae0",
             "d37ee418976dd95753c1c73862b9398fa2a2cf9b4ff0fdfe8b30cd95209614b7",
         ];
-        assert_eq!(prove(Prover::consistency(6, 8), 8), digests(&six_to_eight));
+        assert_eq!(stored(8).consistency(6, 8).unwrap(), digests(&six_to_eight));
     }
 
     #[test]
@@ -337,7 +408,7 @@ mod tests {
         assert!(extends(tree(5), tree(5), &[]));
         assert!(!extends(tree(5), tree(4), &[]));
         assert!(!includes(Digest::ZERO, 0, 0, &[], &tree(0).root));
-        assert!(Prover::inclusion(3, 3).is_none() && Prover::consistency(4, 3).is_none());
+        assert!(stored(3).inclusion(3, 3).is_err() && stored(3).consistency(4, 3).is_err());
     }
 
     #[test]
@@ -356,7 +427,7 @@ mod tests {
         fn an_inclusion_proof_holds_for_its_leaf_place_and_tree_alone(n in 1usize..300, pick in any::<prop::sample::Index>(), other in 0u64..300, bit in 0usize..256) {
             let (i, t) = (pick.index(n), tree(n));
             let l = leaves(n)[i];
-            let path = prove(Prover::inclusion(i as u64, n as u64), n);
+            let path = stored(n).inclusion(i as u64, n as u64).unwrap();
             prop_assert!(includes(l, i as u64, t.size, &path, &t.root));
             prop_assert!(!includes(leaf(b"another"), i as u64, t.size, &path, &t.root));
             prop_assert!(other == i as u64 || !includes(l, other, t.size, &path, &t.root));
@@ -374,7 +445,7 @@ mod tests {
         #[test]
         fn a_consistency_proof_holds_for_its_two_trees_alone(new in 1usize..300, pick in any::<prop::sample::Index>()) {
             let old = pick.index(new) + 1;
-            let path = prove(Prover::consistency(old as u64, new as u64), new);
+            let path = stored(new).consistency(old as u64, new as u64).unwrap();
             prop_assert!(extends(tree(old), tree(new), &path));
             let rewritten = Tree { root: leaf(b"rewritten"), ..tree(old) };
             prop_assert!(!extends(rewritten, tree(new), &path));

@@ -1,26 +1,95 @@
-//! One file that proves one incident: its entries, that they are in the chain, who signed them
-//! and who let those sign. It needs neither the chain nor Hale's keeper to be checked.
+//! Proofs that entries are in the log, in the C2SP `tlog-proof` format. A proof reveals only hashes
+//! of the other entries.
 
-use crate::checkpoint::Checkpoint;
-use crate::enrolment;
 use crate::error::AuditError;
 use crate::export::EntryLine;
-use crate::merkle::{self, MAX_PATH, Prover};
-use crate::verify::{Trust, body_of};
-use hale_model::chain::{Entry, signing_bytes};
+use crate::merkle::{MAX_PATH, Subtrees};
+use crate::note::{FormatError, Note, decode_hash, decode_number, encode_hash, malformed};
+use crate::{enrolment, voters};
+use hale_model::chain::Entry;
 use hale_model::ledger::EntryKind;
-use hale_model::{Digest, IncidentId, NodeId};
+use hale_model::{Digest, IncidentId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::str::FromStr;
 
-/// The format's name.
+/// The name of the file format.
 pub const FORMAT: &str = "hale.audit.proof";
 /// Its version.
 pub const VERSION: u32 = 1;
-/// The most entries in one proof.
+/// The maximum number of entries in the proof of one incident.
 pub const MAX_ENTRIES: usize = 1000;
+/// The largest proof file that is read, in bytes.
+pub const MAX_PROOF_BYTES: usize = 64 << 20;
+const TLOG_PROOF_HEADER: &str = "c2sp.org/tlog-proof@v1";
 
-/// One incident, proven.
+/// The inclusion proof of one leaf, with its checkpoint.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TlogProof {
+    /// The leaf's index.
+    pub index: u64,
+    /// The sibling hashes, from the leaf upwards.
+    pub path: Vec<Digest>,
+    /// The checkpoint.
+    pub note: Note,
+}
+
+impl fmt::Display for TlogProof {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{TLOG_PROOF_HEADER}\nindex {}", self.index)?;
+        for hash in &self.path {
+            writeln!(f, "{}", encode_hash(hash))?;
+        }
+        write!(f, "\n{}", self.note)
+    }
+}
+
+impl FromStr for TlogProof {
+    type Err = FormatError;
+
+    fn from_str(text: &str) -> Result<Self, FormatError> {
+        let (head, note) = text.split_once("\n\n").unwrap_or_default();
+        let mut lines = head.split('\n');
+        let header = lines.next();
+        let index = lines.next().and_then(|l| l.strip_prefix("index "));
+        let (Some(TLOG_PROOF_HEADER), Some(index)) = (header, index) else {
+            return malformed(format!("expected {TLOG_PROOF_HEADER} and an index"));
+        };
+        let path = lines.take(MAX_PATH + 1).map(decode_hash);
+        Ok(Self {
+            index: decode_number(index)?,
+            path: path.collect::<Result<_, _>>()?,
+            note: note.parse()?,
+        })
+    }
+}
+
+/// An entry with its `tlog-proof`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Proven {
+    /// The entry.
+    pub entry: EntryLine,
+    /// A [`TlogProof`] as text.
+    pub proof: String,
+}
+
+impl Proven {
+    fn new(entry: &Entry, note: &Note, tree: &mut impl Subtrees) -> Result<Self, AuditError> {
+        let proof = TlogProof {
+            index: entry.index,
+            path: tree.inclusion(entry.index, note.tree.size)?,
+            note: note.clone(),
+        };
+        Ok(Self {
+            entry: entry.try_into()?,
+            proof: proof.to_string(),
+        })
+    }
+}
+
+/// A file that proves some entries to an auditor who has a trust file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Proof {
@@ -28,310 +97,107 @@ pub struct Proof {
     pub format: String,
     /// Always [`VERSION`].
     pub version: u32,
-    /// The incident.
-    pub incident_id: IncidentId,
-    /// The tree that the entries are proven to be in.
-    pub checkpoint: Checkpoint,
-    /// The entries about it, and the enrolments of all who signed, by number.
+    /// The incident of the entries; `None` in a compliance report.
+    pub incident_id: Option<IncidentId>,
+    /// The entries.
     pub entries: Vec<Proven>,
-}
-
-/// An entry with its proof.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Proven {
-    /// The entry.
-    pub entry: EntryLine,
-    /// The hashes beside its way to the root (RFC 6962 section 2.1.1).
-    pub inclusion: Vec<Digest>,
-}
-
-/// Proves an incident. `read` gives the chain's entries from the first to the checkpoint's last;
-/// it is called twice.
-///
-/// # Errors
-/// Those of reading; if nothing is about the incident, or too much; if the chain is not the
-/// checkpoint's.
-pub fn prove<I>(
-    incident: &IncidentId,
-    read: impl Fn() -> I,
-    checkpoint: &Checkpoint,
-) -> Result<Proof, AuditError>
-where
-    I: IntoIterator<Item = Result<Entry, AuditError>>,
-{
-    let wanted = find(incident, read(), checkpoint.signer)?;
-    let size = checkpoint.size;
-    let mut provers: Vec<_> = wanted
-        .iter()
-        .map(|i| {
-            Prover::inclusion(*i, size).ok_or(AuditError::Moved {
-                size,
-                found: *i + 1,
-            })
-        })
-        .collect::<Result<_, _>>()?;
-    let (mut found, mut lines) = (0, vec![]);
-    for entry in read() {
-        let entry = entry?;
-        let leaf = merkle::leaf(&entry.to_bytes());
-        provers.iter_mut().for_each(|p| p.push(leaf));
-        if wanted.contains(&entry.index) {
-            lines.push(EntryLine::try_from(&entry)?);
-        }
-        found += 1;
-    }
-    let moved = || AuditError::Moved { size, found };
-    if found != size || lines.len() != provers.len() {
-        return Err(moved());
-    }
-    let entries = lines
-        .into_iter()
-        .zip(provers)
-        .map(|(entry, p)| {
-            Ok(Proven {
-                entry,
-                inclusion: p.finish().ok_or_else(moved)?,
-            })
-        })
-        .collect::<Result<_, AuditError>>()?;
-    let (format, checkpoint) = (FORMAT.into(), checkpoint.clone());
-    Ok(Proof {
-        format,
-        version: VERSION,
-        incident_id: incident.clone(),
-        checkpoint,
-        entries,
-    })
-}
-
-/// The numbers of the entries that a proof of an incident needs.
-fn find<I>(incident: &IncidentId, entries: I, also: NodeId) -> Result<BTreeSet<u64>, AuditError>
-where
-    I: IntoIterator<Item = Result<Entry, AuditError>>,
-{
-    let mut enrolled: BTreeMap<NodeId, (u64, NodeId)> = BTreeMap::new();
-    let mut open: BTreeMap<u64, (u64, NodeId)> = BTreeMap::new();
-    let (mut wanted, mut signers) = (BTreeSet::new(), BTreeSet::new());
-    for entry in entries {
-        let entry = entry?;
-        let (fence, place) = (entry.fence.0, (entry.index, entry.signer));
-        let intent = match entry.kind {
-            EntryKind::Enrolment => {
-                if let Some(node) = enrolment::node_of(&entry.body) {
-                    enrolled.entry(node).or_insert(place);
-                }
-                None
-            }
-            EntryKind::Intent => open.insert(fence, place),
-            _ => open.remove(&fence),
-        };
-        // What closes a grant of the incident belongs to it, even where it does not say so.
-        let closes = intent.is_some_and(|(index, _)| wanted.contains(&index));
-        if closes || body_of(&entry.body).is_some_and(|b| b.is_about(incident)) {
-            for (index, signer) in [Some(place), intent].into_iter().flatten() {
-                wanted.insert(index);
-                signers.insert(signer);
-            }
-        }
-        if wanted.len() > MAX_ENTRIES {
-            return Err(AuditError::ProofTooLarge {
-                found: wanted.len(),
-                limit: MAX_ENTRIES,
-            });
-        }
-    }
-    if wanted.is_empty() {
-        return Err(AuditError::UnknownIncident(incident.to_string()));
-    }
-    signers.insert(also);
-    // Who enrolled the signers, and who enrolled those, up to the first of all.
-    while let Some(node) = signers.pop_first() {
-        if let Some((index, by)) = enrolled.get(&node)
-            && wanted.insert(*index)
-        {
-            signers.insert(*by);
-        }
-    }
-    Ok(wanted)
+    /// The entries that registered their signers.
+    pub enrolments: Vec<Proven>,
+    /// The voter changes of the checkpoint's origin.
+    pub changes: Vec<Proven>,
 }
 
 impl Proof {
-    /// The file: JSON in its one form.
-    pub fn to_text(&self) -> String {
-        // No maps and no floats: nothing in it can fail to be written.
-        let mut text = serde_json::to_string_pretty(self).unwrap_or_default();
-        text.push('\n');
-        text
-    }
-
-    /// Reads a file, strictly.
+    /// Proves `entries`, which are in ascending order, against `note`. `membership` has the log's
+    /// [membership entries](is_membership) in order.
     ///
     /// # Errors
-    /// If it is not exactly what would be written for what it says.
-    pub fn from_text(text: &[u8]) -> Result<Self, AuditError> {
-        let proof: Self =
-            serde_json::from_slice(text).map_err(|e| AuditError::BadProof(e.to_string()))?;
-        let again = proof.to_text();
-        if again.as_bytes() == text {
-            return Ok(proof);
-        }
-        let at = again.bytes().zip(text).take_while(|(a, b)| a == *b).count();
-        Err(AuditError::BadProof(format!(
-            "not in canonical form at byte {at}"
-        )))
-    }
-
-    /// Checks all that the file claims, and gives the incident's entries.
-    ///
-    /// # Errors
-    /// The first thing that does not hold.
-    pub fn verify(&self, trust: &Trust) -> Result<Vec<Entry>, AuditError> {
-        let bad = |what: String| Err(AuditError::BadProof(what));
-        if self.format != FORMAT || self.version != VERSION {
-            return bad(format!(
-                "the format is {} {}, but this binary supports {FORMAT} {VERSION}",
-                self.format, self.version
-            ));
-        }
-        if let Err(e) = self.checkpoint.verify() {
-            return bad(format!("checkpoint: {e}"));
-        }
-        let (mut roster, mut last, mut about) = (given(trust), None, vec![]);
-        for proven in &self.entries {
-            let entry = Entry::from(&proven.entry);
-            if last.replace(entry.index).is_some_and(|l| l >= entry.index) {
-                return bad(format!("entry {} is out of order", entry.index));
-            }
-            self.check(proven, &entry)?;
-            let enrols = (entry.kind == EntryKind::Enrolment)
-                .then(|| enrolment::node_of(&entry.body))
-                .flatten();
-            let founds =
-                *trust == Trust::FirstEnrolment && entry.index == 0 && enrols == Some(entry.signer);
-            if !founds && !roster.contains(&entry.signer) {
-                return bad(format!(
-                    "entry {} is signed by {}, which is not enrolled in this proof",
-                    entry.index,
-                    entry.signer.short()
-                ));
-            }
-            roster.extend(enrols);
-            if enrols.is_none() {
-                about.push(entry);
+    /// Fails if the checkpoint does not cover an entry, or the tree cannot be read.
+    pub fn new(
+        incident_id: Option<IncidentId>,
+        entries: &[Entry],
+        membership: &[Entry],
+        note: &Note,
+        tree: &mut impl Subtrees,
+    ) -> Result<Self, AuditError> {
+        let signers: BTreeSet<_> = entries.iter().map(|e| e.signer).collect();
+        let mut enrolments = BTreeMap::new();
+        for entry in membership {
+            let enrols = matches!(entry.kind, EntryKind::Enrolment | EntryKind::Recovery);
+            let node = enrolment::node_of(&entry.body).filter(|n| enrols && signers.contains(n));
+            if let Some(node) = node {
+                enrolments.entry(node).or_insert(entry);
             }
         }
-        if !roster.contains(&self.checkpoint.signer) {
-            return bad(
-                "the checkpoint is signed by a key that is not enrolled in this proof".into(),
-            );
-        }
-        if !about
-            .iter()
-            .any(|e| body_of(&e.body).is_some_and(|b| b.is_about(&self.incident_id)))
-        {
-            return bad(format!("no entry refers to {}", self.incident_id));
-        }
-        Ok(about)
-    }
-
-    fn check(&self, proven: &Proven, entry: &Entry) -> Result<(), AuditError> {
-        let bad = |what: &str| {
-            Err(AuditError::BadProof(format!(
-                "entry {}: {what}",
-                entry.index
-            )))
-        };
-        if entry.hash() != proven.entry.hash {
-            return bad("the contents do not match the stated hash");
-        }
-        if let Err(e) = entry
-            .signer
-            .verify(&signing_bytes(entry.kind, &entry.body), &entry.signature)
-        {
-            return bad(&e.to_string());
-        }
-        let (c, path) = (&self.checkpoint, &proven.inclusion);
-        let leaf = merkle::leaf(&entry.to_bytes());
-        if path.len() > MAX_PATH || !merkle::includes(leaf, entry.index, c.size, path, &c.root) {
-            return bad("not included in the checkpoint's Merkle tree");
-        }
-        Ok(())
+        let mut enrolments: Vec<_> = enrolments.into_values().collect();
+        enrolments.sort_by_key(|e| e.index);
+        let mut prove = |entry| Proven::new(entry, note, tree);
+        Ok(Self {
+            format: FORMAT.into(),
+            version: VERSION,
+            incident_id,
+            entries: entries.iter().map(&mut prove).collect::<Result<_, _>>()?,
+            enrolments: enrolments
+                .into_iter()
+                .map(prove)
+                .collect::<Result<_, _>>()?,
+            changes: changes(membership, note, tree)?,
+        })
     }
 }
 
-fn given(trust: &Trust) -> BTreeSet<NodeId> {
-    match trust {
-        Trust::FirstEnrolment => BTreeSet::new(),
-        Trust::Keys(keys) => keys.clone(),
+/// Returns whether entries of a kind determine who may sign or cosign. Pruning keeps them.
+pub fn is_membership(kind: EntryKind) -> bool {
+    use EntryKind::{Enrolment, Handover, Recovery, Removal, Voters};
+    matches!(kind, Enrolment | Removal | Recovery | Voters | Handover)
+}
+
+/// Proves each completed voter change that precedes `note` in its origin.
+///
+/// # Errors
+/// Fails if a handover is malformed, or the tree cannot be read.
+pub fn changes(
+    membership: &[Entry],
+    note: &Note,
+    tree: &mut impl Subtrees,
+) -> Result<Vec<Proven>, AuditError> {
+    let (mut changes, mut proposal) = (vec![], None);
+    for entry in membership.iter().take_while(|e| e.index < note.tree.size) {
+        match entry.kind {
+            EntryKind::Voters => proposal = Some(entry),
+            EntryKind::Handover => {
+                let handover = voters::handover_note(&entry.body).ok();
+                let (Some(handover), Some(proposal)) = (handover, proposal.take()) else {
+                    return Err(AuditError::BadHandover(entry.index));
+                };
+                if handover.origin == note.origin {
+                    changes.push(Proven::new(proposal, &handover, tree)?);
+                }
+            }
+            _ => {}
+        }
     }
+    Ok(changes)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::abandoned;
-    use crate::merkle::Frontier;
-    use crate::tests_support::{at, chain, extend, intent, key, lease};
-
-    fn proof(incident: &str) -> Result<Proof, AuditError> {
-        let chain = chain(9);
-        let mut frontier = Frontier::default();
-        chain
-            .iter()
-            .for_each(|e| frontier.push(merkle::leaf(&e.to_bytes())));
-        let tip = chain.last().unwrap().hash();
-        let checkpoint = Checkpoint::sign(&frontier, tip, &key(1));
-        let incident = IncidentId::new(incident).unwrap();
-        prove(&incident, || chain.iter().cloned().map(Ok), &checkpoint)
-    }
+    use crate::note::tests::{TORCHWOOD, seven_leaves};
 
     #[test]
-    fn a_proof_stands_alone_with_its_intent_and_the_enrolments_of_its_signers() {
-        let text = proof("inc_3").unwrap().to_text();
-        let read = Proof::from_text(text.as_bytes()).unwrap();
-        let about = read.verify(&Trust::FirstEnrolment).unwrap();
-        let kinds: Vec<_> = about.iter().map(|e| e.kind).collect();
-        assert_eq!(kinds, [EntryKind::Intent, EntryKind::Record]);
-        let indexes: Vec<_> = read.entries.iter().map(|p| p.entry.index).collect();
-        assert_eq!(indexes, [0, 1, 8, 9]);
-        assert!(read.verify(&Trust::Keys([key(1).node_id()].into())).is_ok());
-        assert!(
-            read.verify(&Trust::Keys([key(9).node_id()].into()))
-                .is_err()
+    fn a_proof_has_the_bytes_that_torchwood_accepts() {
+        let proof = TlogProof {
+            index: 5,
+            path: seven_leaves().inclusion(5, 7).unwrap(),
+            note: TORCHWOOD.parse().unwrap(),
+        };
+        let expected = format!(
+            "c2sp.org/tlog-proof@v1\nindex 5\nSFM123z+yWXxX/dF/GJcQdXqJkaTaTAWWCj3PdS2iFQ=\n\
+             vhV4G2KKKEFMHIoRuG24Qi+hBBIV/g18RJbSPNoeQUI=\n\
+             l5nzB1F+9RfCIF35tndivzR1ayAJn7ffzOdrzr0nOy4=\n\n{TORCHWOOD}"
         );
-    }
-
-    #[test]
-    fn what_closes_a_grant_is_in_the_proof_though_it_does_not_name_the_incident() {
-        let mut chain = chain(0);
-        extend(&mut chain, 20, intent(&key(2), "inc_3"));
-        let closing = abandoned::sign(&lease(20, 2), "it was removed", at(1), &key(1));
-        extend(&mut chain, 20, closing);
-        let mut frontier = Frontier::default();
-        chain
-            .iter()
-            .for_each(|e| frontier.push(merkle::leaf(&e.to_bytes())));
-        let checkpoint = Checkpoint::sign(&frontier, chain[3].hash(), &key(1));
-        let incident = IncidentId::new("inc_3").unwrap();
-        let proof = prove(&incident, || chain.iter().cloned().map(Ok), &checkpoint).unwrap();
-        assert_eq!(proof.verify(&Trust::FirstEnrolment).unwrap(), chain[2..]);
-    }
-
-    #[test]
-    fn every_flipped_byte_of_a_proof_is_found() {
-        let text = proof("inc_3").unwrap().to_text().into_bytes();
-        for at in 0..text.len() {
-            let mut forged = text.clone();
-            forged[at] ^= 1;
-            let holds = Proof::from_text(&forged).and_then(|p| p.verify(&Trust::FirstEnrolment));
-            assert!(holds.is_err(), "byte {at}");
-        }
-    }
-
-    #[test]
-    fn an_incident_that_nobody_recorded_has_no_proof() {
-        let error = proof("inc_99").unwrap_err();
-        assert!(matches!(error, AuditError::UnknownIncident(_)), "{error}");
+        assert_eq!(proof.to_string(), expected);
+        assert_eq!(expected.parse(), Ok(proof));
     }
 }

@@ -12,6 +12,7 @@ use hale_model::record::{
 };
 use hale_model::{
     Anomaly, Event, ExecutionReport, Fence, Incident, Keypair, NodeId, Outcome, OutcomeStatus,
+    Timestamp,
 };
 
 /// Tells what happened, in the shape that operators and auditors know.
@@ -22,6 +23,7 @@ pub fn of(report: &ExecutionReport, node: NodeId, fence: Option<Fence>) -> Recor
         schema: RECORD_SCHEMA.into(),
         incident_id: incident.id.clone(),
         execution_id: plan.map(|p| p.execution.clone()),
+        timestamp_first_signal: first_signal(incident),
         timestamp_start: incident.opened_at,
         timestamp_end: report.ended_at,
         duration_seconds: report.ended_at.since(incident.opened_at).as_millis() as f64 / 1000.0,
@@ -53,6 +55,15 @@ pub fn sign(record: &Record, key: &Keypair) -> Signed {
         .filter(|b| b.len() <= MAX_BODY_BYTES);
     let body = body.unwrap_or_else(|| fit::within(record, MAX_BODY_BYTES));
     Signed::new(EntryKind::Record, body, key)
+}
+
+/// Returns the time of the earliest evidence; `None` for a manual run, which has none.
+fn first_signal(incident: &Incident) -> Option<Timestamp> {
+    let anomalies = incident.anomalies.iter().map(|a| a.since);
+    let first = anomalies
+        .chain(incident.events.iter().map(|e| e.at))
+        .min()?;
+    Some(first.min(incident.opened_at))
 }
 
 fn context(incident: &Incident) -> IncidentContext {

@@ -150,13 +150,16 @@ impl Signed {
         Ok(())
     }
 
-    /// As [`Signed::verify`], without the cofactor, and each time anew.
+    /// Verifies without the cofactor and without consulting the cache. A valid signature is cached
+    /// for [`Signed::verify`].
     ///
     /// # Errors
     /// If it is not.
     pub fn verify_strictly(&self) -> Result<(), CryptoError> {
         let bytes = signing_bytes(self.kind, &self.body);
-        self.signer.verify_strictly(&bytes, &self.signature)
+        self.signer.verify_strictly(&bytes, &self.signature)?;
+        proven().insert(self.proof(&bytes));
+        Ok(())
     }
 
     /// Verifies many at once, so that [`Signed::verify`] of each is quick. Where one does not hold,

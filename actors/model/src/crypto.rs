@@ -283,6 +283,27 @@ impl NodeId {
             .map_err(|_| CryptoError::BadSignature)
     }
 
+    /// Verifies a signature exactly as OpenSSL does: without the cofactor, and without rejecting an
+    /// `R` of small order. Auditors' tools use that rule, so the audit log's verifier must too.
+    ///
+    /// # Errors
+    /// Fails if the signature is invalid, or if the key is not [usable](NodeId::is_usable).
+    pub fn verify_as_openssl(
+        &self,
+        bytes: &[u8],
+        signature: &Signature,
+    ) -> Result<(), CryptoError> {
+        let key = self.point().ok_or(CryptoError::NotAKey)?;
+        key.verify(bytes, &ed25519_dalek::Signature::from_bytes(&signature.0))
+            .map_err(|_| CryptoError::BadSignature)
+    }
+
+    /// Returns whether the key is on the curve and not of small order. Anyone can sign for a key of
+    /// small order.
+    pub fn is_usable(&self) -> bool {
+        self.point().is_some()
+    }
+
     /// The point of the curve that the key stands for, if it is not of small order. The last ones
     /// are kept: the same few nodes sign most of what there is to verify.
     fn point(&self) -> Option<VerifyingKey> {

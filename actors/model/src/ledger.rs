@@ -2,12 +2,14 @@
 //! `node/consensus`. These types contain no clock, float or hash map, so applying the same commands
 //! produces the same bytes on every node.
 
+mod archive;
 mod autonomy;
 mod command;
 mod maintenance;
 mod policy;
 mod refusal;
 
+pub use archive::Receipt;
 pub use autonomy::{Closing, History, LEVEL_SCHEMA, Level, LevelChange, NOTE_SCHEMA, Note};
 pub use command::{Command, MAX_EDITIONS, MAX_SERVICES};
 pub use maintenance::{MAINTENANCE_SCHEMA, MAX_WINDOW, Window, WindowEnd};
@@ -85,6 +87,10 @@ pub enum EntryKind {
     Note,
     /// A maintenance window was started or ended.
     Maintenance,
+    /// A new set of voters was proposed to cosign checkpoints.
+    Voters,
+    /// The old and the new voters cosigned that proposal, and the new set took over.
+    Handover,
 }
 
 impl EntryKind {
@@ -103,6 +109,8 @@ impl EntryKind {
             Self::Level => 9,
             Self::Note => 10,
             Self::Maintenance => 11,
+            Self::Voters => 12,
+            Self::Handover => 13,
         }
     }
 
@@ -121,6 +129,8 @@ impl EntryKind {
             9 => Self::Level,
             10 => Self::Note,
             11 => Self::Maintenance,
+            12 => Self::Voters,
+            13 => Self::Handover,
             _ => return None,
         })
     }
@@ -140,7 +150,25 @@ impl EntryKind {
             Self::Level => "level",
             Self::Note => "note",
             Self::Maintenance => "maintenance",
+            Self::Voters => "voters",
+            Self::Handover => "handover",
         }
+    }
+
+    /// Returns every kind, ordered by code.
+    pub fn all() -> impl Iterator<Item = Self> {
+        (0..=u8::MAX).map_while(Self::from_code)
+    }
+}
+
+impl std::str::FromStr for EntryKind {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        Self::all().find(|k| k.as_str() == text).ok_or_else(|| {
+            let names: Vec<_> = Self::all().map(Self::as_str).collect();
+            format!("unknown entry kind; use one of {}", names.join(", "))
+        })
     }
 }
 

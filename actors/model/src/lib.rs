@@ -27,6 +27,7 @@ pub mod record;
 pub mod redact;
 pub mod schema;
 pub mod series;
+pub mod stats;
 pub mod time;
 pub mod timeline;
 pub mod wire;

@@ -21,11 +21,15 @@ pub enum Mistake {
     ReadUnconfirmed,
     /// The right to act is granted where somebody looks.
     LookIgnored,
+    /// The audit log keeps its origin after a recovery that lost entries.
+    OriginKept,
+    /// Entries are pruned because the ledger reports them archived, without reading them back.
+    PrunedOnReceipt,
 }
 
 impl Mistake {
     /// All of them.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
         Self::AckBeforeSync,
         Self::FenceNotChecked,
         Self::WallClockExpiry,
@@ -34,6 +38,8 @@ impl Mistake {
         Self::ClosedTwice,
         Self::ReadUnconfirmed,
         Self::LookIgnored,
+        Self::OriginKept,
+        Self::PrunedOnReceipt,
     ];
 }
 

@@ -23,6 +23,9 @@ pub struct Record {
     pub incident_id: IncidentId,
     /// The run, if there was one.
     pub execution_id: Option<ExecutionId>,
+    /// The time of the first abnormal sample or event. Records before 0.7.0 lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timestamp_first_signal: Option<Timestamp>,
     /// When the incident opened.
     pub timestamp_start: Timestamp,
     /// When it ended.

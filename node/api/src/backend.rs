@@ -6,17 +6,19 @@ use crate::problem::Problem;
 use crate::request::{
     AnswerRequest, BaselineQuery, ByRequest, CloseNoteRequest, Consistency, CreateTokenRequest,
     EntryQuery, ExcludeRequest, FreezeRequest, IncidentQuery, MemberName, RemoveRequest,
-    RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest, TransferRequest,
+    ReportQuery, RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest, StatsQuery,
+    TransferRequest,
 };
 use crate::response::{
-    BudgetView, EntryPage, Excluded, ExecutionView, FindingView, FreezeState, Gathered, HostView,
-    IncidentRow, IncidentView, LeaderView, MemberView, NewToken, PlaybookRow, PlaybookView,
-    Readiness, RunView, SeriesView, StartedWindow, States, Status, TokenView, Verification,
-    VotersView, WaitView, Why,
+    BudgetView, CheckpointView, EntryPage, EntryView, Excluded, ExecutionView, FindingView,
+    FreezeState, Gathered, HostView, IncidentRow, IncidentView, LeaderView, MemberView, NewToken,
+    PlaybookRow, PlaybookView, Readiness, RunView, SeriesView, StartedWindow, States, Status,
+    TokenView, TrustView, Verification, VotersView, WaitView, Why,
 };
-use hale_model::chain::Entry;
+use hale_audit::log::Filter;
 use hale_model::ledger::{Approval, Lease, Note, SharedLease, Window};
 use hale_model::port::Later;
+use hale_model::stats::Stats;
 use hale_model::{ApprovalId, HostName, IncidentId, PlaybookName, Reading, SeriesKey};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -90,18 +92,33 @@ pub trait Backend: Send + Sync + 'static {
     /// The executions that run now.
     fn executions(&self, consistency: Consistency) -> Reply<Gathered<ExecutionView>>;
 
-    /// A page of the chain.
+    /// Returns a page of the audit log.
     fn entries(&self, query: EntryQuery) -> Reply<EntryPage>;
 
-    /// One entry of the chain.
-    fn entry(&self, index: u64, consistency: Consistency) -> Reply<Entry>;
+    /// Returns one entry of the audit log.
+    fn entry(&self, index: u64, consistency: Consistency) -> Reply<EntryView>;
 
-    /// The whole chain as JSON lines, each with its newline; an error item breaks the export off,
-    /// so that a client never takes a part for the whole.
-    fn export(&self) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>>;
+    /// Returns the audit log, or the entries that match, as JSON lines. An error item aborts the
+    /// response, so that a client never takes a part for the whole.
+    fn export(&self, filter: Filter) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>>;
 
-    /// Verifies the whole chain: links, signatures, root.
+    /// Verifies the entries that the node stores.
     fn verify(&self) -> Reply<Verification>;
+
+    /// Returns the latest cosigned checkpoint.
+    fn checkpoint(&self, consistency: Consistency) -> Reply<CheckpointView>;
+
+    /// Returns the trust file.
+    fn trust(&self) -> Reply<TrustView>;
+
+    /// Returns the proof of an incident, in pieces.
+    fn proof(&self, id: IncidentId) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>>;
+
+    /// Returns a compliance report, in pieces.
+    fn report(&self, query: ReportQuery) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>>;
+
+    /// Returns statistics of incidents, runs and approvals.
+    fn stats(&self, query: StatsQuery) -> Reply<Stats>;
 
     /// Whether execution is frozen.
     fn freeze_state(&self, consistency: Consistency) -> Reply<FreezeState>;

@@ -1,28 +1,28 @@
 //! What each route does: reads the call, asks the backend, shapes the answer.
 
+mod audit;
 mod cluster;
 mod maintenance;
 
+pub(crate) use audit::*;
 pub(crate) use cluster::*;
 pub(crate) use maintenance::*;
 
 use crate::call::Call;
 use crate::problem::{Code, Problem};
 use crate::request::{
-    AnswerRequest, BaselineQuery, EntryQuery, ExcludeRequest, FreezeRequest, IncidentFilter,
-    IncidentQuery, RunRequest, StatesRequest,
+    AnswerRequest, BaselineQuery, ExcludeRequest, FreezeRequest, IncidentFilter, IncidentQuery,
+    RunRequest, StatesRequest,
 };
 use crate::response::envelopes::{
-    Approvals, Baselines, Entries, Executions, Findings, Health, Hosts, Incidents, Leases, Notes,
-    Playbooks,
+    Approvals, Baselines, Executions, Findings, Health, Hosts, Incidents, Leases, Notes, Playbooks,
 };
-use crate::response::{ApprovalView, EntryView, LeaseView, SharedLeaseView};
+use crate::response::{ApprovalView, LeaseView, SharedLeaseView};
 use crate::server::stopped;
 use crate::{metrics as prometheus, openapi as document, page as html, stream};
 use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use hale_model::ledger::EntryKind;
 use hale_model::{SeriesKey, TimelineEvent};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -180,42 +180,6 @@ pub(crate) async fn executions(c: Call) -> Answered {
     })
 }
 
-pub(crate) async fn entries(c: Call) -> Answered {
-    let query = EntryQuery {
-        from: c.number("from"),
-        limit: size(&c, 50),
-        kind: c.text("kind").and_then(kind),
-        incident: c.parsed("incident")?,
-        consistency: c.consistency(),
-    };
-    let page = c.backend().entries(query).await?;
-    let entries: Vec<EntryView> = page.entries.iter().map(Into::into).collect();
-    c.json(&Entries {
-        entries,
-        next: page.next,
-        total: page.total,
-    })
-}
-
-fn kind(text: &str) -> Option<EntryKind> {
-    (0..=u8::MAX)
-        .map_while(EntryKind::from_code)
-        .find(|k| k.as_str() == text)
-}
-
-pub(crate) async fn entry(c: Call) -> Answered {
-    let index = c.part::<u64>("index")?;
-    c.json(&EntryView::from(
-        &c.backend().entry(index, c.consistency()).await?,
-    ))
-}
-
-pub(crate) async fn export(c: Call) -> Answered {
-    let permit = place(&c)?;
-    let lines = c.backend().export().await?;
-    Ok(typed("application/x-ndjson", fed(&c, permit, lines)))
-}
-
 /// A body of the backend's pieces; broken off if a piece is an error or the node stops.
 fn fed(
     c: &Call,
@@ -242,10 +206,6 @@ fn fed(
         }
     });
     body
-}
-
-pub(crate) async fn verify(c: Call) -> Answered {
-    c.json(&c.backend().verify().await?)
 }
 
 pub(crate) async fn notes(c: Call) -> Answered {

@@ -30,15 +30,17 @@ pub use problem::{Code, Problem};
 pub use request::{
     AnswerRequest, BaselineQuery, ByRequest, CloseNoteRequest, Consistency, CreateTokenRequest,
     EntryQuery, ExcludeRequest, FreezeRequest, IncidentFilter, IncidentQuery, MAX_BUDGET,
-    MAX_STATES, MAX_TOKEN_SECONDS, MAX_TOKEN_USES, MemberName, RemoveRequest, RunRequest,
-    SetBudgetRequest, StartWindowRequest, StatesRequest, TransferRequest,
+    MAX_STATES, MAX_TOKEN_SECONDS, MAX_TOKEN_USES, MemberName, RemoveRequest, ReportQuery,
+    RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest, StatsQuery, TransferRequest,
+    filter_query,
 };
 pub use response::{
-    ApprovalView, BudgetLimitView, BudgetView, ChainProblem, EntryPage, EntryView, EpisodeView,
-    ErrorBody, ErrorView, Excluded, ExecutionView, ExplanationView, FindingView, FreezeState,
-    Gathered, HostView, IncidentRow, IncidentView, LeaderView, LeaseView, LedgerStatus,
-    MemberState, MemberView, NewToken, PlannedStep, PlaybookRow, PlaybookView, PointView,
-    Readiness, RunView, Seat, SeriesView, ServiceLevel, SharedLeaseView, StartedWindow, StateView,
-    States, Status, TokenState, TokenView, Verification, VoterView, VotersView, WaitView, Why,
+    ApprovalView, ArchiveView, AuditStatus, BudgetLimitView, BudgetView, ChainProblem,
+    CheckpointView, EntryPage, EntryView, EpisodeView, ErrorBody, ErrorView, Excluded,
+    ExecutionView, ExplanationView, FindingView, FreezeState, Gathered, HostView, IncidentRow,
+    IncidentView, LeaderView, LeaseView, LedgerStatus, MemberState, MemberView, NewToken,
+    PlannedStep, PlaybookRow, PlaybookView, PointView, Readiness, RunView, Seat, SeriesView,
+    ServiceLevel, SharedLeaseView, StartedWindow, StateView, States, Status, TokenState, TokenView,
+    TrustView, Verification, VoterView, VotersView, WaitView, Why,
 };
 pub use server::{ApiConfig, Server, ServerError, bind};

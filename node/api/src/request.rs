@@ -1,8 +1,10 @@
 //! Request bodies and query filters, with their limits and validation.
 
+mod audit;
 mod cluster;
 mod maintenance;
 
+pub use audit::{EntryQuery, ReportQuery, StatsQuery, filter_query};
 pub(crate) use cluster::validate_name;
 pub use cluster::{
     ByRequest, CreateTokenRequest, MAX_BUDGET, MAX_TOKEN_SECONDS, MAX_TOKEN_USES, MemberName,
@@ -11,7 +13,6 @@ pub use cluster::{
 pub use maintenance::StartWindowRequest;
 
 use crate::problem::Problem;
-use hale_model::ledger::EntryKind;
 use hale_model::{Digest, HostName, IncidentId, ServiceName, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -102,21 +103,6 @@ fn glob_matches(glob: &str, text: &str) -> bool {
         }
     }
     rest.ends_with(last)
-}
-
-/// A query for audit log entries.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EntryQuery {
-    /// The first index; `None` selects the newest `limit` entries.
-    pub from: Option<u64>,
-    /// The maximum number of results.
-    pub limit: usize,
-    /// The entry type to match.
-    pub kind: Option<EntryKind>,
-    /// The incident to match.
-    pub incident: Option<IncidentId>,
-    /// The consistency level.
-    pub consistency: Consistency,
 }
 
 /// A request to approve or deny a plan.

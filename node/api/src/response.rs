@@ -1,11 +1,13 @@
 //! Response bodies, where they differ from the domain types. The OpenAPI schemas are derived from
 //! these types, and their doc comments are the published descriptions.
 
+mod audit;
 mod cluster;
 pub(crate) mod envelopes;
 mod series;
 pub(crate) mod untyped;
 
+pub use audit::*;
 pub use cluster::*;
 pub use series::*;
 
@@ -56,7 +58,7 @@ pub struct Readiness {
 
 /// A summary of the node's state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(transform = Optional(&["mode", "mode_note", "maintenance"]))]
+#[schemars(transform = Optional(&["mode", "mode_note", "maintenance", "audit"]))]
 pub struct Status {
     /// The Hale version.
     pub version: String,
@@ -105,6 +107,9 @@ pub struct Status {
     pub maintenance: Vec<Window>,
     /// This node's view of the replicated state (Raft).
     pub ledger: LedgerStatus,
+    /// The audit log's checkpoints and archives.
+    #[serde(default)]
+    pub audit: AuditStatus,
 }
 
 const fn mode_of_0_5() -> NodeMode {
@@ -480,17 +485,6 @@ pub struct ExecutionView {
     pub started_at: Timestamp,
 }
 
-/// A page of the audit log, as the backend returns it.
-#[derive(Debug, Clone, PartialEq)]
-pub struct EntryPage {
-    /// The entries, by index.
-    pub entries: Vec<Entry>,
-    /// The first index of the next page; `None` on the last page.
-    pub next: Option<u64>,
-    /// The number of entries in the audit log.
-    pub total: u64,
-}
-
 /// A decoded audit log entry. Hashes and signatures cover the stored bytes, which
 /// `/v1/audit/export` returns.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -511,7 +505,7 @@ pub struct EntryView {
     /// The signature.
     pub signature: Signature,
     /// The entry's content. A record includes its proof in `audit_metadata.hash_chain` and
-    /// `audit_metadata.signature`.
+    /// `audit_metadata.signature`, and once it is archived in S3, `audit_metadata.s3_object_lock`.
     pub body: Value,
 }
 

@@ -79,9 +79,12 @@ impl Shell {
     pub(crate) async fn serve_entries(&self, to: NodeId, first: u64, end: u64) -> Reply {
         let _permit = self.peer_limits.read(to).await;
         let chain = Arc::clone(&self.chain);
-        let read = spawn_blocking(move || read_range(chain.as_ref(), first, end)).await;
-        match read {
-            Ok(Ok(entries)) => Reply::Entries(entries),
+        let read = spawn_blocking(move || match chain.pruned_summary(first)? {
+            Some(summary) => Ok(Reply::Pruned(summary.to_bytes())),
+            None => read_range(chain.as_ref(), first, end).map(Reply::Entries),
+        });
+        match read.await {
+            Ok(Ok(reply)) => reply,
             Ok(Err(e)) => Reply::Unable(e.to_string()),
             Err(e) => Reply::Unable(e.to_string()),
         }

@@ -1,6 +1,8 @@
 //! Where the chain's entries are kept. The ledger says which entries there are; whoever implements
 //! [`ChainStore`] keeps their bytes.
 
+use hale_audit::log::Summary;
+use hale_audit::merkle::{self, Frontier};
 use hale_model::Digest;
 use hale_model::chain::Entry;
 use std::io;
@@ -53,12 +55,49 @@ pub trait ChainStore: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Forgets all entries from number `len` on. Only an operator's recovery does this: what is on
-    /// the chain was committed.
+    /// Returns the Merkle root of the first `size` entries.
     ///
     /// # Errors
-    /// If the disk does not take it.
-    fn truncate_to(&self, len: u64) -> io::Result<()>;
+    /// Fails if there are fewer, or they cannot be read.
+    fn root_at(&self, size: u64) -> io::Result<Digest> {
+        let mut frontier = Frontier::default();
+        self.read(0..size)?
+            .iter()
+            .for_each(|e| frontier.push(merkle::leaf(&e.to_bytes())));
+        (frontier.size() == size)
+            .then(|| frontier.root())
+            .ok_or(io::ErrorKind::UnexpectedEof.into())
+    }
+
+    /// Returns whether these consecutive entries are in the log, pruned or not.
+    ///
+    /// # Errors
+    /// Fails if the log cannot be read.
+    fn holds(&self, entries: &[Entry]) -> io::Result<bool> {
+        let first = entries.first().map_or(0, |e| e.index);
+        Ok(self.read(first..first + entries.len() as u64)? == entries)
+    }
+
+    /// Returns the index of the first entry that can be read.
+    fn pruned(&self) -> u64 {
+        0
+    }
+
+    /// Returns a summary that starts at `first`, if that entry was pruned.
+    ///
+    /// # Errors
+    /// Fails if the summary cannot be read.
+    fn pruned_summary(&self, _first: u64) -> io::Result<Option<Summary>> {
+        Ok(None)
+    }
+
+    /// Durably appends entries that another node has pruned.
+    ///
+    /// # Errors
+    /// Fails if they do not continue the log, or the store cannot hold summaries.
+    fn append_pruned(&self, _summary: &Summary) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 #[cfg(test)]
@@ -97,11 +136,6 @@ pub(crate) mod tests {
             let end = range.end.min(all.len() as u64);
             let start = range.start.min(end);
             Ok(all[start as usize..end as usize].to_vec())
-        }
-
-        fn truncate_to(&self, len: u64) -> io::Result<()> {
-            self.0.lock().unwrap().truncate(len as usize);
-            Ok(())
         }
     }
 }

@@ -9,6 +9,7 @@
 mod bulk_reads;
 pub mod campaign;
 pub mod chain_store;
+pub mod checkpoints;
 mod clock;
 mod config;
 mod elections;
@@ -298,14 +299,6 @@ impl Consensus {
     /// If they can't be read.
     pub fn entries(&self, range: Range<u64>) -> std::io::Result<Vec<Entry>> {
         self.shell.chain.read(range)
-    }
-
-    /// Entries of the chain by number, from a node of the group: for one that holds no chain.
-    ///
-    /// # Errors
-    /// If none of them answers, or the range is not there.
-    pub async fn fetch_entries(&self, range: Range<u64>) -> Result<Vec<Entry>, LedgerError> {
-        self.shell.fetch_entries(range).await
     }
 
     /// Answers a frame from a peer that the transport has authenticated as `from`.

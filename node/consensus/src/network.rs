@@ -1,6 +1,7 @@
 //! Raft's words between nodes. The bytes travel by a [`PeerTransport`], which knows nothing of
 //! Raft; here they are framed, bounded, and checked.
 
+use crate::checkpoints::CosignRequest;
 use crate::handover::STUCK;
 use crate::store::locked;
 use crate::store::syncs::Syncs;
@@ -147,6 +148,14 @@ pub(crate) enum Request {
     PreVote(Option<LogId>),
     /// The leader hands over: stand for election.
     TakeOver,
+    /// Cosign a tree of the audit log.
+    Cosign(CosignRequest),
+    /// Send the secret of this log key.
+    LogKey(NodeId),
+    /// Collect a checkpoint now.
+    Refresh,
+    /// Compare these checkpoints, and send yours.
+    Compare(Vec<String>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -166,6 +175,14 @@ pub(crate) enum Reply {
     PreVoted(bool),
     /// It will.
     Taken,
+    /// A signature line.
+    Cosigned(String),
+    /// The seed of a log key.
+    LogKey([u8; 32]),
+    /// Checkpoints.
+    Notes(Vec<String>),
+    /// The summary of requested entries that were pruned.
+    Pruned(#[serde(with = "hale_model::bytes")] Vec<u8>),
 }
 
 /// What a node outside the group is told of the ledger.

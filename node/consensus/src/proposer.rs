@@ -22,7 +22,7 @@ const QUEUE_BYTES: usize = 32 << 20;
 const PACK: usize = 1024;
 const PACK_BYTES: usize = 4 << 20;
 /// To wake another thread takes as long as to verify these.
-const FEW_SIGNATURES: usize = 2;
+pub(crate) const FEW_SIGNATURES: usize = 2;
 /// Until what was just proposed is on its way.
 const TURNS_FOR_OTHERS: usize = 8;
 /// How long a pack waits for as many commands as the last one had.
@@ -114,6 +114,12 @@ pub(crate) fn bytes_of(command: &Command) -> usize {
             Command::Editions { editions, .. } => {
                 let bytes = |(playbook, _): &(PlaybookName, _)| playbook.as_str().len() + 40;
                 editions.iter().map(bytes).sum()
+            }
+            Command::Checkpoint { note } => note.len(),
+            Command::Archived { receipt, .. } => {
+                let texts = [&receipt.key, &receipt.version_id];
+                receipt.destination.len()
+                    + texts.into_iter().flatten().map(String::len).sum::<usize>()
             }
             Command::Refill { budget, .. } => budget.len(),
             Command::Recovered { lost, .. } => lost.len() * 33,

@@ -115,7 +115,7 @@ impl Shell {
         let membership = metrics.membership_config.membership();
         let node_of = |id: &u64| membership.get_node(id).map(|p| p.node);
         let sets = membership.get_joint_config().iter();
-        let sets: Vec<BTreeSet<NodeId>> = sets
+        let mut sets: Vec<BTreeSet<NodeId>> = sets
             .map(|half| half.iter().filter_map(node_of).collect())
             .collect();
         let alive = self.asker.transport.alive();
@@ -123,12 +123,20 @@ impl Shell {
             let known = alive.as_ref();
             *node == self.me.node || known.is_none_or(|a| a.iter().any(|a| a.peer.node == *node))
         };
-        let live = {
+        let (cosigners, live) = {
             let ledger = self.ledger.read();
-            let voters = sets.iter().flatten();
+            let active = ledger.cosigners().active.iter();
+            let cosigners: BTreeSet<NodeId> =
+                active.flat_map(|a| &a.set.voters).map(|v| v.node).collect();
+            let voters = sets.iter().flatten().chain(&cosigners);
             let live = voters.filter(|n| ledger.is_enrolled(n) && is_alive(n));
-            live.copied().collect()
+            let live: BTreeSet<NodeId> = live.copied().collect();
+            (cosigners, live)
         };
+        // The cosigners lag the Raft voters briefly, and need their majority to hand over. If that is
+        // already lost, removing the missing ones is what lets a new origin start.
+        let can_cosign = cosigners.intersection(&live).count() > cosigners.len() / 2;
+        sets.extend(can_cosign.then_some(cosigners));
         let votes = Votes { sets, live };
         if under_way.0 != metrics.current_term {
             *under_way = (metrics.current_term, BTreeSet::new());

@@ -95,6 +95,20 @@ impl Running {
         (peer.node == *node).then(|| membership.voter_ids().any(|v| v == id))
     }
 
+    /// Returns the voters, or `None` while a change of them is not complete and applied.
+    pub(crate) fn settled_voters(&self) -> Option<Vec<NodeId>> {
+        let metrics = self.raft.metrics();
+        let m = metrics.borrow();
+        let membership = m.membership_config.membership();
+        let is_applied = *m.membership_config.log_id() <= m.last_applied;
+        let voters = membership
+            .voter_ids()
+            .map(|id| Some(membership.get_node(&id)?.node));
+        voters
+            .collect::<Option<_>>()
+            .filter(|_| is_applied && membership.get_joint_config().len() == 1)
+    }
+
     /// Returns the group according to the local log.
     pub(crate) fn group(&self) -> Group {
         let metrics = self.raft.metrics();

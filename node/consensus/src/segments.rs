@@ -1,7 +1,8 @@
 //! The chain in the audit archive's segment files, as the ledger's [`ChainStore`].
 
 use crate::chain_store::ChainStore;
-use hale_audit::log::{Options, Segments};
+use hale_audit::log::{Options, Segments, Summary};
+use hale_audit::merkle::Subtrees;
 use hale_model::Digest;
 use hale_model::chain::Entry;
 use std::io;
@@ -94,7 +95,31 @@ impl ChainStore for SegmentChain {
         Ok(())
     }
 
-    fn truncate_to(&self, len: u64) -> io::Result<()> {
-        self.watched(self.segments()?.truncate_to(len))
+    fn root_at(&self, size: u64) -> io::Result<Digest> {
+        let tree = self.segments()?.tree().tree(size);
+        tree.map(|tree| tree.root).map_err(io::Error::other)
+    }
+
+    fn holds(&self, entries: &[Entry]) -> io::Result<bool> {
+        let segments = self.segments()?;
+        let mut tree = segments.tree();
+        let holds = entries
+            .iter()
+            .try_fold(true, |all, e| tree.holds(e).map(|one| all && one));
+        holds.map_err(io::Error::other)
+    }
+
+    fn pruned(&self) -> u64 {
+        self.segments().map_or(0, |s| s.pruned())
+    }
+
+    fn pruned_summary(&self, first: u64) -> io::Result<Option<Summary>> {
+        self.segments()?
+            .pruned_summary(first)
+            .map_err(io::Error::other)
+    }
+
+    fn append_pruned(&self, summary: &Summary) -> io::Result<()> {
+        self.watched(self.segments()?.append_pruned(summary))
     }
 }

@@ -3,20 +3,20 @@
 use crate::bulk_reads::MAX_ENTRIES;
 use crate::ledger::Ledger;
 use crate::network::{self, AskError, Lane, Reply, Request};
-use crate::proposer::write_here;
+use crate::proposer::{FEW_SIGNATURES, write_here};
 use crate::shell::{Running, Shell};
-use crate::store::locked;
+use crate::store::{blocking, locked};
 use crate::types::{Pack, Peer, SnapshotMeta, Types, Vote};
 use crate::voter_filter;
+use hale_audit::log::Summary;
 use hale_model::NodeId;
 use hale_model::chain::Entry;
-use hale_model::ledger::LedgerError;
+use hale_model::ledger::{Answer, Command, Refusal};
 use openraft::SnapshotSegmentId;
 use openraft::error::{InstallSnapshotError, SnapshotMismatch};
 use openraft::raft::{AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse};
 use openraft::storage::Snapshot;
 use std::io::Cursor;
-use std::ops::Range;
 use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -24,6 +24,12 @@ use std::time::Duration;
 /// The largest snapshot taken from a peer, in bytes.
 const MAX_SNAPSHOT_BYTES: usize = 64 << 20;
 const ENTRIES_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A peer's response to a request for audit entries.
+enum Stretch {
+    Entries(Vec<Entry>),
+    Pruned(Summary),
+}
 
 /// A snapshot on its way in.
 #[derive(Default)]
@@ -84,6 +90,17 @@ impl Shell {
                 self.role.take_over.send_modify(|n| *n += 1);
                 Reply::Taken
             }
+            Request::Cosign(request) => self.serve_cosign(&request).await,
+            Request::LogKey(key) => self.serve_log_key(&from, &key),
+            Request::Refresh if !self.leads() => Reply::NotLeader,
+            Request::Refresh => Reply::Notes(
+                self.refresh()
+                    .await
+                    .iter()
+                    .map(ToString::to_string)
+                    .collect(),
+            ),
+            Request::Compare(notes) => self.serve_compare(&notes),
         }
     }
 
@@ -107,7 +124,8 @@ impl Shell {
         {
             return Err("sent entries out of order");
         }
-        let leads = vote_of(request).is_some() || matches!(request, Request::TakeOver);
+        let leads =
+            vote_of(request).is_some() || matches!(request, Request::TakeOver | Request::Cosign(_));
         if leads && !self.may_lead(running, from) {
             return Err("is not a known voter");
         }
@@ -122,6 +140,18 @@ impl Shell {
         }
         if let Err(e) = self.has_room() {
             return Reply::Unable(e.to_string());
+        }
+        // The state machine verifies in batches, which also accepts some signatures that an auditor's
+        // OpenSSL rejects. Only their signer can make those, so they are stopped here.
+        let entries = || pack.0.iter().filter_map(Command::entry);
+        let is_strict = || entries().all(|e| e.verify_strictly().is_ok() || e.verify().is_err());
+        if !(if entries().count() > FEW_SIGNATURES {
+            blocking(is_strict)
+        } else {
+            is_strict()
+        }) {
+            self.counters.refused.fetch_add(1, Ordering::Relaxed);
+            return Reply::Proposed(vec![Answer::Refused(Refusal::BadSignature); pack.0.len()]);
         }
         let (allowed, refused) = pack.sorted(&from);
         if refused.is_empty() {
@@ -184,54 +214,35 @@ impl Shell {
         while self.chain.len() < tip.entries {
             let sender = sender.ok_or("the snapshot's sender is not a member of its group")?;
             let from = self.chain.len();
-            let entries = self.ask_entries(sender, from, tip.entries).await;
-            let entries = entries.map_err(|e| e.to_string())?;
-            if entries.is_empty() {
-                return Err(format!("the sender does not have audit log entry {from}"));
-            }
-            running
-                .machine
-                .fill_chain(&entries)
-                .map_err(|e| e.to_string())?;
+            let filled = match self.ask_entries(sender, from, tip.entries).await {
+                Ok(Stretch::Entries(entries)) if entries.is_empty() => {
+                    return Err(format!("the sender does not have audit log entry {from}"));
+                }
+                Ok(Stretch::Entries(entries)) => running.machine.fill_chain(&entries),
+                Ok(Stretch::Pruned(summary)) => blocking(|| running.machine.fill_pruned(&summary)),
+                Err(e) => return Err(e.to_string()),
+            };
+            filled.map_err(|e| e.to_string())?;
         }
         Ok(())
     }
 
-    async fn ask_entries(&self, of: &Peer, from: u64, to: u64) -> Result<Vec<Entry>, AskError> {
+    async fn ask_entries(&self, of: &Peer, from: u64, to: u64) -> Result<Stretch, AskError> {
         let request = Request::Entries(from, to.min(from + MAX_ENTRIES));
         let reply = self
             .asker
             .ask(of, Lane::Bulk, &request, ENTRIES_TIMEOUT)
             .await?;
-        let Reply::Entries(entries) = reply else {
-            return Err(AskError::Unexpected);
+        let stretch = match reply {
+            Reply::Entries(entries) => entries
+                .iter()
+                .map(|e| Entry::from_bytes(e).ok())
+                .collect::<Option<_>>()
+                .map(Stretch::Entries),
+            Reply::Pruned(summary) => Summary::from_bytes(&summary).ok().map(Stretch::Pruned),
+            _ => None,
         };
-        let parsed: Result<Vec<_>, _> = entries.iter().map(|e| Entry::from_bytes(e)).collect();
-        parsed.map_err(|_| AskError::Unexpected)
-    }
-
-    /// A stretch of the chain from whoever of the group answers first.
-    pub(crate) async fn fetch_entries(&self, range: Range<u64>) -> Result<Vec<Entry>, LedgerError> {
-        let group = self.group();
-        let mut out: Vec<Entry> = vec![];
-        let mut why = "no member of the Raft group is known".to_owned();
-        for member in group.members().filter(|p| p.node != self.me.node) {
-            loop {
-                let from = range.start + out.len() as u64;
-                if from >= range.end {
-                    return Ok(out);
-                }
-                match self.ask_entries(member, from, range.end).await {
-                    Ok(entries) if entries.is_empty() => return Ok(out),
-                    Ok(entries) => out.extend(entries),
-                    Err(e) => {
-                        why = e.to_string();
-                        break;
-                    }
-                }
-            }
-        }
-        Err(LedgerError::Storage(why))
+        stretch.ok_or(AskError::Unexpected)
     }
 }
 
@@ -280,6 +291,10 @@ fn vote_of(request: &Request) -> Option<Vote> {
         | Request::Follow { .. }
         | Request::Group
         | Request::PreVote(_)
+        | Request::Cosign(_)
+        | Request::LogKey(_)
+        | Request::Refresh
+        | Request::Compare(_)
         | Request::TakeOver => None,
     }
 }

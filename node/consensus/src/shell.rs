@@ -3,6 +3,7 @@
 
 use crate::bulk_reads::PeerLimits;
 use crate::chain_store::ChainStore;
+use crate::checkpoints::Checkpoints;
 use crate::ledger::Ledger;
 use crate::mirror::Mirror;
 use crate::network::{Asker, Lines};
@@ -69,6 +70,7 @@ pub(crate) struct Shell {
     pub(crate) peer_limits: PeerLimits,
     pub(crate) counters: Counters,
     pub(crate) role: RoleState,
+    pub(crate) checkpoints: Checkpoints,
     running: watch::Sender<Option<Running>>,
     trouble: Mutex<String>,
     /// The directory is this node's for as long as this is held.
@@ -98,6 +100,7 @@ impl Shell {
             mirror,
             teller: Arc::new(Teller::new(NEWS)),
             role: RoleState::default(),
+            checkpoints: Checkpoints::default(),
             queue,
             removals: UnderWay::default(),
             inbound: Inbound::default(),

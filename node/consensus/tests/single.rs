@@ -311,7 +311,9 @@ async fn a_damaged_or_lost_state_is_refused_or_made_anew() {
 #[tokio::test]
 async fn a_chain_cut_short_is_refused() {
     let dir = with_history().await;
-    chain(dir.path()).truncate_to(10).unwrap();
+    let first_ten = chain(dir.path()).read(0..10).unwrap();
+    std::fs::remove_dir_all(dir.path().join("chain")).unwrap();
+    chain(dir.path()).append(&first_ten).unwrap();
     let error = start_error(dir.path()).await;
     assert!(
         error.contains("10 entries") && error.contains("backup"),

@@ -3,7 +3,7 @@
 use super::baseline::BaselineCommand;
 use super::{
     approvals, audit, backtest, backup, baseline, budget, freeze, incidents, leases, maintenance,
-    manual, members, metrics, note, playbook, recover, restore, status, token, voters, why,
+    manual, members, metrics, note, playbook, recover, restore, stats, status, token, voters, why,
     why_not,
 };
 use crate::support::text::MAX_WIDTH;
@@ -136,9 +136,11 @@ pub(crate) enum ClientCommand {
     Playbook(playbook::PlaybookCommand),
     /// List exclusive and shared leases and running executions
     Leases(leases::LeasesArgs),
-    /// Verify, export and follow the audit log
+    /// Verify, export, prove and report on the audit log
     #[command(subcommand)]
     Audit(audit::AuditCommand),
+    /// Show how incidents were resolved, by period, service and playbook
+    Stats(stats::StatsArgs),
     /// Pause remediation in the whole cluster
     Freeze(freeze::FreezeArgs),
     /// Resume remediation after a freeze

@@ -21,10 +21,12 @@ mod members;
 mod metrics;
 mod note;
 mod out;
+mod period;
 mod plan;
 mod playbook;
 mod recover;
 mod restore;
+mod stats;
 mod status;
 mod token;
 mod voters;
@@ -94,9 +96,7 @@ async fn dispatch(
         ClientCommand::Playbook(command) if command.is_offline() => {
             return playbook::offline(command, out);
         }
-        ClientCommand::Audit(audit::AuditCommand::Verify(args)) if args.file.is_some() => {
-            return audit::verify_file(&args, out);
-        }
+        ClientCommand::Audit(command) => return audit::run(command, globals, out).await,
         ClientCommand::Backtest(args) => return backtest::run(args, out).await,
         ClientCommand::Restore(args) => return restore::run(args, globals, out),
         ClientCommand::Recover(args) => return recover::run(args, globals, out),
@@ -115,7 +115,8 @@ async fn dispatch(
         ClientCommand::Deny(args) => approvals::deny(args, &client, out).await,
         ClientCommand::Playbook(command) => playbook::run(command, &client, out).await,
         ClientCommand::Leases(args) => leases::run(args, &client, out).await,
-        ClientCommand::Audit(command) => audit::run(command, &client, out).await,
+        ClientCommand::Audit(command) => audit::run(command, globals, out).await,
+        ClientCommand::Stats(args) => stats::run(args, &client, out).await,
         ClientCommand::Freeze(args) => freeze::freeze(args, &client, out).await,
         ClientCommand::Thaw(args) => freeze::thaw(args, &client, out).await,
         ClientCommand::Maintenance(command) => maintenance::run(command, &client, out).await,

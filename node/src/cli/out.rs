@@ -160,6 +160,11 @@ impl Out {
         )
     }
 
+    /// Prints a warning on standard error, so that it stays out of a redirected file.
+    pub(super) fn warn(&self, warning: &str) {
+        writeln!(io::stderr().lock(), "warning: {}", clean(warning)).ok();
+    }
+
     /// Prints an error, its causes and the next step. Long lines stay whole, for `grep`.
     pub(super) fn failed(&self, error: &dyn Error, next: &str, code: u8) {
         if self.json {

@@ -146,8 +146,15 @@ fn facts(s: &Status, out: &Out) -> Result<(), CliError> {
     out.fact("raft", &format!("{leader}, term {}, {voters}", l.term))?;
     out.fact(
         "audit log",
-        &format!("{}, head {head}", many(l.entries, "entry", "entries")),
+        &format!(
+            "{}, {} cosigned, head {head}",
+            many(l.entries, "entry", "entries"),
+            count(s.audit.cosigned_entries)
+        ),
     )?;
+    for archive in &s.audit.archives {
+        out.fact("archive", &super::audit::archive_progress(archive))?;
+    }
     for window in &s.maintenance {
         let summary = maintenance::summary(window);
         out.fact("paused", &out.paint(Style::Warn, &summary))?;

@@ -1,6 +1,7 @@
 //! The node's configuration: one TOML file in which every field has a default and unknown fields
 //! are rejected.
 
+pub(crate) mod audit;
 mod discovery;
 pub(crate) mod embeddings;
 mod error;
@@ -49,6 +50,8 @@ pub(crate) struct Config {
     pub(crate) secrets: BTreeMap<String, SecretSource>,
     /// Notifications.
     pub(crate) notify: NotifyConfig,
+    /// Archives and witnesses of the audit log.
+    pub(crate) audit: audit::AuditConfig,
     /// Limits on unattended runs.
     pub(crate) breakers: safety::BreakersConfig,
     /// Redaction patterns in addition to the built-in rules.

@@ -17,6 +17,7 @@ impl Config {
         self.baseline.check().map_err(ConfigError::Baseline)?;
         self.decision.check()?;
         self.breakers.check()?;
+        self.audit.check()?;
         self.redaction.compile()?;
         if !LOG_LEVELS.contains(&self.node.log_level.as_str()) {
             let why = "must be error, warn, info, debug or trace";

@@ -36,6 +36,8 @@ pub(crate) enum NodeError {
     Chain(#[source] std::io::Error),
     #[error("cannot start the ledger (Raft state)")]
     Consensus(#[from] ConsensusError),
+    #[error("cannot set up the audit archive")]
+    Archive(#[from] hale_audit::archive::ArchiveError),
     #[error(transparent)]
     Pipeline(#[from] PipelineError),
     #[error(transparent)]

@@ -2,6 +2,7 @@
 
 use super::NodeError;
 use super::setup::{join_token, ledger_config, open_data_dir, settings};
+use crate::audit::{AuditLog, Witnesses};
 use crate::cluster::join::{self, JoinParams};
 use crate::cluster::{BoundPort, Cluster, NodeInfo};
 use crate::config::{Config, ConfigError};
@@ -25,6 +26,7 @@ use tokio::sync::watch;
 /// A running node.
 pub(super) struct Node {
     pipeline: Pipeline,
+    audit_tasks: tokio::task::JoinSet<()>,
     consensus: Arc<Consensus>,
     cluster: Option<Cluster>,
     stop_api: watch::Sender<bool>,
@@ -117,7 +119,11 @@ impl Node {
             }
             None => Arc::new(NoPeers),
         };
-        let consensus = Arc::new(Consensus::start(ledger, chain.clone(), network).await?);
+        let audit = Arc::new(AuditLog::new(&config.audit, Arc::clone(&chain))?);
+        let witnesses = Witnesses::new(&config.audit, &chain)?;
+        let mut consensus = Consensus::start(ledger, chain.clone(), network).await?;
+        consensus.start_checkpoints(witnesses.port());
+        let consensus = Arc::new(consensus);
         if !consensus.is_founded() {
             // A node that joined must not create a second cluster with the same ID.
             if !settings.seeds.is_empty() {
@@ -161,6 +167,7 @@ impl Node {
             data_dir: data_dir.clone(),
         };
         let pipeline = Pipeline::start(deps).await?;
+        let audit_tasks = audit.start(&consensus);
         let (stop_api, stopping) = watch::channel(false);
         let state = Arc::new(NodeState {
             config,
@@ -171,6 +178,8 @@ impl Node {
             cluster: cluster.as_ref().map(|c| Arc::clone(&c.shared)),
             http: Some(server.addr()),
             chain,
+            audit,
+            witnesses,
             slots: pipeline.slots(),
             library,
             cache,
@@ -192,6 +201,7 @@ impl Node {
         tracing::info!(%host, %addr, data = %data_dir.display(), "node started; check it with `hale status`");
         Ok(Self {
             pipeline,
+            audit_tasks,
             consensus,
             cluster,
             stop_api,
@@ -214,9 +224,10 @@ impl Node {
 
     /// Stops accepting API requests, then stops the actors, the cluster port and finally the
     /// ledger.
-    pub(super) async fn stop(self) {
+    pub(super) async fn stop(mut self) {
         self.stop_api.send_replace(true);
         self.pipeline.stop().await;
+        self.audit_tasks.shutdown().await;
         if tokio::time::timeout(Duration::from_secs(7), self.api)
             .await
             .is_err()

@@ -68,7 +68,7 @@ impl Cache {
     pub(crate) fn from_audit_log(chain: &Segments) -> Self {
         let cache = Self::default();
         let len = chain.len();
-        for entry in chain.read(len.saturating_sub(STARTUP_SCAN_ENTRIES)..len) {
+        for entry in chain.read(len.saturating_sub(STARTUP_SCAN_ENTRIES).max(chain.pruned())..len) {
             match entry {
                 Ok(entry) if entry.kind == EntryKind::Record => {
                     if let Ok(record) = serde_json::from_slice::<Record>(&entry.body) {

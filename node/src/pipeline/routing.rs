@@ -10,7 +10,7 @@ use hale_executor::actor as executor;
 use hale_executor::journal::Finished;
 use hale_executor::run::Progress;
 use hale_model::ledger::EntryRef;
-use hale_model::{Batch, Incident, Observed, OutcomeStatus, Timestamp};
+use hale_model::{Batch, Event, EventSource, Incident, Level, Observed, OutcomeStatus, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ const HANDOFF_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_CACHED_SERIES: usize = 10_000;
 
 impl Context {
-    pub(super) async fn on_batch(self: Arc<Self>, batch: Batch) {
+    pub(super) async fn on_batch(self: Arc<Self>, mut batch: Batch) {
+        batch.events.extend(self.fork_event(batch.at));
         self.deps.cache.store_samples(&batch, MAX_CACHED_SERIES);
         self.safety.observe(&batch);
         let observe = |reply| hale_baseline::actor::Message::Observe(Box::new(batch), reply);
@@ -33,6 +34,28 @@ impl Context {
         {
             tracing::warn!("the baseline actor did not accept a collection cycle");
         }
+    }
+
+    /// Returns the event that opens a critical incident, and keeps it open, while this node has
+    /// evidence that the audit log has forked.
+    fn fork_event(&self, at: Timestamp) -> Option<Event> {
+        let conflict = self.deps.consensus.checkpoint_conflict()?;
+        let summary =
+            "security incident: the audit log was tampered with, its checkpoints disagree";
+        Some(Event {
+            at,
+            source: EventSource::Sensor,
+            service: None,
+            level: Level::Critical,
+            template: summary.into(),
+            message: format!(
+                "{summary} ({}; evidence in {})",
+                conflict.what,
+                conflict.file.display()
+            ),
+            count: 1,
+            origin: "audit log".into(),
+        })
     }
 
     pub(super) async fn on_observed(self: Arc<Self>, observed: Observed) {

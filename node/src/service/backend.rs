@@ -1,31 +1,33 @@
 //! Implements the API's [`Backend`] by delegating to [`NodeState`].
 
-use super::{NodeState, audit, forward, manual_run, node_metrics, peer_baselines, timed_out};
+use super::audit::Pieces;
+use super::{NodeState, forward, manual_run, node_metrics, peer_baselines, timed_out};
 use crate::cluster::backup;
 use crate::cluster::remote::Request;
 use crate::pipeline::CALL_TIMEOUT;
 use crate::support::now;
 use hale_api::{
-    AnswerRequest, Backend, BaselineQuery, BudgetView, ByRequest, CloseNoteRequest, Code,
-    Consistency, CreateTokenRequest, EntryPage, EntryQuery, ExcludeRequest, Excluded,
-    ExecutionView, Feed, FindingView, FreezeRequest, FreezeState, Gathered, HostView,
+    AnswerRequest, Backend, BaselineQuery, BudgetView, ByRequest, CheckpointView, CloseNoteRequest,
+    Code, Consistency, CreateTokenRequest, EntryPage, EntryQuery, EntryView, ExcludeRequest,
+    Excluded, ExecutionView, Feed, FindingView, FreezeRequest, FreezeState, Gathered, HostView,
     IncidentQuery, IncidentRow, IncidentView, LeaderView, MemberName, MemberView, NewToken,
-    PlaybookRow, PlaybookView, Problem, Readiness, RemoveRequest, Reply, RunRequest, RunView,
-    SetBudgetRequest, StartWindowRequest, StartedWindow, States, StatesRequest, Status, TokenView,
-    TransferRequest, Verification, VotersView, WaitView, Why,
+    PlaybookRow, PlaybookView, Problem, Readiness, RemoveRequest, Reply, ReportQuery, RunRequest,
+    RunView, SetBudgetRequest, StartWindowRequest, StartedWindow, States, StatesRequest,
+    StatsQuery, Status, TokenView, TransferRequest, TrustView, Verification, VotersView, WaitView,
+    Why, filter_query,
 };
+use hale_audit::log::Filter;
 use hale_consensus::Ledger;
-use hale_model::chain::Entry;
 use hale_model::ledger::{Approval, ApprovalState, Lease, Note, SharedLease, Window};
 use hale_model::port::Later;
+use hale_model::stats::Stats;
 use hale_model::{ApprovalId, HostName, IncidentId, PlaybookName, Reading, SeriesKey};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Number of export lines buffered for a slow client.
-const EXPORT_QUEUE: usize = 64;
 /// Number of backup chunks buffered for a slow client.
 const BACKUP_QUEUE: usize = 4;
 
@@ -49,6 +51,35 @@ impl NodeBackend {
         Self {
             node: Arc::clone(node),
             may_forward: false,
+        }
+    }
+
+    /// Runs a handler that reads the audit log, or gets `path` from a node that has the log.
+    fn with_audit_log<T, F>(
+        &self,
+        path: String,
+        handler: impl FnOnce(Arc<NodeState>) -> F,
+    ) -> Reply<T>
+    where
+        T: DeserializeOwned + Send + 'static,
+        F: Future<Output = Result<T, Problem>> + Send + 'static,
+    {
+        match self.may_forward && !self.node.has_audit_log() {
+            true => boxed(&self.node, |n| async move { n.get_from_group(path).await }),
+            false => boxed(&self.node, handler),
+        }
+    }
+
+    /// Like [`Self::with_audit_log`], for a response in pieces.
+    fn download<F>(&self, path: String, handler: impl FnOnce(Arc<NodeState>) -> F) -> Reply<Pieces>
+    where
+        F: Future<Output = Result<Pieces, Problem>> + Send + 'static,
+    {
+        match self.may_forward && !self.node.has_audit_log() {
+            true => boxed(&self.node, |n| async move {
+                n.stream_from_group(Request::get(path)).await
+            }),
+            false => boxed(&self.node, handler),
         }
     }
 }
@@ -262,65 +293,59 @@ impl Backend for NodeBackend {
     }
 
     fn entries(&self, query: EntryQuery) -> Reply<EntryPage> {
-        boxed(&self.node, |n| async move { n.entries(query).await })
+        self.with_audit_log(query.path(), |n| async move { n.entries(query).await })
     }
 
-    fn entry(&self, index: u64, consistency: Consistency) -> Reply<Entry> {
-        boxed(&self.node, move |n| async move {
-            if consistency == Consistency::Linearizable {
-                n.consensus.read(|_| ()).await.map_err(Problem::from)?;
-            }
-            let range = index..index.saturating_add(1);
-            let found = n.audit_entries(range).await?.into_iter().next();
-            found.ok_or_else(|| {
-                Problem::not_found("entry", index, "`hale audit tail` shows the latest entries")
-            })
-        })
+    fn entry(&self, index: u64, consistency: Consistency) -> Reply<EntryView> {
+        let query = if consistency == Consistency::Stale {
+            "?consistency=stale"
+        } else {
+            ""
+        };
+        let path = format!("/v1/audit/entries/{index}{query}");
+        self.with_audit_log(
+            path,
+            move |n| async move { n.entry(index, consistency).await },
+        )
     }
 
-    fn export(&self) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>> {
-        let may_forward = self.may_forward;
-        boxed(&self.node, move |n| async move {
-            if !n.consensus.is_raft_member() && may_forward {
-                return n.stream_from_group(Request::get("/v1/audit/export")).await;
-            }
-            let segments = n.segments()?;
-            let (send, receive) = mpsc::channel(EXPORT_QUEUE);
-            tokio::task::spawn_blocking(move || {
-                for line in audit::export_lines(&segments, &n.key) {
-                    let failed = line.is_err();
-                    let line = line.map(String::into_bytes).map_err(|e| {
-                        Problem::new(hale_api::Code::Internal, e.to_string(), "hale audit verify")
-                    });
-                    // Stop if the client has disconnected.
-                    if send.blocking_send(line).is_err() || failed {
-                        return;
-                    }
-                }
-            });
-            Ok(receive)
-        })
+    fn export(&self, filter: Filter) -> Reply<Pieces> {
+        let path = format!("/v1/audit/export?{}", filter_query(&filter));
+        self.download(path, |n| async move { n.export(filter).await })
     }
 
     fn verify(&self) -> Reply<Verification> {
-        let may_forward = self.may_forward;
-        boxed(&self.node, move |n| async move {
-            if !n.consensus.is_raft_member() && may_forward {
-                return n.forward_to_group(Request::get("/v1/audit/verify")).await;
-            }
-            n.consensus.read(|_| ()).await.map_err(Problem::from)?;
-            let segments = n.segments()?;
-            let verified = tokio::task::spawn_blocking(move || audit::verify(&segments)).await;
-            match verified {
-                Ok(Ok(report)) => Ok(report),
-                Ok(Err(e)) => Err(Problem::new(
-                    hale_api::Code::Internal,
-                    e.to_string(),
-                    "restore the audit log from a backup",
-                )),
-                Err(_) => Err(timed_out("verifier")),
-            }
-        })
+        self.with_audit_log(
+            "/v1/audit/verify".into(),
+            |n| async move { n.verify().await },
+        )
+    }
+
+    fn checkpoint(&self, consistency: Consistency) -> Reply<CheckpointView> {
+        boxed(
+            &self.node,
+            |n| async move { n.checkpoint(consistency).await },
+        )
+    }
+
+    fn trust(&self) -> Reply<TrustView> {
+        boxed(&self.node, |n| async move { n.trust().await })
+    }
+
+    fn proof(&self, id: IncidentId) -> Reply<Pieces> {
+        let path = format!(
+            "/v1/incidents/{}/proof",
+            forward::percent_encode(id.as_str())
+        );
+        self.download(path, |n| async move { n.proof(id).await })
+    }
+
+    fn report(&self, query: ReportQuery) -> Reply<Pieces> {
+        self.download(query.path(), move |n| async move { n.report(query).await })
+    }
+
+    fn stats(&self, query: StatsQuery) -> Reply<Stats> {
+        self.with_audit_log(query.path(), |n| async move { n.stats(query).await })
     }
 
     fn freeze_state(&self, consistency: Consistency) -> Reply<FreezeState> {

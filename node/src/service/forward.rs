@@ -72,18 +72,6 @@ impl NodeState {
         Err(last)
     }
 
-    /// Forwards a request to the Raft group and decodes the response.
-    pub(crate) async fn forward_to_group<T: DeserializeOwned>(
-        &self,
-        request: Request,
-    ) -> Result<T, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
-        let response = self
-            .try_group_members(|node| cluster.forward(node, &request))
-            .await?;
-        response.read()
-    }
-
     /// Forwards a request to the Raft group and streams the response.
     pub(crate) async fn stream_from_group(
         &self,

@@ -1,7 +1,6 @@
 //! Freezes and resumes remediation across the cluster.
 
 use super::NodeState;
-use super::audit::MAX_SCAN_ENTRIES;
 use crate::support::now;
 use hale_api::{Consistency, FreezeRequest, FreezeState, Problem};
 use hale_audit::log::Segments;
@@ -12,6 +11,9 @@ use serde_json::{Value, json};
 
 /// Number of pages searched for the audit entry of a freeze.
 const MAX_FREEZE_SCAN_PAGES: u32 = 16;
+
+/// The number of entries in one page of that search.
+const MAX_SCAN_ENTRIES: u64 = 2048;
 
 impl NodeState {
     pub(crate) async fn freeze(
@@ -75,7 +77,7 @@ impl NodeState {
 fn frozen_since(chain: &Segments) -> Option<Timestamp> {
     let mut end = chain.len();
     for _ in 0..MAX_FREEZE_SCAN_PAGES {
-        let from = end.saturating_sub(MAX_SCAN_ENTRIES);
+        let from = end.saturating_sub(MAX_SCAN_ENTRIES).max(chain.pruned());
         let freezes = chain
             .read(from..end)
             .flatten()

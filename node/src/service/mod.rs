@@ -21,6 +21,7 @@ mod views;
 
 pub(crate) use status::INHERITED_MODE;
 
+use crate::audit::{AuditLog, Witnesses};
 use crate::cluster::Shared;
 use crate::config::Config;
 use crate::library::SharedLibrary;
@@ -48,6 +49,8 @@ pub(crate) struct NodeState {
     /// The address of the HTTP API.
     pub(crate) http: Option<SocketAddr>,
     pub(crate) chain: Arc<SegmentChain>,
+    pub(crate) audit: Arc<AuditLog>,
+    pub(crate) witnesses: Witnesses,
     pub(crate) slots: Slots,
     pub(crate) library: SharedLibrary,
     pub(crate) cache: Arc<Cache>,

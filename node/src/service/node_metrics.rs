@@ -15,6 +15,7 @@ pub(crate) async fn families(n: &NodeState) -> Vec<Family> {
         .map(|(_, sample)| sample.clone())
         .collect();
     let mut out = of_samples(&n.host, &samples);
+    super::audit::families(n, &mut out);
     let g = Family::gauge;
     let c = Family::counter;
     out.push(

@@ -97,7 +97,7 @@ impl NodeState {
             started_at: self.started_at,
             uptime_seconds: self.started.elapsed().as_secs(),
             ready: readiness.ready,
-            problems: readiness.reasons,
+            problems: [readiness.reasons, self.audit_problems()].concat(),
             interval_ms: u64::try_from(self.config.telemetry.interval.0.as_millis())
                 .unwrap_or(u64::MAX),
             last_round_at: latest.at,
@@ -111,6 +111,7 @@ impl NodeState {
             freeze,
             maintenance,
             ledger: self.ledger_status().await,
+            audit: self.audit_status(),
         })
     }
 

@@ -4,10 +4,16 @@ use super::format::{FILE_HEADER, FileHeader};
 use crate::error::AuditError;
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub(super) const SUFFIX: &str = "seg";
+pub(super) const SUMMARY_SUFFIX: &str = "idx";
+
+/// Returns the path of the segment that starts with entry `first`.
+pub(super) fn segment_path(dir: &Path, first: u64) -> PathBuf {
+    dir.join(format!("{first:020}.{SUFFIX}"))
+}
 
 /// The file that is written now.
 pub(super) struct Active {
@@ -27,7 +33,7 @@ static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
 
 impl Active {
     pub(super) fn create(dir: &Path, header: FileHeader) -> Result<Self, AuditError> {
-        let path = dir.join(format!("{:020}.{SUFFIX}", header.first));
+        let path = segment_path(dir, header.first);
         write_whole(dir, &path, &header.to_bytes())?;
         Self::open(&path, header.first, FILE_HEADER as u64)
     }

@@ -41,20 +41,20 @@ fn first_eight(digest: &Digest) -> [u8; 8] {
 }
 
 /// Reads fixed-size fields from the front of some bytes.
-struct Fields<'a>(&'a [u8]);
+pub(super) struct Fields<'a>(pub(super) &'a [u8]);
 
 impl<'a> Fields<'a> {
-    fn bytes(&mut self, n: usize) -> Option<&'a [u8]> {
+    pub(super) fn bytes(&mut self, n: usize) -> Option<&'a [u8]> {
         let (head, rest) = self.0.split_at_checked(n)?;
         self.0 = rest;
         Some(head)
     }
 
-    fn number(&mut self, n: usize) -> Option<u64> {
+    pub(super) fn number(&mut self, n: usize) -> Option<u64> {
         Some(self.bytes(n)?.iter().fold(0, |v, b| v << 8 | u64::from(*b)))
     }
 
-    fn digest(&mut self) -> Option<Digest> {
+    pub(super) fn digest(&mut self) -> Option<Digest> {
         Some(Digest::from_bytes(self.bytes(32)?.try_into().ok()?))
     }
 }

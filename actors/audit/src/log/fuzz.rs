@@ -4,7 +4,8 @@
 
 use super::active::SUFFIX;
 use super::format::{self, BATCH_HEADER, BATCH_MAGIC, FILE_HEADER, FRAME_HEADER, Footer};
-use super::{Options, Segments, check_segment};
+use super::open::check_segment;
+use super::{Options, Segments};
 use crate::tests_support::chain;
 use hale_hostile::Parser;
 use hale_model::Digest;

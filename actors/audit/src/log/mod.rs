@@ -1,17 +1,21 @@
-//! The chain on disk: segment files that survive a crash at any byte, and copies of what is
-//! sealed.
+//! The log on a node's disk: segment files that survive a crash at any byte, and a summary of each
+//! for proofs and searches. Pruning deletes a segment and keeps its summary.
 
 mod active;
-pub mod directory;
 mod format;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod open;
+mod pruning;
 mod read;
 mod recover;
-pub mod segments;
+mod search;
+mod segments;
+mod summary;
+mod tree;
 
-pub use directory::Directory;
-pub use open::check_segment;
 pub use read::Entries;
+pub use search::Filter;
 pub use segments::{Options, Segments, TornTail};
+pub use summary::{Row, Summary, time_of};
+pub use tree::LogTree;

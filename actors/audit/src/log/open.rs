@@ -1,12 +1,13 @@
 //! Finds out what is on disk: which segments, whether they go on from each other, and what a crash
 //! left at the end.
 
-use super::active::{Active, SUFFIX, sync_dir};
+use super::active::{Active, SUFFIX, SUMMARY_SUFFIX, segment_path, sync_dir};
 use super::format::{FILE_HEADER, FileHeader};
 use super::recover;
 use super::segments::{Options, Sealed, TornTail, View, Writer};
+use super::summary::Summary;
 use crate::error::AuditError;
-use crate::merkle::Frontier;
+use crate::merkle::Leaves;
 use hale_model::Digest;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::Write;
@@ -28,7 +29,7 @@ pub(super) fn lock(dir: &Path) -> Result<File, AuditError> {
     }
 }
 
-/// Segment files by the number of their first entry.
+/// Lists the segments by their first index. A pruned segment is listed with its summary's path.
 pub(super) fn list(dir: &Path) -> Result<Vec<(u64, PathBuf)>, AuditError> {
     let mut found = vec![];
     for item in fs::read_dir(dir).map_err(AuditError::io("listing", dir))? {
@@ -38,7 +39,7 @@ pub(super) fn list(dir: &Path) -> Result<Vec<(u64, PathBuf)>, AuditError> {
             .and_then(|s| s.to_str())
             .and_then(|s| s.parse().ok());
         match (path.extension().and_then(|e| e.to_str()), stem) {
-            (Some(SUFFIX), Some(first)) => found.push((first, path)),
+            (Some(SUFFIX | SUMMARY_SUFFIX), Some(first)) => found.push((first, path)),
             // What a crash left half-written.
             (Some("part"), _) => {
                 fs::remove_file(&path).map_err(AuditError::io("removing", &path))?
@@ -46,8 +47,41 @@ pub(super) fn list(dir: &Path) -> Result<Vec<(u64, PathBuf)>, AuditError> {
             _ => {}
         }
     }
-    found.sort();
+    found.sort_by_key(|(first, path)| (*first, is_summary(path)));
+    found.dedup_by_key(|(first, _)| *first);
     Ok(found)
+}
+
+fn is_summary(path: &Path) -> bool {
+    path.extension().is_some_and(|e| e == SUMMARY_SUFFIX)
+}
+
+/// Adds a pruned segment. Only the last of a run is read, for the frontier and the head after it.
+fn load_pruned(dir: &Path, files: &[(u64, PathBuf)], view: &mut View) -> Result<(), AuditError> {
+    let (first, path) = &files[0];
+    let expected = view.sealed.last().map_or(0, |s| s.end);
+    let end = match files.get(1) {
+        Some((next, next_path)) if is_summary(next_path) => *next,
+        _ => {
+            let bytes = fs::read(path).map_err(AuditError::io("reading", path))?;
+            let summary = Summary::from_bytes(&bytes)
+                .map_err(|e| AuditError::damaged(path, 0, e.to_string()))?;
+            view.leaves = Leaves::after(summary.leaves().frontier().clone());
+            view.tip = summary.tip;
+            summary.range().end
+        }
+    };
+    if *first != expected || end <= *first {
+        let what = format!("the summary does not continue the log at entry {expected}");
+        return Err(AuditError::damaged(path, 0, what));
+    }
+    view.sealed.push(Sealed {
+        path: segment_path(dir, *first).into(),
+        first: *first,
+        end,
+        is_pruned: true,
+    });
+    Ok(())
 }
 
 pub(super) fn load(
@@ -61,11 +95,16 @@ pub(super) fn load(
         sealed: vec![],
         active: None,
         offsets: vec![],
-        frontier: Frontier::default(),
+        leaves: Leaves::default(),
+        previous_leaves: Leaves::default(),
         tip: Digest::ZERO,
     };
     let last = files.len().saturating_sub(1);
     for (i, (first, path)) in files.iter().enumerate() {
+        if is_summary(path) {
+            load_pruned(dir, &files[i..], &mut view)?;
+            continue;
+        }
         let file = File::open(path).map_err(AuditError::io("opening", path))?;
         let mut head = [0; FILE_HEADER];
         file.read_exact_at(&mut head, 0)
@@ -74,7 +113,7 @@ pub(super) fn load(
             AuditError::damaged(path, 0, "the header does not match its checksum")
         })?;
         let expected = FileHeader {
-            first: view.frontier.size(),
+            first: view.leaves.frontier().size(),
             previous: view.tip,
         };
         if header != expected || *first != header.first {
@@ -94,11 +133,12 @@ pub(super) fn load(
             }
             view.tip = footer.tip;
             let end = footer.frontier.size();
-            view.frontier = footer.frontier;
+            view.leaves = Leaves::after(footer.frontier);
             view.sealed.push(Sealed {
                 path: path.as_path().into(),
                 first: *first,
                 end,
+                is_pruned: false,
             });
         } else if i == last {
             torn = load_active(path, header, &mut view, &mut writer)?;
@@ -115,14 +155,12 @@ pub(super) fn load(
         }
     }
     check_sealed(&view, options.check_bytes)?;
-    let mark = fs::read_to_string(dir.join("published")).unwrap_or_default();
-    writer.published = mark.trim().parse().unwrap_or(0);
     Ok((view, writer, torn))
 }
 
 /// A last file shorter than its header holds nothing.
 fn drop_unborn(dir: &Path, files: &mut Vec<(u64, PathBuf)>) -> Result<(), AuditError> {
-    let Some((_, path)) = files.last() else {
+    let Some((_, path)) = files.last().filter(|(_, path)| !is_summary(path)) else {
         return Ok(());
     };
     let size = fs::metadata(path)
@@ -144,7 +182,7 @@ fn load_active(
 ) -> Result<Option<TornTail>, AuditError> {
     let bytes = fs::read(path).map_err(AuditError::io("reading", path))?;
     let scan = recover::scan(path, &bytes, header)?;
-    scan.leaves.iter().for_each(|l| view.frontier.push(*l));
+    scan.leaves.iter().for_each(|l| view.leaves.push(*l));
     view.tip = scan.tip;
     view.offsets = scan.offsets;
     let mut active = Active::open(path, header.first, scan.end)?;
@@ -174,7 +212,7 @@ fn load_active(
 
 /// Reads sealed segments whole, newest first, as many as go into `budget` bytes.
 fn check_sealed(view: &View, mut budget: u64) -> Result<(), AuditError> {
-    for sealed in view.sealed.iter().rev() {
+    for sealed in view.sealed.iter().rev().filter(|s| !s.is_pruned) {
         let size = fs::metadata(&sealed.path)
             .map_err(AuditError::io("reading", &sealed.path))?
             .len();
@@ -191,7 +229,7 @@ fn check_sealed(view: &View, mut budget: u64) -> Result<(), AuditError> {
 ///
 /// # Errors
 /// If it is not sealed or damaged.
-pub fn check_segment(path: &Path) -> Result<(), AuditError> {
+pub(super) fn check_segment(path: &Path) -> Result<(), AuditError> {
     let file = File::open(path).map_err(AuditError::io("opening", path))?;
     let bytes = fs::read(path).map_err(AuditError::io("reading", path))?;
     let header = FileHeader::read(&bytes)

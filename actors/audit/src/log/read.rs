@@ -19,6 +19,8 @@ const WINDOW: usize = 256 << 10;
 pub(super) enum Source {
     /// In a sealed file; its index is read when it is its turn.
     Sealed(Arc<Path>),
+    /// Deleted, up to this index.
+    Pruned(u64),
     /// In the file that is still written.
     Active {
         file: Arc<File>,
@@ -114,6 +116,7 @@ impl Open {
                 path,
                 offsets,
             } => (path, file, offsets),
+            Source::Pruned(end) => return Err(AuditError::Pruned(end)),
             Source::Sealed(path) => {
                 let file = File::open(&path).map_err(AuditError::io("opening", &path))?;
                 let (footer, _) = recover::footer(&path, &file)?

@@ -1,16 +1,16 @@
-//! The chain in segment files: appended, synced, sealed at a size, read by entry number.
+//! The log's segment files: appended, synced, sealed at a size, and read by index.
 //!
-//! What [`Segments::sync`] returned for is on the platter. What a crash leaves is a prefix of
-//! what was appended, with all that was synced. A write or sync that fails stops the archive
-//! until it is opened anew: after a failed fsync nobody knows what is on the platter.
+//! A crash leaves a prefix of what was appended, including everything that [`Segments::sync`]
+//! returned for. A failed write or sync stops the log until it is reopened, because the state of the
+//! disk is unknown after a failed fsync.
 
-use super::active::{Active, sync_dir, write_whole};
-use super::directory::Directory;
+use super::active::{Active, SUMMARY_SUFFIX};
 use super::format::{self, FileHeader, Footer};
 use super::open::{load, lock};
 use super::read::{Entries, Source};
+use super::summary::Summary;
 use crate::error::AuditError;
-use crate::merkle::Frontier;
+use crate::merkle::{Frontier, Leaves};
 use hale_model::Digest;
 use hale_model::chain::{ChainError, Entry, HEADER_BYTES};
 use std::collections::VecDeque;
@@ -58,33 +58,52 @@ pub struct TornTail {
     pub kept: PathBuf,
 }
 
-/// The chain on disk. One caller writes, any number may read.
+/// The log on disk. It has one writer and any number of readers.
 pub struct Segments {
-    dir: PathBuf,
+    pub(super) dir: PathBuf,
     options: Options,
     writer: Mutex<Writer>,
     view: RwLock<View>,
+    /// The summary of the active segment, as of the last search.
+    pub(super) active_summary: Mutex<Option<Summary>>,
+    /// Held while a sealed segment's summary is built.
+    pub(super) building: Mutex<()>,
     torn: Option<TornTail>,
-    /// Held as long as this value lives.
+    /// Excludes other processes.
     _lock: File,
 }
 
 #[derive(Default)]
 pub(super) struct Writer {
     pub(super) active: Option<Active>,
-    /// Entries before this one may be in a segment archive.
-    pub(super) published: u64,
     pub(super) failed: bool,
 }
 
-/// What readers see.
+/// The state that readers see.
 pub(super) struct View {
     pub(super) sealed: Vec<Sealed>,
     pub(super) active: Option<(Arc<File>, Arc<Path>, u64)>,
-    /// The active file's index.
+    /// The offset of each entry in the active file.
     pub(super) offsets: Vec<u32>,
-    pub(super) frontier: Frontier,
+    /// The leaves of the active segment. Their frontier is that of the whole log.
+    pub(super) leaves: Leaves,
+    /// The leaves of the segment sealed last, which a checkpoint may still need.
+    pub(super) previous_leaves: Leaves,
     pub(super) tip: Digest,
+}
+
+impl View {
+    pub(super) fn sealed_at(&self, index: u64) -> Option<&Sealed> {
+        self.sealed
+            .get(self.sealed.partition_point(|s| s.end <= index))
+    }
+
+    pub(super) fn pruned(&self) -> u64 {
+        self.sealed
+            .iter()
+            .rfind(|s| s.is_pruned)
+            .map_or(0, |s| s.end)
+    }
 }
 
 #[derive(Clone)]
@@ -92,6 +111,19 @@ pub(super) struct Sealed {
     pub(super) path: Arc<Path>,
     pub(super) first: u64,
     pub(super) end: u64,
+    /// Whether only the summary is left.
+    pub(super) is_pruned: bool,
+}
+
+impl Sealed {
+    pub(super) fn summary_path(&self) -> PathBuf {
+        self.path.with_extension(SUMMARY_SUFFIX)
+    }
+
+    pub(super) fn entries(&self) -> Entries {
+        let source = (self.first, Source::Sealed(self.path.clone()));
+        Entries::new([source].into(), self.first..self.end)
+    }
 }
 
 impl Segments {
@@ -108,6 +140,8 @@ impl Segments {
             options,
             writer: Mutex::new(writer),
             view: RwLock::new(view),
+            active_summary: Mutex::default(),
+            building: Mutex::default(),
             torn,
             _lock: lock,
         })
@@ -115,7 +149,7 @@ impl Segments {
 
     /// How many entries there are.
     pub fn len(&self) -> u64 {
-        self.view().frontier.size()
+        self.view().leaves.frontier().size()
     }
 
     /// Whether there are none.
@@ -130,13 +164,13 @@ impl Segments {
 
     /// The root of the Merkle tree over all entries.
     pub fn root(&self) -> Digest {
-        self.view().frontier.root()
+        self.view().leaves.frontier().root()
     }
 
     /// The tree and the last entry's hash, of one moment: what a checkpoint signs.
     pub fn state(&self) -> (Frontier, Digest) {
         let view = self.view();
-        (view.frontier.clone(), view.tip)
+        (view.leaves.frontier().clone(), view.tip)
     }
 
     /// What was cut off on opening, if anything: bytes that nobody was told are safe.
@@ -144,11 +178,15 @@ impl Segments {
         self.torn.as_ref()
     }
 
-    /// The entries of a range, as many of it as there are.
+    /// Returns the existing entries of a range. If it starts with pruned entries, the only item is
+    /// [`AuditError::Pruned`].
     pub fn read(&self, range: Range<u64>) -> Entries {
         let view = self.view();
-        let end = range.end.min(view.frontier.size());
+        let end = range.end.min(view.leaves.frontier().size());
         let range = range.start.min(end)..end;
+        if !range.is_empty() && range.start < view.pruned() {
+            return Entries::new([(0, Source::Pruned(view.pruned()))].into(), range);
+        }
         let mut sources: VecDeque<_> = view
             .sealed
             .iter()
@@ -213,68 +251,17 @@ impl Segments {
         Ok(())
     }
 
-    /// Forgets all entries from number `len` on, for good.
+    /// Seals the active segment whatever its size, so that it can be pruned.
     ///
     /// # Errors
-    /// If there are not that many, some of the rest are published, or the disk fails.
-    pub fn truncate_to(&self, len: u64) -> Result<(), AuditError> {
-        let mut writer = self.writer();
-        self.check_can_write(&writer)?;
-        let have = self.len();
-        if len > have {
-            return Err(AuditError::TooShort { asked: len, have });
-        }
-        if len < writer.published {
-            return Err(AuditError::Published {
-                asked: len,
-                published: writer.published,
-            });
-        }
-        // Until it is loaded anew, nothing in memory can be trusted.
-        writer.failed = true;
-        self.cut(len)?;
-        let (view, fresh, _) = load(&self.dir, self.options)?;
-        *self.view_mut() = view;
-        *writer = fresh;
-        Ok(())
-    }
-
-    /// Copies all sealed segments to a segment archive, and gives the number of entries that are
-    /// there. Copying again what is there changes nothing.
-    ///
-    /// # Errors
-    /// If a copy fails, or another file of that name is there.
-    pub fn publish(&self, to: &Directory) -> Result<u64, AuditError> {
-        let sealed = self.view().sealed.clone();
-        for segment in &sealed {
-            // First the mark, then the copy: what may be published is never cut.
-            let mut writer = self.writer();
-            if writer.published < segment.end {
-                let mark = self.dir.join("published");
-                write_whole(&self.dir, &mark, format!("{}\n", segment.end).as_bytes())?;
-                writer.published = segment.end;
-            }
-            drop(writer);
-            to.put(&segment.path)?;
-        }
-        Ok(sealed.last().map_or(0, |s| s.end))
-    }
-
-    /// Seals the segment that is written now, whatever its size: before a backup.
-    ///
-    /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk does.
     pub fn seal(&self) -> Result<(), AuditError> {
         let mut writer = self.writer();
         self.check_can_write(&writer)?;
-        if self.view().offsets.is_empty() {
-            Ok(())
-        } else {
-            self.seal_active(&mut writer)
-        }
+        self.seal_active(&mut writer)
     }
 
-    fn check_can_write(&self, writer: &Writer) -> Result<(), AuditError> {
+    pub(super) fn check_can_write(&self, writer: &Writer) -> Result<(), AuditError> {
         if writer.failed {
             Err(AuditError::Failed(self.dir.clone()))
         } else {
@@ -334,20 +321,21 @@ impl Segments {
         }
         let mut view = self.view_mut();
         view.offsets.extend(batch.offsets);
-        batch.leaves.into_iter().for_each(|l| view.frontier.push(l));
+        batch.leaves.into_iter().for_each(|l| view.leaves.push(l));
         view.tip = batch.tip;
         Ok(())
     }
 
-    fn seal_active(&self, writer: &mut Writer) -> Result<(), AuditError> {
-        let Some(active) = writer.active.take() else {
+    /// Seals the active segment, unless it has no entries.
+    pub(super) fn seal_active(&self, writer: &mut Writer) -> Result<(), AuditError> {
+        let Some(active) = writer.active.take_if(|_| !self.view().offsets.is_empty()) else {
             return Ok(());
         };
         let mut view = self.view_mut();
         let footer = Footer {
             first: active.first,
             tip: view.tip,
-            frontier: view.frontier.clone(),
+            frontier: view.leaves.frontier().clone(),
             offsets: view.offsets.clone(),
         };
         if let Err(source) = active.seal(&footer.to_bytes()) {
@@ -359,63 +347,23 @@ impl Segments {
             path: active.path.clone(),
             first: active.first,
             end,
+            is_pruned: false,
         });
+        view.previous_leaves = std::mem::replace(&mut view.leaves, Leaves::after(footer.frontier));
         view.active = None;
         view.offsets.clear();
         Ok(())
     }
 
-    /// Removes whole files from the newest on, so that a crash between leaves a prefix, then
-    /// writes anew the one that is cut.
-    fn cut(&self, len: u64) -> Result<(), AuditError> {
-        let view = self.view();
-        let mut files = view.sealed.clone();
-        if let Some((_, path, first)) = &view.active {
-            files.push(Sealed {
-                path: path.clone(),
-                first: *first,
-                end: view.frontier.size(),
-            });
-        }
-        drop(view);
-        for file in files
-            .into_iter()
-            .rev()
-            .take_while(|f| f.end > len || f.first >= len)
-        {
-            if file.first >= len {
-                fs::remove_file(&file.path).map_err(AuditError::io("removing", &file.path))?;
-                sync_dir(&self.dir)?;
-                continue;
-            }
-            let kept: Vec<_> = self.read(file.first..len).collect::<Result<_, _>>()?;
-            let previous = kept.first().map_or(Digest::ZERO, |e| e.previous);
-            let mut bytes = FileHeader {
-                first: file.first,
-                previous,
-            }
-            .to_bytes();
-            let mut rest = &kept[..];
-            while !rest.is_empty() {
-                let (now, later) = rest.split_at(batch_len(rest));
-                let at = bytes.len() as u64;
-                bytes.extend(format::batch(now, at, at).bytes);
-                rest = later;
-            }
-            write_whole(&self.dir, &file.path, &bytes)?;
-        }
-        Ok(())
-    }
-
-    fn writer(&self) -> MutexGuard<'_, Writer> {
+    pub(super) fn writer(&self) -> MutexGuard<'_, Writer> {
         self.writer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn view(&self) -> RwLockReadGuard<'_, View> {
+    pub(super) fn view(&self) -> RwLockReadGuard<'_, View> {
         self.view.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn view_mut(&self) -> RwLockWriteGuard<'_, View> {
+    pub(super) fn view_mut(&self) -> RwLockWriteGuard<'_, View> {
         self.view.write().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,8 +1,10 @@
 use super::super::open::list;
 use super::super::recover;
 use super::*;
-use crate::merkle;
+use crate::log::Filter;
+use crate::merkle::{self, Subtrees};
 use crate::tests_support::chain;
+use hale_model::ledger::EntryKind;
 use proptest::prelude::*;
 
 const SMALL: Options = Options {
@@ -191,51 +193,97 @@ fn a_hole_in_what_was_never_synced_is_a_torn_tail() {
     assert_holds(&s, &entries[..2]);
 }
 
-#[test]
-fn the_chain_can_be_cut_anywhere_and_goes_on() {
-    let entries = chain(12);
-    for len in 0..=entries.len() {
-        let dir = temp();
-        let s = write(dir.path(), SMALL, &entries, 3);
-        s.truncate_to(len as u64).unwrap();
-        assert_holds(&s, &entries[..len]);
-        s.append(&entries[len..]).unwrap();
-        assert_holds(&s, &entries);
-        drop(s);
-        assert_holds(&Segments::open(dir.path(), SMALL).unwrap(), &entries);
+/// Checks every root and inclusion proof against a tree built from the entries themselves.
+fn assert_tree(s: &Segments, entries: &[Entry]) {
+    let (mut tree, size) = (s.tree(), entries.len() as u64);
+    let root = root_of(entries);
+    for (i, entry) in entries.iter().enumerate() {
+        assert_eq!(
+            tree.tree(i as u64 + 1).unwrap().root,
+            root_of(&entries[..=i])
+        );
+        let path = tree.inclusion(entry.index, size).unwrap();
+        let leaf = merkle::leaf(&entry.to_bytes());
+        assert!(merkle::includes(leaf, entry.index, size, &path, &root));
+        assert!(tree.holds(entry).unwrap());
+    }
+}
+
+fn prune_below(s: &Segments, end: u64) {
+    while let Some(range) = s.oldest_sealed().filter(|r| r.end <= end) {
+        s.prune(range.start).unwrap();
     }
 }
 
 #[test]
-fn what_is_published_is_never_cut() {
-    let (dir, copies, entries) = (temp(), temp(), chain(12));
-    let s = write(dir.path(), SMALL, &entries, 3);
-    let archive = Directory::open(copies.path()).unwrap();
-    let published = s.publish(&archive).unwrap();
-    assert!(published > 6 && s.publish(&archive).unwrap() == published);
-    s.truncate_to(published).unwrap();
+fn a_pruned_log_keeps_its_tree_its_searches_and_its_members() {
+    let (dir, entries) = (temp(), chain(20));
+    let s = write(dir.path(), SMALL, &entries[..36], 3);
+    let filter = Filter {
+        incident: Some("inc_2".parse().unwrap()),
+        ..Filter::default()
+    };
+    prune_below(&s, 20);
     drop(s);
     let s = Segments::open(dir.path(), SMALL).unwrap();
-    assert!(matches!(
-        s.truncate_to(published - 1),
-        Err(AuditError::Published { .. })
-    ));
-    assert_holds(&s, &entries[..published as usize]);
+    let pruned = s.pruned();
+    assert!((8..=20).contains(&pruned));
+    assert!(matches!(s.read(0..40).next(), Some(Err(AuditError::Pruned(end))) if end == pruned));
+    s.append(&entries[36..]).unwrap();
+    let rest: Vec<_> = s.read(pruned..u64::MAX).map(Result::unwrap).collect();
+    assert_eq!(rest, entries[pruned as usize..]);
+    assert_tree(&s, &entries);
+    assert_eq!(s.select(&filter, u64::MAX).unwrap(), [6, 7]);
+    assert_eq!(s.membership().unwrap(), entries[..2]);
 }
 
 #[test]
-fn another_chain_does_not_overwrite_an_archive() {
-    let (one, two, copies) = (temp(), temp(), temp());
-    let archive = Directory::open(copies.path()).unwrap();
-    let entries = chain(12);
-    write(one.path(), SMALL, &entries, 3)
-        .publish(&archive)
-        .unwrap();
-    let other = write(two.path(), SMALL, &entries, 2);
-    assert!(matches!(
-        other.publish(&archive),
-        Err(AuditError::Conflict(_))
-    ));
+fn a_lagging_log_continues_over_entries_that_its_peer_has_pruned() {
+    let (ahead_dir, entries) = (temp(), chain(20));
+    let ahead = write(ahead_dir.path(), SMALL, &entries, 3);
+    prune_below(&ahead, 30);
+    for have in [0, 1, 7] {
+        let dir = temp();
+        let behind = write(dir.path(), SMALL, &entries[..have], 2);
+        let too_late = ahead.pruned_summary(have as u64 + 1).unwrap().unwrap();
+        assert!(behind.append_pruned(&too_late).is_err());
+        while let Some(summary) = ahead.pruned_summary(behind.len()).unwrap() {
+            let summary = Summary::from_bytes(&summary.to_bytes()).unwrap();
+            behind.append_pruned(&summary).unwrap();
+        }
+        behind.append(&entries[behind.len() as usize..]).unwrap();
+        drop(behind);
+        assert_tree(&Segments::open(dir.path(), SMALL).unwrap(), &entries);
+    }
+}
+
+#[test]
+fn a_damaged_summary_is_rebuilt_while_its_segment_exists() {
+    let (dir, entries) = (temp(), chain(12));
+    let s = write(dir.path(), SMALL, &entries, 3);
+    s.summarize().unwrap();
+    let path = dir.path().join(format!("{:020}.idx", 0));
+    let whole = fs::read(&path).unwrap();
+    fs::write(&path, &whole[1..]).unwrap();
+    assert_tree(&s, &entries);
+    assert_eq!(fs::read(&path).unwrap(), whole);
+}
+
+#[test]
+fn a_host_filter_finds_the_entries_that_name_or_belong_to_the_host() {
+    let dir = temp();
+    let s = write(dir.path(), SMALL, &chain(4), 3);
+    let select = |host: &str, kinds: &[EntryKind]| {
+        let filter = Filter {
+            host: Some(host.parse().unwrap()),
+            kinds: kinds.to_vec(),
+            ..Filter::default()
+        };
+        s.select(&filter, u64::MAX).unwrap()
+    };
+    assert_eq!(select("db-2", &[]), [1, 4, 5, 8, 9]);
+    assert_eq!(select("db-1", &[EntryKind::Record]), [3, 7]);
+    assert_eq!(select("db-3", &[]), [0; 0]);
 }
 
 #[test]
@@ -277,7 +325,7 @@ fn a_reader_goes_on_while_the_chain_grows() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
     #[test]
-    fn any_batches_any_cuts_any_restarts_keep_a_prefix(steps in proptest::collection::vec((0u8..5, 1usize..9), 1..25), segment in 300u64..6_000, ahead in 0u64..900) {
+    fn any_batches_seals_and_restarts_keep_the_entries_and_the_tree(steps in proptest::collection::vec((0u8..5, 1usize..9), 1..25), segment in 300u64..6_000, ahead in 0u64..900) {
         let (dir, entries) = (temp(), chain(60));
         let options = Options { segment_bytes: segment, preallocate_bytes: ahead, check_bytes: 1 << 20 };
         let mut s = Segments::open(dir.path(), options).unwrap();
@@ -290,10 +338,7 @@ proptest! {
                     len = end;
                 }
                 2 => s.sync().unwrap(),
-                3 => {
-                    len = len.saturating_sub(n);
-                    s.truncate_to(len as u64).unwrap();
-                }
+                3 => s.seal().unwrap(),
                 _ => {
                     drop(s);
                     s = Segments::open(dir.path(), options).unwrap();
@@ -302,5 +347,6 @@ proptest! {
             prop_assert_eq!(s.len(), len as u64);
         }
         assert_holds(&s, &entries[..len]);
+        assert_tree(&s, &entries[..len]);
     }
 }

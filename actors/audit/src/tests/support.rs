@@ -2,6 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
+#[path = "cosigned.rs"]
+mod cosigned;
+
+pub(crate) use cosigned::{CosignedLog, export, host};
+
 use crate::enrolment;
 use hale_model::chain::Entry;
 use hale_model::decision::Confidence;

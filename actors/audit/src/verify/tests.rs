@@ -1,8 +1,9 @@
 use super::*;
+use crate::export::{Line, MAX_LINE_BYTES};
 use crate::recovery::{Cause, Recovery};
-use crate::tests_support::{at, chain, extend, intent, key, lease, record};
-use crate::{abandoned, export};
-use hale_model::ledger::Signed;
+use crate::tests_support::{at, chain, export, extend, intent, key, lease, record};
+use crate::{abandoned, removal};
+use hale_model::ledger::{EntryKind, Signed};
 use proptest::prelude::*;
 
 fn checkpoint(chain: &[Entry], signer: u8) -> Checkpoint {
@@ -11,25 +12,31 @@ fn checkpoint(chain: &[Entry], signer: u8) -> Checkpoint {
         .iter()
         .for_each(|e| frontier.push(merkle::leaf(&e.to_bytes())));
     Checkpoint::sign(
-        &frontier,
+        frontier.tree(),
         chain.last().map_or(Digest::ZERO, Entry::hash),
         &key(signer),
     )
 }
 
 fn exported(chain: &[Entry]) -> Vec<u8> {
-    let lines = export::lines(chain.iter().cloned().map(Ok), &checkpoint(chain, 1));
-    lines.collect::<Result<String, _>>().unwrap().into_bytes()
+    export(chain, 1, None, None)
 }
 
 fn verify(file: &[u8]) -> Report {
-    let mut v = ExportVerifier::new(Trust::FirstEnrolment);
+    let mut v = FileVerifier::new(Trust::default());
     v.feed(file);
     v.finish()
 }
 
+fn keys(n: u8) -> Trust {
+    Trust {
+        keys: [key(n).node_id()].into(),
+        ..Trust::default()
+    }
+}
+
 fn verify_entries(chain: &[Entry]) -> Report {
-    let mut v = Verifier::new(Trust::FirstEnrolment);
+    let mut v = Verifier::new(Trust::default());
     chain.iter().for_each(|e| v.entry(e));
     v.finish()
 }
@@ -44,6 +51,7 @@ fn a_sound_export_passes_every_check() {
     assert_eq!(report.roster, [key(1).node_id(), key(2).node_id()].into());
     assert_eq!(report.checkpoint.map(|c| c.root), Some(report.root));
     assert_eq!(report.open_grants, []);
+    assert_eq!(report.assurance.basis, Basis::OneSigner);
 }
 
 #[test]
@@ -82,7 +90,7 @@ fn every_cut_of_an_export_is_found() {
 fn a_tail_cut_with_its_checkpoint_kept_is_found() {
     let whole = chain(4);
     let c = checkpoint(&whole, 1);
-    let mut v = Verifier::new(Trust::FirstEnrolment);
+    let mut v = Verifier::new(Trust::default());
     whole[..8].iter().for_each(|e| v.entry(e));
     v.checkpoint(&c);
     let report = v.finish();
@@ -140,7 +148,7 @@ fn a_removed_node_may_not_sign_any_more() {
     );
     let report = verify_entries(&c);
     assert!(report.is_sound() && report.open_grants.is_empty());
-    let mut v = Verifier::new(Trust::FirstEnrolment);
+    let mut v = Verifier::new(Trust::default());
     c.iter().for_each(|e| v.entry(e));
     v.checkpoint(&checkpoint(&c, 2));
     assert!(!v.finish().passes(Check::Roster));
@@ -169,7 +177,7 @@ fn a_node_may_remove_itself() {
 fn given_keys_replace_the_trust_in_the_first_enrolment() {
     let c = chain(1);
     let verify_with = |k: u8| {
-        let mut v = Verifier::new(Trust::Keys([key(k).node_id()].into()));
+        let mut v = Verifier::new(keys(k));
         c.iter().for_each(|e| v.entry(e));
         v.finish()
     };
@@ -180,7 +188,7 @@ fn given_keys_replace_the_trust_in_the_first_enrolment() {
 #[test]
 fn a_checkpoint_of_a_stranger_is_found() {
     let c = chain(1);
-    let mut v = Verifier::new(Trust::FirstEnrolment);
+    let mut v = Verifier::new(Trust::default());
     c.iter().for_each(|e| v.entry(e));
     v.checkpoint(&checkpoint(&c, 9));
     assert!(!v.finish().passes(Check::Roster));
@@ -215,11 +223,13 @@ fn a_fence_that_falls_and_a_record_under_anothers_fence_are_faults() {
 
 #[test]
 fn a_line_without_end_is_refused_without_being_kept() {
-    let mut v = ExportVerifier::new(Trust::FirstEnrolment);
-    v.feed(export::header_line().as_bytes());
+    let mut v = FileVerifier::new(Trust::default());
+    let mut header = vec![];
+    Line::EXPORT_HEADER.write(&mut header);
+    v.feed(&header);
     for _ in 0..20 {
         v.feed(&[b'x'; 1 << 20]);
-        assert!(v.partial.len() <= export::MAX_LINE_BYTES);
+        assert!(v.pending.len() <= MAX_LINE_BYTES + (1 << 20));
     }
     v.feed(b"\n");
     let report = v.finish();
@@ -231,7 +241,7 @@ proptest! {
     #[test]
     fn pieces_of_any_size_give_the_same_report(cuts in proptest::collection::vec(1usize..900, 1..40)) {
         let file = exported(&chain(2));
-        let mut v = ExportVerifier::new(Trust::FirstEnrolment);
+        let mut v = FileVerifier::new(Trust::default());
         let mut rest = &file[..];
         for n in cuts {
             let (now, later) = rest.split_at(n.min(rest.len()));
@@ -286,7 +296,7 @@ fn a_restore_by_a_key_that_nobody_enrolled_is_told_as_such() {
     assert!(report.is_sound(), "{:?}", report.faults);
     assert!(!report.recoveries[0].vouched);
     // Who says which keys to believe is not told of one more.
-    let mut v = Verifier::new(Trust::Keys([key(1).node_id()].into()));
+    let mut v = Verifier::new(keys(1));
     c.iter().for_each(|e| v.entry(e));
     assert!(!v.finish().passes(Check::Roster));
     // A stranger recovers no quorum, a removed node restores nothing, nobody speaks for another.

@@ -1,6 +1,8 @@
 //! The commands of the ledger's state machine. The order of the variants is part of the wire format.
 
-use super::{Acquire, Approval, ApprovalState, Budget, Disposition, Look, Sighting, Signed};
+use super::{
+    Acquire, Approval, ApprovalState, Budget, Disposition, Look, Receipt, Sighting, Signed,
+};
 use crate::crypto::{Digest, NodeId};
 use crate::execution::OutcomeStatus;
 use crate::id::{ApprovalId, ExecutionId, Fence, HostName, PlaybookName, ServiceName, TokenId};
@@ -264,6 +266,28 @@ pub enum Command {
         /// The audit log entry: a [`super::Window`].
         entry: Signed,
     },
+    /// Proposes the voters that cosign checkpoints. Only the leader proposes this.
+    Voters {
+        /// The audit log entry, which lists them.
+        entry: Signed,
+    },
+    /// Activates the proposed voters. Only the leader proposes this.
+    Handover {
+        /// The audit log entry, which has the checkpoint that the old and the new voters cosigned.
+        entry: Signed,
+    },
+    /// Publishes a cosigned checkpoint. Only the leader proposes this.
+    Checkpoint {
+        /// The checkpoint, as a signed note.
+        note: String,
+    },
+    /// Advances an archive's cursor, if the receipt starts where the cursor is.
+    Archived {
+        /// The voter that stored the entries.
+        node: NodeId,
+        /// The stored range.
+        receipt: Receipt,
+    },
 }
 
 impl Command {
@@ -292,6 +316,8 @@ impl Command {
             | Self::SetLevel { entry }
             | Self::Note { entry }
             | Self::Maintenance { entry }
+            | Self::Voters { entry }
+            | Self::Handover { entry }
             | Self::Answer { entry, .. }
             | Self::CloseApproval { entry, .. }
             | Self::Freeze { entry, .. }
@@ -312,6 +338,8 @@ impl Command {
             | Self::Editions { .. }
             | Self::Environment { .. }
             | Self::Seen { .. }
+            | Self::Checkpoint { .. }
+            | Self::Archived { .. }
             | Self::Look(_)
             | Self::EndLook { .. }
             | Self::ExpireLook { .. } => None,

@@ -1,8 +1,8 @@
 //! The top-level objects that handlers wrap around a backend's results.
 
 use super::{
-    ApprovalView, BudgetView, EntryView, ExecutionView, FindingView, HostView, IncidentRow,
-    LeaseView, MemberView, PlaybookRow, SharedLeaseView, TokenView, WaitView,
+    ApprovalView, BudgetView, ExecutionView, FindingView, HostView, IncidentRow, LeaseView,
+    MemberView, PlaybookRow, SharedLeaseView, TokenView, WaitView,
 };
 use hale_model::ledger::{Note, Window};
 use hale_model::schema::Optional;
@@ -85,15 +85,4 @@ pub(crate) struct Leases {
     pub(crate) shared: Vec<SharedLeaseView>,
     /// The executions that are queued for a lease, in the order in which they will be served.
     pub(crate) waiting: Vec<WaitView>,
-}
-
-/// A page of the audit log.
-#[derive(Serialize, JsonSchema)]
-pub(crate) struct Entries {
-    /// The entries, sorted by index.
-    pub(crate) entries: Vec<EntryView>,
-    /// The first index of the next page. Null on the last page.
-    pub(crate) next: Option<u64>,
-    /// The number of entries in the audit log.
-    pub(crate) total: u64,
 }

@@ -36,3 +36,18 @@ named_schema!(Telemetry => "Telemetry", {
     },
     "additionalProperties": true,
 });
+
+pub(crate) enum Proof {}
+named_schema!(Proof => "Proof", {
+    "description": "Audit log entries with C2SP inclusion proofs; see docs/audit-format.md.",
+    "type": "object",
+    "required": ["format", "version", "incident_id", "entries", "enrolments", "changes"],
+    "additionalProperties": true,
+});
+
+pub(crate) enum Report {}
+named_schema!(Report => "Report", {
+    "description": "A compliance report; see docs/compliance.md. With the format `html` or `csv`, the response has that media type instead.",
+    "type": "object",
+    "additionalProperties": true,
+});

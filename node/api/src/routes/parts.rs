@@ -52,26 +52,70 @@ pub(super) const ENTRIES: &[Parameter] = &[
         "The first index. By default, the newest entries are returned.",
     ),
     limit(1000, "The maximum number of results. Default: 50."),
-    parameter(
-        "kind",
-        ValueKind::OneOf(&[
-            "enrolment",
-            "intent",
-            "record",
-            "approval",
-            "freeze",
-            "removal",
-            "token",
-            "budget",
-            "recovery",
-            "level",
-            "note",
-            "maintenance",
-        ]),
-        "Filters by entry type.",
-    ),
-    parameter("incident", ValueKind::Text, "Filters by incident ID."),
+    SINCE,
+    UNTIL,
+    HOST,
+    KIND,
+    INCIDENT,
     CONSISTENCY,
+];
+const SINCE: Parameter = parameter(
+    "since",
+    ValueKind::Text,
+    "Selects entries at or after this RFC 3339 time.",
+);
+const UNTIL: Parameter = parameter(
+    "until",
+    ValueKind::Text,
+    "Selects entries before this RFC 3339 time.",
+);
+const HOST: Parameter = parameter(
+    "host",
+    ValueKind::Text,
+    "Selects the entries about a host, and those without a host that it signed.",
+);
+const KIND: Parameter = parameter(
+    "kind",
+    ValueKind::OneOf(&[
+        "enrolment",
+        "intent",
+        "record",
+        "approval",
+        "freeze",
+        "removal",
+        "token",
+        "budget",
+        "recovery",
+        "level",
+        "note",
+        "maintenance",
+        "voters",
+        "handover",
+    ]),
+    "Filters by entry type.",
+);
+const INCIDENT: Parameter = parameter("incident", ValueKind::Text, "Filters by incident ID.");
+pub(super) const EXPORT: &[Parameter] = &[SINCE, UNTIL, HOST, KIND, INCIDENT];
+pub(super) const REPORT: &[Parameter] = &[
+    parameter(
+        "format",
+        ValueKind::OneOf(&hale_audit::reports::Format::NAMES),
+        "The file format. Default: `json`.",
+    ),
+    SINCE,
+    UNTIL,
+];
+pub(super) const STATS: &[Parameter] = &[
+    SINCE,
+    UNTIL,
+    parameter(
+        "period",
+        ValueKind::OneOf(&["day", "week", "month"]),
+        "The length of the periods. Default: `week`.",
+    ),
+    HOST,
+    parameter("service", ValueKind::Text, "Filters by service."),
+    parameter("playbook", ValueKind::Text, "Filters by playbook."),
 ];
 pub(super) const EVENTS: &[Parameter] = &[
     parameter(

@@ -8,6 +8,7 @@ use crate::response::envelopes::*;
 use crate::response::untyped::*;
 use crate::response::*;
 use hale_model::ledger::{Note, Window};
+use hale_model::stats::Stats;
 
 /// Every method of every path.
 pub static ROUTES: &[Route] = &[
@@ -184,7 +185,7 @@ pub static ROUTES: &[Route] = &[
         "entries",
         "Returns a page of the audit log; records include their proof",
         ENTRIES,
-        json::<Entries>(),
+        json::<EntryPage>(),
         |c| Box::pin(h::entries(c)),
     ),
     get(
@@ -200,8 +201,8 @@ pub static ROUTES: &[Route] = &[
         get(
             "/v1/audit/export",
             "export",
-            "Exports the audit log as JSON lines, for `hale audit verify FILE`",
-            NONE,
+            "Exports the audit log, or the entries that match, for `hale audit verify FILE`",
+            EXPORT,
             Content::of::<Lines>("application/x-ndjson"),
             |c| Box::pin(h::export(c)),
         ),
@@ -230,6 +231,55 @@ pub static ROUTES: &[Route] = &[
                 |c| Box::pin(h::verify(c)),
             )
         },
+    ),
+    get(
+        "/v1/audit/checkpoint",
+        "checkpoint",
+        "Returns a checkpoint that the voters cosign now, or else the stored one",
+        READ,
+        json::<CheckpointView>(),
+        |c| Box::pin(h::checkpoint(c)),
+    ),
+    get(
+        "/v1/audit/trust",
+        "trust",
+        "Returns the trust file that an auditor pins",
+        NONE,
+        json::<TrustView>(),
+        |c| Box::pin(h::trust(c)),
+    ),
+    paced(
+        Pace::Stream,
+        get(
+            "/v1/incidents/{id}/proof",
+            "proof",
+            "Returns an offline proof of an incident's audit log entries",
+            NONE,
+            json::<Proof>(),
+            |c| Box::pin(h::proof(c)),
+        ),
+    ),
+    paced(
+        Pace::Stream,
+        get(
+            "/v1/audit/reports/{framework}",
+            "report",
+            "Returns the evidence for `soc2`, `hipaa` or `pci-dss`, as JSON, HTML, CSV or OSCAL",
+            REPORT,
+            json::<Report>(),
+            |c| Box::pin(h::report(c)),
+        ),
+    ),
+    paced(
+        Pace::Long,
+        get(
+            "/v1/stats",
+            "stats",
+            "Returns statistics of incidents, runs and approvals",
+            STATS,
+            json::<Stats>(),
+            |c| Box::pin(h::stats(c)),
+        ),
     ),
     get(
         "/v1/freeze",

@@ -3,7 +3,6 @@
 use crate::fixtures::*;
 use hale_api::metrics::Family;
 use hale_api::*;
-use hale_model::chain::Entry;
 use hale_model::ledger::{
     Approval, ApprovalState, Lease, LedgerError, Note, Refusal, Scope, SharedLease, Window,
 };
@@ -75,6 +74,7 @@ impl Backend for Fake {
     fn status(&self, _: Consistency) -> Reply<Status> {
         now(Status {
             mode: hale_model::NodeMode::Safe,
+            audit: AuditStatus::default(),
             mode_note: None,
             version: "0.1.0".into(),
             host: host(),
@@ -300,15 +300,41 @@ impl Backend for Fake {
     fn entries(&self, query: EntryQuery) -> Reply<EntryPage> {
         self.hear(format!("{query:?}"));
         now(EntryPage {
-            entries: vec![entry(4)],
+            entries: vec![(&entry(4)).into()],
             next: Some(5),
             total: 6,
         })
     }
-    fn entry(&self, index: u64, _: Consistency) -> Reply<Entry> {
-        now(entry(index))
+    fn entry(&self, index: u64, _: Consistency) -> Reply<EntryView> {
+        now((&entry(index)).into())
     }
-    fn export(&self) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>> {
+    fn checkpoint(&self, _: Consistency) -> Reply<CheckpointView> {
+        now(checkpoint())
+    }
+    fn trust(&self) -> Reply<TrustView> {
+        now(TrustView {
+            policy: "quorum voters\n".into(),
+            checkpoint: checkpoint(),
+            witnesses: vec![],
+            missing_witnesses: vec!["witness.example".into()],
+        })
+    }
+    fn proof(&self, id: IncidentId) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>> {
+        let proof = json!({"format": "hale.audit.proof", "version": 1, "incident_id": id, "entries": [], "enrolments": [], "changes": []});
+        now(self.pieces(proof.to_string().into_bytes()))
+    }
+    fn report(&self, query: ReportQuery) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>> {
+        self.hear(query.path());
+        now(self.pieces(b"{}".to_vec()))
+    }
+    fn stats(&self, query: StatsQuery) -> Reply<stats::Stats> {
+        self.hear(query.path());
+        now(hale_audit::stats::Collector::default().finish(query.filter.from, None))
+    }
+    fn export(
+        &self,
+        _: hale_audit::log::Filter,
+    ) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>> {
         now(self.pieces(b"{\"index\":0}\n".to_vec()))
     }
     fn verify(&self) -> Reply<Verification> {

@@ -382,3 +382,17 @@ pub(crate) fn window(ended_by: Option<String>) -> Window {
         ended: ended_by.map(|by| WindowEnd { by, at: at() }),
     }
 }
+
+pub(crate) fn checkpoint() -> CheckpointView {
+    let voters = vec![HostName::new("db-1").unwrap()];
+    CheckpointView {
+        origin: "hale/0000000000000007/8a88e3dd".into(),
+        size: 6,
+        root: Digest::of(b"root"),
+        at: Timestamp::from_secs(1_700_000_000),
+        fresh: true,
+        cosigners: voters.clone(),
+        voters,
+        note: "hale/0000000000000007/8a88e3dd\n6\n".into(),
+    }
+}

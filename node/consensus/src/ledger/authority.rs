@@ -15,15 +15,20 @@ pub fn may_forward(from: &NodeId, command: &Command) -> bool {
         | Command::ExpireWait { .. }
         | Command::ExpireLook { .. }
         | Command::Refill { .. }
+        | Command::Voters { .. }
+        | Command::Handover { .. }
+        | Command::Checkpoint { .. }
+        // A recovered node is the only voter. Another member could use this to end the origin.
+        | Command::Recovered { .. }
         | Command::Rules { .. } => return false,
         Command::Renew { holder, .. } => return holder == from,
         Command::Services { node, .. }
         | Command::Editions { node, .. }
         | Command::Environment { node, .. }
         | Command::Seen { node, .. }
+        | Command::Archived { node, .. }
         | Command::EndLook { node, .. } => return node == from,
         Command::Look(look) => return look.node == *from,
-        Command::Recovered { by, .. } if by != from => return false,
         Command::Acquire(ask) if ask.holder != *from => return false,
         Command::AskApproval(ask) if ask.node != *from => return false,
         _ => {}

@@ -46,7 +46,8 @@ impl Ledger {
         if !self.is_enrolled(&signed.signer) {
             return Err(Refusal::UnknownNode(signed.signer));
         }
-        self.check_bare(signed, kind)
+        self.check_bare(signed, kind)?;
+        self.check_claims(signed).map(drop)
     }
 
     /// What an entry says, if it may go on the chain and has the shape of its kind.

@@ -229,6 +229,7 @@ impl Ledger {
         if entry.signer != holder && !reported {
             return Err(Refusal::BadSignature);
         }
+        self.check_closing(&entry, fence, &holder)?;
         if outcome == OutcomeStatus::Success && disposition != Disposition::Done {
             return Err(Refusal::BadEntry(
                 "a successful execution must be closed as done".into(),

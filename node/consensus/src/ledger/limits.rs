@@ -67,3 +67,9 @@ pub const MAX_NOTES: usize = 1024;
 pub const MAX_NOTES_PER_HOST: usize = 32;
 /// Maintenance windows; the one that ended first gives way to a new one.
 pub const MAX_WINDOWS: usize = 1024;
+/// The maximum number of archives with receipts.
+pub const MAX_ARCHIVES: usize = 4;
+/// The maximum number of receipts of one archive. Beyond it, the oldest are merged.
+pub const MAX_RECEIPTS: usize = 1024;
+/// The longest destination, key or version ID in a receipt, in bytes.
+pub const MAX_RECEIPT_FIELD_BYTES: usize = 1024;

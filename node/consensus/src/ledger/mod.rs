@@ -3,6 +3,7 @@
 //! I/O: the same commands give the same bytes on every node.
 
 mod approvals;
+mod audit;
 mod authority;
 mod breaker;
 mod budgets;
@@ -31,8 +32,8 @@ pub use rows::{Change, Row, StateError};
 
 use hale_model::chain::Entry;
 use hale_model::ledger::{
-    Answer, Approval, Budget, Command, EntryKind, EntryRef, Lease, Note, Refusal, SharedLease,
-    Sighting, Signed, Token, Waiting, Window,
+    Answer, Approval, Budget, Command, EntryKind, EntryRef, Lease, Note, Receipt, Refusal,
+    SharedLease, Sighting, Signed, Token, Waiting, Window,
 };
 use hale_model::{
     ApprovalId, Digest, ExecutionId, Fence, HostName, NodeId, PlaybookName, ServiceName, TokenId,
@@ -103,7 +104,7 @@ struct Recent {
 
 /// The rules that this binary follows when told to. The first are those of a ledger that was
 /// never told any.
-pub const RULES: u32 = RULES_WITH_SAFETY;
+pub const RULES: u32 = RULES_WITH_CHECKPOINTS;
 const FIRST_RULES: u32 = 1;
 /// From these on an execution whose scope is held waits in line.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -119,10 +120,16 @@ pub const RULES_WITH_LEVELS: u32 = 6;
 /// Adds maintenance windows and the limit on the share of a service's hosts. A success counts only
 /// when its incident has resolved.
 pub const RULES_WITH_SAFETY: u32 = 7;
+/// Adds cosigned checkpoints and archive receipts. An entry about a host must be signed by that host.
+pub const RULES_WITH_CHECKPOINTS: u32 = 8;
 
 /// From which rules on a command means something: an older binary can't read a later one's.
 pub fn rules_for(command: &Command) -> u32 {
     match command {
+        Command::Voters { .. }
+        | Command::Handover { .. }
+        | Command::Checkpoint { .. }
+        | Command::Archived { .. } => RULES_WITH_CHECKPOINTS,
         Command::Maintenance { .. }
         | Command::Seen {
             what: Sighting::Resolved,
@@ -174,6 +181,9 @@ pub struct Ledger {
     /// By the budget's name: the grants that left a mark on it.
     marks: BTreeMap<String, BTreeSet<Fence>>,
     services: BTreeMap<NodeId, Vec<ServiceName>>,
+    cosigning: audit::Cosigning,
+    /// By archive, then by first entry.
+    receipts: BTreeMap<String, BTreeMap<u64, Receipt>>,
     /// Zero until the ledger is told any.
     rules: u32,
     /// Who restored this state from a backup, on which host, until its entry says so.
@@ -287,6 +297,10 @@ impl Ledger {
             Command::SetLevel { entry } => self.set_level(entry),
             Command::Note { entry } => self.take_note(entry),
             Command::Maintenance { entry } => self.set_window(entry),
+            Command::Voters { entry } => self.propose_voters(entry),
+            Command::Handover { entry } => self.hand_over(entry),
+            Command::Checkpoint { note } => self.publish_checkpoint(note),
+            Command::Archived { node, receipt } => self.record_receipt(node, receipt),
         };
         outcome.unwrap_or_else(|refusal| Applied::done(Answer::Refused(refusal)))
     }

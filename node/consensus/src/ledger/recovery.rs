@@ -52,6 +52,7 @@ impl Ledger {
                 out.news.push(LedgerEvent::Enrolled { node: by, host });
             }
         }
+        self.end_origin();
         let signature = super::roster::signature_of(&entry);
         let place = self.write(Fence(0), entry, &mut out);
         self.remember(signature, place.clone(), None);

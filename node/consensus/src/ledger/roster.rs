@@ -44,6 +44,7 @@ impl Ledger {
         if self.roster.get(&node) == Some(&host) {
             return Ok(Applied::nothing());
         }
+        self.check_enrolment(&entry, &node, &host)?;
         self.check_token(token)?;
         self.check_newcomer(&node, &host)?;
         let mut out = self.put_on_roster(node, host, entry);

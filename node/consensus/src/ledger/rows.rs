@@ -1,9 +1,10 @@
 //! The ledger's state as rows of bytes: what a store keeps of it, one row a thing, and what a
 //! snapshot is made of, all rows in order with a version and a checksum.
 
+use super::audit::Cosigning;
 use super::record::{Outcomes, Sightings};
 use super::{Asked, Earned, Head, Ledger, Made, RULES, Recent};
-use hale_model::ledger::{Budget, Lease, Note, SharedLease, Waiting, Window};
+use hale_model::ledger::{Budget, Lease, Note, Receipt, SharedLease, Waiting, Window};
 use hale_model::planted::{self, Mistake};
 use hale_model::{
     ApprovalId, Digest, Fence, HostName, NodeId, PlaybookName, ServiceName, TokenId, wire,
@@ -58,6 +59,10 @@ pub enum Row {
     Uncounted(Fence),
     /// A maintenance window, by its ID.
     Window(String),
+    /// The cosigners and their latest checkpoint.
+    Cosigning,
+    /// An archive's receipt, by its first entry.
+    Receipt(String, u64),
 }
 
 /// Why bytes are not a ledger's state.
@@ -120,6 +125,8 @@ enum Content {
     Note(Note),
     Uncounted(Fence),
     Window(Window),
+    Cosigning(Cosigning),
+    Receipt(Receipt),
 }
 
 impl Ledger {
@@ -176,6 +183,9 @@ impl Ledger {
         names.extend(self.notes.keys().map(|d| Row::Note(*d)));
         names.extend(self.uncounted.iter().map(|f| Row::Uncounted(*f)));
         names.extend(self.windows.keys().cloned().map(Row::Window));
+        names.push(Row::Cosigning);
+        let receipts = self.receipts.values().flat_map(BTreeMap::values);
+        names.extend(receipts.map(|r| Row::Receipt(r.destination.clone(), r.first)));
         let with_content = |row: Row| {
             let content = self.content(&row);
             content
@@ -234,6 +244,14 @@ impl Ledger {
             Row::Note(d) => self.notes.get(d).cloned().map(Content::Note),
             Row::Uncounted(f) => self.uncounted.get(f).copied().map(Content::Uncounted),
             Row::Window(id) => self.windows.get(id).cloned().map(Content::Window),
+            // Without this row, a binary with older rules can still read the state.
+            Row::Cosigning => Some(self.cosigning.clone())
+                .filter(|c| *c != Cosigning::default())
+                .map(Content::Cosigning),
+            Row::Receipt(destination, first) => {
+                let receipt = self.receipts.get(destination).and_then(|r| r.get(first));
+                receipt.cloned().map(Content::Receipt)
+            }
         };
         content
             .map(|c| wire::encode(&c).map_err(StateError::Encode))
@@ -312,6 +330,14 @@ impl Ledger {
                 }
                 Content::Window(window) => {
                     ledger.windows.insert(window.id.clone(), window);
+                }
+                Content::Cosigning(cosigning) => ledger.cosigning = cosigning,
+                Content::Receipt(receipt) => {
+                    let receipts = ledger
+                        .receipts
+                        .entry(receipt.destination.clone())
+                        .or_default();
+                    receipts.insert(receipt.first, receipt);
                 }
                 Content::Note(note) => {
                     ledger.notes.insert(note.signature, note);

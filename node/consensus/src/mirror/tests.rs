@@ -189,10 +189,6 @@ impl ChainStore for NoChain {
         Digest::ZERO
     }
 
-    fn truncate_to(&self, _: u64) -> std::io::Result<()> {
-        Ok(())
-    }
-
     fn sync(&self) -> std::io::Result<()> {
         Ok(())
     }

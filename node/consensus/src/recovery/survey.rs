@@ -262,11 +262,12 @@ impl Replay<'_> {
     }
 
     fn is_there(&self, entry: &Entry) -> io::Result<bool> {
-        let found = self.chain.read(entry.index..entry.index + 1)?;
-        match found.first() {
-            None => Ok(false),
-            Some(there) if there == entry => Ok(true),
-            Some(_) => Err(io::Error::other(format!(
+        if entry.index >= self.chain.len() {
+            return Ok(false);
+        }
+        match self.chain.holds(std::slice::from_ref(entry))? {
+            true => Ok(true),
+            false => Err(io::Error::other(format!(
                 "audit log entry {} does not match the Raft log",
                 entry.index
             ))),

@@ -10,6 +10,7 @@ use crate::ledger::{Ledger, LedgerEvent, RULES, StateError};
 use crate::network::Followed;
 use crate::recent::RecentPacks;
 use crate::types::{LogEntry, LogId, Membership, SnapshotMeta, StorageError, Types};
+use hale_audit::log::Summary;
 use hale_model::chain::Entry;
 use hale_model::ledger::{Answer, Command, Signed};
 use openraft::storage::{RaftStateMachine, Snapshot};
@@ -245,6 +246,12 @@ impl Machine {
         self.chain.append(entries)
     }
 
+    /// Appends entries that the peer has pruned.
+    pub(crate) fn fill_pruned(&self, summary: &Summary) -> io::Result<()> {
+        let _alone = locked(&self.inner);
+        self.chain.append_pruned(summary)
+    }
+
     /// The chain first, then the state: the state on disk is never ahead of the chain.
     fn checkpoint(&self, inner: &mut Inner) -> io::Result<()> {
         let Some(state) = &inner.state else {
@@ -326,7 +333,7 @@ impl Machine {
         let known = (there.min(entries.len() as u64)) as usize;
         let (again, new) = entries.split_at(known);
         if let (Some(from), Some(to)) = (again.first(), again.last())
-            && self.chain.read(from.index..to.index + 1)? != again
+            && !self.chain.holds(again)?
         {
             let (from, to) = (from.index, to.index);
             return Err(io::Error::other(format!(
@@ -407,7 +414,12 @@ pub(crate) fn fits(dir: &Path, ledger: &Ledger, chain: &dyn ChainStore) -> Resul
             "the audit log has {there} entries, but the ledger expects {known}"
         )));
     }
-    let Some(last) = tip.entries.checked_sub(1) else {
+    // A pruned entry cannot be read. Replaying the entries after it compares their links instead.
+    let Some(last) = tip
+        .entries
+        .checked_sub(1)
+        .filter(|last| *last >= chain.pruned())
+    else {
         return Ok(());
     };
     let found = chain

@@ -1,6 +1,7 @@
 //! Drives [`crate::voters::planner`] on the leader: collects liveness and replication progress, and
 //! applies the planned membership changes through openraft, one at a time.
 
+use crate::checkpoints::plan;
 use crate::network::Alive;
 use crate::shell::{Running, Shell};
 use crate::store::locked;
@@ -16,12 +17,14 @@ use std::time::{Duration, Instant};
 const PLAN_INTERVAL: Duration = Duration::from_millis(500);
 /// A change that takes longer is retried.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a change of voters waits for the cosigners to follow the previous one.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A node at most this many entries behind the leader is caught up.
 const MAX_LAG_ENTRIES: u64 = 200;
 
 /// Runs until the node stops.
 pub(crate) async fn run(shell: Arc<Shell>) {
-    let mut leads_since = None;
+    let (mut leads_since, mut behind_since) = (None, None);
     while !shell.is_stopping() {
         tokio::time::sleep(PLAN_INTERVAL).await;
         let Ok(running) = shell.running() else {
@@ -40,7 +43,15 @@ pub(crate) async fn run(shell: Arc<Shell>) {
         let alive: BTreeMap<NodeId, Alive> = alive.into_iter().map(|a| (a.peer.node, a)).collect();
         let next = next(&shell, &running, &alive, since.elapsed());
         *locked(&shell.role.plan) = next.as_ref().map(ToString::to_string);
+        let voters = running.settled_voters();
+        let is_behind = voters.is_some_and(|voters| plan::is_behind(&shell.ledger.read(), &voters));
+        behind_since = is_behind.then(|| behind_since.unwrap_or_else(Instant::now));
         let Some(change) = next else { continue };
+        if matches!(change, Change::SetVoters(_))
+            && behind_since.is_some_and(|at: Instant| at.elapsed() < HANDOVER_TIMEOUT)
+        {
+            continue;
+        }
         tracing::info!(%change, "changing Raft membership");
         match tokio::time::timeout(CHANGE_TIMEOUT, apply(&running, &change, &alive)).await {
             Ok(Ok(())) => {}

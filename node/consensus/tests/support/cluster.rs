@@ -66,10 +66,20 @@ pub struct Cluster {
     pub net: Arc<Net>,
     pub nodes: Vec<Option<Arc<Consensus>>>,
     snapshot_every: u64,
+    cosigns: bool,
 }
 
 impl Cluster {
     pub async fn of(size: usize, snapshot_every: u64) -> Self {
+        Self::form(size, snapshot_every, false).await
+    }
+
+    /// Returns a cluster whose leader collects checkpoints.
+    pub async fn cosigning(size: usize, snapshot_every: u64) -> Self {
+        Self::form(size, snapshot_every, true).await
+    }
+
+    async fn form(size: usize, snapshot_every: u64, cosigns: bool) -> Self {
         let dirs = (0..size).map(|_| tempfile::tempdir().unwrap()).collect();
         let (net, nodes) = (Arc::default(), vec![None; size]);
         let mut this = Self {
@@ -77,6 +87,7 @@ impl Cluster {
             net,
             nodes,
             snapshot_every,
+            cosigns,
         };
         for n in 0..size {
             this.start(n).await;
@@ -119,7 +130,11 @@ impl Cluster {
         };
         let link = Arc::new(Link(key(n as u8).node_id(), Arc::clone(&self.net)));
         let chain = Arc::new(self.chain(n));
-        let node = Arc::new(Consensus::start(config, chain, link).await.unwrap());
+        let mut node = Consensus::start(config, chain, link).await.unwrap();
+        if self.cosigns {
+            node.start_checkpoints(None);
+        }
+        let node = Arc::new(node);
         let id = node.node();
         self.net
             .nodes

@@ -7,6 +7,7 @@
 //!   1  the header, once, first: JSON, see [`Header`]
 //!   2  a chunk of the ledger state, as `Ledger::encode` writes it
 //!   3  the stored bytes of an audit entry, from the first entry to the state's head
+//!   4  the summary of pruned entries, in place of their frames; only before the first 3
 //!   9  the end marker, once, last: sha256(32) signature(64)
 //! ```
 //!
@@ -19,7 +20,7 @@ mod read;
 pub(crate) mod restore;
 mod write;
 
-pub(crate) use read::{Backup, read};
+pub(crate) use read::{Backup, Item, read};
 pub(crate) use write::write;
 
 use hale_audit::AuditError;
@@ -34,10 +35,13 @@ const VERSION: u8 = 1;
 const HEADER: u8 = 1;
 const STATE: u8 = 2;
 const ENTRY: u8 = 3;
+const PRUNED: u8 = 4;
 const END: u8 = 9;
 const END_BYTES: usize = 32 + 64;
 /// Maximum payload of a frame: one audit entry.
 const MAX_PAYLOAD_BYTES: usize = MAX_BODY_BYTES + HEADER_BYTES;
+/// Maximum payload of a summary, which is smaller than its segment.
+const MAX_SUMMARY_BYTES: usize = 32 << 20;
 /// Size of a chunk of the ledger state.
 const STATE_CHUNK_BYTES: usize = 256 << 10;
 /// Maximum size of the ledger state, the same as for a Raft snapshot.

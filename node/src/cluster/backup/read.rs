@@ -3,8 +3,9 @@
 
 use super::{
     BackupError, END, END_BYTES, ENTRY, HEADER, Header, MAGIC, MAX_PAYLOAD_BYTES, MAX_STATE_BYTES,
-    STATE, VERSION, signed_bytes,
+    MAX_SUMMARY_BYTES, PRUNED, STATE, VERSION, signed_bytes,
 };
+use hale_audit::log::Summary;
 use hale_audit::verify::{Report, Trust, Verifier};
 use hale_consensus::{Copy, Ledger};
 use hale_model::chain::Entry;
@@ -33,14 +34,20 @@ impl Backup {
     }
 }
 
-/// Reads a backup and passes each audit entry to `take`. The entries are trustworthy only after
+/// A part of the audit log in a backup.
+pub(crate) enum Item {
+    Entry(Entry),
+    Pruned(Summary),
+}
+
+/// Reads a backup and passes the audit log to `take`. The entries are trustworthy only after
 /// this returns `Ok`, because the signature is at the end.
 ///
 /// # Errors
 /// Returns the first failed check, or the error from `take`.
 pub(crate) fn read(
     input: impl Read,
-    mut take: impl FnMut(Entry) -> std::io::Result<()>,
+    mut take: impl FnMut(Item) -> std::io::Result<()>,
 ) -> Result<Backup, BackupError> {
     let mut source = Source {
         input,
@@ -49,7 +56,8 @@ pub(crate) fn read(
     };
     let header = source.header()?;
     let mut state = vec![];
-    let mut verifier = Verifier::new(Trust::FirstEnrolment);
+    let mut verifier = Verifier::new(Trust::default());
+    let mut pruned = 0;
     loop {
         let (at, before) = (source.at, source.hasher.clone());
         let damaged = |what: &str| BackupError::Damaged {
@@ -70,7 +78,16 @@ pub(crate) fn read(
                 if verifier.faults() > 0 {
                     break;
                 }
-                take(entry).map_err(BackupError::Write)?;
+                take(Item::Entry(entry)).map_err(BackupError::Write)?;
+            }
+            PRUNED if verifier.entries() == pruned => {
+                let summary = Summary::from_bytes(&payload).map_err(|e| damaged(&e.to_string()))?;
+                verifier.pruned(&summary);
+                if verifier.faults() > 0 {
+                    break;
+                }
+                pruned = verifier.entries();
+                take(Item::Pruned(summary)).map_err(BackupError::Write)?;
             }
             END if payload.len() == END_BYTES => {
                 let digest = before.finish();
@@ -190,7 +207,13 @@ impl<R: Read> Source<R> {
         self.fill(&mut head)?;
         let [kind, len @ ..] = head;
         let len = u32::from_be_bytes(len) as usize;
-        if len > MAX_PAYLOAD_BYTES {
+        if len
+            > if kind == PRUNED {
+                MAX_SUMMARY_BYTES
+            } else {
+                MAX_PAYLOAD_BYTES
+            }
+        {
             let what = format!("a frame of {len} bytes exceeds the limit");
             return Err(BackupError::Damaged { at, what });
         }

@@ -1,12 +1,11 @@
 //! Creates a data directory from a backup, after the loss of all nodes.
 
-use super::{Backup, BackupError, read};
+use super::{Backup, BackupError, Item, read};
 use crate::cluster::address_book::Settings;
 use crate::storage::data_dir::{DataDir, DataDirError, io_error, write_private};
 use hale_audit::log::Options;
 use hale_consensus::recovery::{self, Recovered, RecoveryError, Restoring};
 use hale_consensus::{ChainStore, SegmentChain};
-use hale_model::chain::Entry;
 use hale_model::{HostName, Keypair, NodeId, Timestamp};
 use std::fs::{self, File};
 use std::io::{self, BufReader};
@@ -53,7 +52,7 @@ pub(crate) fn open(path: &Path) -> Result<Backup, RestoreError> {
 
 fn read_file(
     path: &Path,
-    take: impl FnMut(Entry) -> io::Result<()>,
+    take: impl FnMut(Item) -> io::Result<()>,
 ) -> Result<Backup, RestoreError> {
     let invalid = |source| RestoreError::Backup {
         path: path.to_owned(),
@@ -160,7 +159,11 @@ fn populate(
     };
     let chain = SegmentChain::open(&path, Options::default()).map_err(failed)?;
     let (mut batch, mut bytes) = (vec![], 0);
-    let backup = read_file(file, |entry| {
+    let backup = read_file(file, |item| {
+        let entry = match item {
+            Item::Entry(entry) => entry,
+            Item::Pruned(summary) => return chain.append_pruned(&summary),
+        };
         bytes += entry.body.len();
         batch.push(entry);
         if bytes < BATCH_BYTES {

@@ -1,7 +1,10 @@
 //! Writes a backup in chunks, at the pace of its consumer.
 
 use super::signed_bytes;
-use super::{END, ENTRY, HEADER, Header, MAGIC, STATE, STATE_CHUNK_BYTES, VERSION, WriteError};
+use super::{
+    END, ENTRY, HEADER, Header, MAGIC, PRUNED, STATE, STATE_CHUNK_BYTES, VERSION, WriteError,
+};
+use hale_audit::AuditError;
 use hale_audit::log::Segments;
 use hale_consensus::Copy;
 use hale_model::{Hasher, HostName, Keypair, Timestamp};
@@ -52,7 +55,15 @@ pub(crate) fn write(
     for chunk in copy.state.chunks(STATE_CHUNK_BYTES) {
         writer.frame(STATE, chunk)?;
     }
-    for entry in chain.read(0..tip.entries) {
+    let mut next = 0;
+    while let Some(summary) = chain.pruned_summary(next)? {
+        next = summary.range().end;
+        if next > tip.entries {
+            return Err(AuditError::Pruned(next).into());
+        }
+        writer.frame(PRUNED, &summary.to_bytes())?;
+    }
+    for entry in chain.read(next..tip.entries) {
         writer.frame(ENTRY, &entry?.to_bytes())?;
     }
     writer.end(key)

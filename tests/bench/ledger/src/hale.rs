@@ -94,9 +94,10 @@ async fn start(n: u8, port: u16, dir: &Path, net: &Handle) -> Arc<Consensus> {
     let mut config = Config::new(dir.join("ledger"), key(n), CLUSTER, host(n));
     config.addr = addr(n, port).to_string();
     config.threads = Some(net.clone());
-    let node = Consensus::start(config, Arc::new(chain), Arc::new(Wires(endpoint)))
+    let mut node = Consensus::start(config, Arc::new(chain), Arc::new(Wires(endpoint)))
         .await
         .unwrap();
+    node.start_checkpoints(None);
     let node = Arc::new(node);
     let serving = Arc::clone(&node);
     net.spawn(async move {

@@ -33,7 +33,7 @@ fn may(command: &Command) -> (&'static str, May) {
         Command::Services { .. } => ("services", May::Itself),
         Command::Refill { .. } => ("refill", May::Nobody),
         Command::Rules { .. } => ("rules", May::Nobody),
-        Command::Recovered { .. } => ("recovered", May::Itself),
+        Command::Recovered { .. } => ("recovered", May::Nobody),
         Command::Editions { .. } => ("editions", May::Itself),
         Command::Seen { .. } => ("seen", May::Itself),
         Command::Look(_) => ("look", May::Itself),
@@ -43,9 +43,13 @@ fn may(command: &Command) -> (&'static str, May) {
         Command::SetLevel { .. } => ("set level", May::Itself),
         Command::Note { .. } => ("note", May::Itself),
         Command::Maintenance { .. } => ("maintenance", May::Itself),
+        Command::Voters { .. } => ("voters", May::Nobody),
+        Command::Handover { .. } => ("handover", May::Nobody),
+        Command::Checkpoint { .. } => ("checkpoint", May::Nobody),
+        Command::Archived { .. } => ("archived", May::Itself),
     }
 }
-const VARIANTS: usize = 31;
+const VARIANTS: usize = 35;
 
 /// One of each, by node 0.
 fn all() -> Vec<Command> {
@@ -54,6 +58,12 @@ fn all() -> Vec<Command> {
     let budget = || signed(EntryKind::Budget, 0, "budget");
     let mut all = golden::commands();
     all.extend([
+        Command::Voters { entry: token() },
+        Command::Handover { entry: token() },
+        Command::Checkpoint {
+            note: String::new(),
+        },
+        audit::archived(0, 0, 1),
         Command::CreateToken {
             id: id.clone(),
             verifier: plan(1),

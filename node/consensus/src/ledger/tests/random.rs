@@ -523,7 +523,7 @@ proptest! {
         let kept = Ledger::from_rows(stored.values()).unwrap();
         prop_assert_eq!(&bytes, &kept.encode().unwrap(), "what changed is all that changed");
         prop_assert_eq!(&kept.places, &ledger.places);
-        let mut auditor = Verifier::new(Trust::FirstEnrolment);
+        let mut auditor = Verifier::new(Trust::default());
         founding().iter().chain(&chain).for_each(|e| auditor.entry(e));
         let report = auditor.finish();
         prop_assert_eq!(report.faults, [], "an auditor finds the same");

@@ -120,7 +120,7 @@ fn a_restored_state_is_kept_as_it_is_and_has_no_token_and_no_lease() {
 #[test]
 fn a_verifier_follows_the_roster_through_a_restore() {
     let mut ledger = Ledger::default();
-    let mut v = Verifier::new(Trust::FirstEnrolment);
+    let mut v = Verifier::new(Trust::default());
     let mut apply = |ledger: &mut Ledger, index, command| {
         let applied = ledger.apply(index, command);
         applied.entries.iter().for_each(|e| v.entry(e));

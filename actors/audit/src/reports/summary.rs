@@ -1,0 +1,125 @@
+//! Describes an entry in one line of a report.
+
+use super::Reference;
+use hale_model::chain::Entry;
+use hale_model::ledger::EntryKind;
+use serde_json::Value;
+
+/// The longest summary, in characters.
+const MAX_SUMMARY_CHARS: usize = 240;
+
+/// Returns the name of the operator who caused an entry.
+pub(super) fn operator(body: &Value) -> Option<&str> {
+    let named = ["/ended/by", "/closed/by", "/by", "/mode/by"]
+        .iter()
+        .find_map(|p| body.pointer(p));
+    // An intent has `{"approved": {"by": …}}` or `{"manual": {"by": …}}`.
+    let started = || {
+        body["mode"]
+            .as_object()?
+            .values()
+            .find_map(|mode| mode.get("by"))
+    };
+    named.or_else(started)?.as_str()
+}
+
+pub(super) fn reference(entry: &Entry) -> Reference {
+    let body: Value = serde_json::from_slice(&entry.body).unwrap_or_default();
+    let hosts = ["/incident_context/host", "/plan/host", "/host"];
+    let host = hosts.iter().find_map(|p| body.pointer(p)?.as_str());
+    let mut summary = action(entry.kind, &body);
+    if let Some(name) = operator(&body) {
+        summary.push_str(&format!(", by {name}"));
+    }
+    let printable = |text: &str| {
+        let shown = text.chars().map(|c| if c.is_control() { ' ' } else { c });
+        shown.take(MAX_SUMMARY_CHARS).collect()
+    };
+    Reference {
+        index: entry.index,
+        kind: entry.kind,
+        at: crate::log::time_of(&body),
+        host: host.map(printable),
+        summary: printable(&summary),
+        hash: entry.hash(),
+    }
+}
+
+fn action(kind: EntryKind, body: &Value) -> String {
+    let text = |pointer: &str| {
+        body.pointer(pointer)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+    };
+    let has = |name: &str| body.get(name).is_some_and(|value| !value.is_null());
+    let choose = |holds: bool, yes: &str, no: &str| if holds { yes } else { no }.to_owned();
+    match kind {
+        EntryKind::Enrolment => "Node enrolled".into(),
+        EntryKind::Removal => format!("Node removed ({})", text("/reason")),
+        EntryKind::Intent => format!(
+            "Started {} for {}",
+            text("/plan/playbook"),
+            text("/plan/incident")
+        ),
+        EntryKind::Record if !has("outcome") => format!("Abandoned {}", text("/playbook")),
+        EntryKind::Record => {
+            let playbook = has("execution_id")
+                .then(|| format!(" with {}", text("/decision/playbook_selected")));
+            let (status, title) = (text("/outcome/status"), text("/incident_context/title"));
+            format!("Outcome {status}{}: {title}", playbook.unwrap_or_default())
+        }
+        EntryKind::Approval if has("plan") => format!(
+            "Requested {} for {}",
+            text("/approval"),
+            text("/plan/playbook")
+        ),
+        EntryKind::Approval => match body["approve"].as_bool() {
+            Some(approve) => format!(
+                "{} {}",
+                choose(approve, "Approved", "Denied"),
+                text("/approval")
+            ),
+            None => format!(
+                "Closed {} as {}{}",
+                text("/approval"),
+                text("/state"),
+                text("/event")
+            ),
+        },
+        EntryKind::Freeze => choose(
+            body["frozen"] == true,
+            "Remediation paused",
+            "Remediation resumed",
+        ),
+        EntryKind::Token => choose(has("uses"), "Join token created", "Join token revoked"),
+        EntryKind::Budget => format!(
+            "Budget {}{} {}",
+            text("/budget/name"),
+            text("/name"),
+            choose(has("budget"), "set", "removed")
+        ),
+        EntryKind::Recovery => format!("Log continued from one copy ({})", text("/cause")),
+        EntryKind::Level => format!(
+            "Autonomy of {} changed from {} to {}",
+            text("/playbook"),
+            text("/from"),
+            text("/to")
+        ),
+        EntryKind::Note => format!(
+            "Problem record {}: {}",
+            choose(has("closed"), "closed", "opened"),
+            text("/title")
+        ),
+        EntryKind::Maintenance => format!(
+            "Maintenance {} ({})",
+            choose(has("ended"), "ended", "started"),
+            text("/reason")
+        ),
+        EntryKind::Voters => {
+            let voters = body["voters"].as_array().into_iter().flatten();
+            let hosts: Vec<_> = voters.filter_map(|voter| voter["host"].as_str()).collect();
+            format!("Voters proposed: {}", hosts.join(", "))
+        }
+        EntryKind::Handover => "The proposed voters took over".into(),
+    }
+}

@@ -1,0 +1,89 @@
+//! Statistics of incidents and runs, computed from the audit log.
+
+use crate::time::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The length of the periods by which statistics are grouped. Periods are in UTC.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "StatsPeriod")]
+pub enum Period {
+    /// A day.
+    Day,
+    /// A week from Monday.
+    #[default]
+    Week,
+    /// A calendar month.
+    Month,
+}
+
+/// Statistics of the incidents, runs and approvals in a time range.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Stats {
+    /// The start of the range. Null for the start of the audit log.
+    pub from: Option<Timestamp>,
+    /// The end of the range, exclusive. Null for now.
+    pub until: Option<Timestamp>,
+    /// The length of the periods in `by_period`.
+    pub period: Period,
+    /// The figures of the whole range.
+    pub total: Figures,
+    /// The figures by the first day of each period, such as `2026-02-09`.
+    pub by_period: BTreeMap<String, Figures>,
+    /// The figures by service. Incidents of a host itself are under `(host)`.
+    pub by_service: BTreeMap<String, Figures>,
+    /// The figures by playbook. Incidents for which none was run or proposed are under `(none)`.
+    pub by_playbook: BTreeMap<String, Figures>,
+}
+
+/// Counts and durations of one group.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "StatsFigures")]
+pub struct Figures {
+    /// Incidents that have a record. The next 4 counts add up to this.
+    pub incidents: u64,
+    /// Incidents fixed by a run that no operator started or approved.
+    pub resolved_unattended: u64,
+    /// Incidents fixed by a run that an operator started or approved.
+    pub resolved_attended: u64,
+    /// Incidents that ended without a successful run.
+    pub self_resolved: u64,
+    /// Incidents that were left to an operator.
+    pub escalated: u64,
+    /// `resolved_unattended` divided by `incidents`. Null without incidents.
+    pub unattended_share: Option<f64>,
+    /// The time from the first abnormal sample or event to the opening of the incident.
+    pub time_to_detect: Option<Distribution>,
+    /// The time from the opening of an incident to the end of the run that fixed it.
+    pub time_to_resolve: Option<Distribution>,
+    /// Runs that held a lease, including manual ones.
+    pub runs: u64,
+    /// Runs that failed a step or a verification, or were abandoned.
+    pub failures: u64,
+    /// Runs that started a rollback.
+    pub rollbacks: u64,
+    /// Approval requests.
+    pub approvals_requested: u64,
+    /// Requests that an operator approved.
+    pub approvals_granted: u64,
+    /// Requests that an operator denied.
+    pub approvals_denied: u64,
+    /// Requests that expired without a response.
+    pub approvals_expired: u64,
+}
+
+/// A summary of durations. Percentiles use the nearest rank.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "StatsDistribution")]
+pub struct Distribution {
+    /// The number of durations.
+    pub count: u64,
+    /// The median, in seconds.
+    pub median_seconds: f64,
+    /// The 90th percentile, in seconds.
+    pub p90_seconds: f64,
+    /// The mean, in seconds.
+    pub mean_seconds: f64,
+}

@@ -1,0 +1,201 @@
+//! `hale stats`: how incidents ended, from the audit log.
+
+use super::out::{Out, Table, count, maybe, plain, span};
+use super::period::PeriodArgs;
+use super::{CliError, Client};
+use crate::support::text::clean;
+use clap::{Args, ValueEnum};
+use hale_api::StatsQuery;
+use hale_audit::log::Filter;
+use hale_model::stats::{Distribution, Figures, Period, Stats};
+use hale_model::{HostName, PlaybookName, ServiceName};
+use std::collections::BTreeMap;
+use std::process::ExitCode;
+use std::time::Duration;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  hale stats --from 30d
+  hale stats --from 2026-01-01 --by month
+  hale stats --by playbook --service postgresql
+
+An incident counts once it has a record in the audit log. DETECT is the median time from the first
+abnormal sample or event to the incident. RESOLVE is the median time from there to a verified fix.")]
+pub(crate) struct StatsArgs {
+    #[command(flatten)]
+    period: PeriodArgs,
+    /// Tables to show [default: week,service,playbook]
+    #[arg(long, value_delimiter = ',')]
+    by: Vec<Grouping>,
+    /// Count only this host
+    #[arg(long)]
+    host: Option<HostName>,
+    /// Count only this service
+    #[arg(long)]
+    service: Option<ServiceName>,
+    /// Count only this playbook
+    #[arg(long)]
+    playbook: Option<PlaybookName>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Grouping {
+    Day,
+    #[value(alias = "period")]
+    Week,
+    Month,
+    Service,
+    Playbook,
+}
+
+impl Grouping {
+    fn period(self) -> Option<Period> {
+        match self {
+            Self::Day => Some(Period::Day),
+            Self::Week => Some(Period::Week),
+            Self::Month => Some(Period::Month),
+            Self::Service | Self::Playbook => None,
+        }
+    }
+}
+
+pub(super) async fn run(
+    mut args: StatsArgs,
+    client: &Client,
+    out: &Out,
+) -> Result<ExitCode, CliError> {
+    if args.by.is_empty() {
+        args.by = vec![Grouping::Week, Grouping::Service, Grouping::Playbook];
+    }
+    let mut periods = args.by.iter().filter_map(|by| by.period());
+    let period = periods.next().unwrap_or_default();
+    if periods.any(|other| other != period) {
+        return Err(CliError::Usage {
+            what: "--by has more than one of day, week and month".into(),
+            next: "choose one".into(),
+        });
+    }
+    let query = StatsQuery {
+        filter: Filter {
+            host: args.host,
+            ..args.period.filter()?
+        },
+        period,
+        service: args.service,
+        playbook: args.playbook,
+    };
+    let stats: Stats = client.get(&query.path()).await?;
+    out.value(&stats)?;
+    if stats.by_period.is_empty() {
+        out.line("No incident, run or approval was recorded in this period.")?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    print_total(&stats.total, out)?;
+    for by in args.by {
+        let (title, groups) = match by {
+            Grouping::Day => ("DAY", &stats.by_period),
+            Grouping::Week => ("WEEK", &stats.by_period),
+            Grouping::Month => ("MONTH", &stats.by_period),
+            Grouping::Service => ("SERVICE", &stats.by_service),
+            Grouping::Playbook => ("PLAYBOOK", &stats.by_playbook),
+        };
+        out.line("")?;
+        table(title, groups, out).print(out)?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn duration(seconds: f64) -> String {
+    span(Duration::try_from_secs_f64(seconds).unwrap_or_default())
+}
+
+fn percent(share: f64) -> String {
+    format!("{:.0} %", share * 100.0)
+}
+
+fn print_total(f: &Figures, out: &Out) -> Result<(), CliError> {
+    match f.unattended_share {
+        Some(share) => out.line(format!(
+            "{} of incidents resolved unattended ({} of {})",
+            percent(share),
+            count(f.resolved_unattended),
+            count(f.incidents)
+        ))?,
+        None => out.line("No incident was recorded in this period.")?,
+    }
+    let (attended, alone, escalated) = (
+        count(f.resolved_attended),
+        count(f.self_resolved),
+        count(f.escalated),
+    );
+    if f.incidents > 0 {
+        out.fact(
+            "others",
+            &format!(
+                "{attended} resolved with an operator, {alone} self-resolved, {escalated} escalated"
+            ),
+        )?;
+    }
+    for (label, times) in [
+        ("to detect", f.time_to_detect),
+        ("to resolve", f.time_to_resolve),
+    ] {
+        if let Some(times) = times {
+            out.fact(
+                label,
+                &format!(
+                    "median {}, 90th percentile {}",
+                    duration(times.median_seconds),
+                    duration(times.p90_seconds)
+                ),
+            )?;
+        }
+    }
+    out.fact(
+        "runs",
+        &format!(
+            "{}, of which {} failed and {} rolled back",
+            count(f.runs),
+            count(f.failures),
+            count(f.rollbacks)
+        ),
+    )?;
+    out.fact(
+        "approvals",
+        &format!(
+            "{} requested, {} approved, {} denied, {} expired",
+            count(f.approvals_requested),
+            count(f.approvals_granted),
+            count(f.approvals_denied),
+            count(f.approvals_expired)
+        ),
+    )
+}
+
+fn table(title: &'static str, groups: &BTreeMap<String, Figures>, out: &Out) -> Table {
+    let mut table = Table::new([
+        title,
+        "INCIDENTS",
+        "UNATTENDED",
+        "DETECT",
+        "RESOLVE",
+        "APPROVALS",
+        "FAILED",
+        "ROLLBACKS",
+    ]);
+    let median = |times: Option<Distribution>| maybe(times.map(|t| duration(t.median_seconds)));
+    for (name, f) in groups {
+        table.row([
+            plain(out.shortened(&clean(name), 30)),
+            plain(count(f.incidents)),
+            maybe(f.unattended_share.map(percent)),
+            median(f.time_to_detect),
+            median(f.time_to_resolve),
+            plain(count(f.approvals_requested)),
+            plain(count(f.failures)),
+            plain(count(f.rollbacks)),
+        ]);
+    }
+    table
+}

@@ -1,0 +1,125 @@
+//! Pages of the audit log, and statistics over it.
+
+use super::NodeState;
+use hale_api::{Consistency, EntryPage, EntryQuery, EntryView, Problem, StatsQuery};
+use hale_audit::AuditError;
+use hale_audit::log::{Filter, Segments};
+use hale_audit::stats;
+use hale_model::chain::Entry;
+use hale_model::ledger::EntryKind;
+use hale_model::stats::Stats;
+use serde_json::json;
+use std::collections::VecDeque;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+/// Returns the indexes of a page, and the first index of the next.
+fn page(
+    log: &Segments,
+    query: &EntryQuery,
+    total: u64,
+) -> Result<(Vec<u64>, Option<u64>), AuditError> {
+    let limit = query.limit as u64;
+    if query.filter.is_empty() {
+        let first = query.from.unwrap_or(total.saturating_sub(limit));
+        let end = first.saturating_add(limit).min(total);
+        return Ok(((first..end).collect(), (end < total).then_some(end)));
+    }
+    let (mut found, mut next) = (VecDeque::new(), None);
+    log.search(&query.filter, |index| {
+        if index >= total {
+            return ControlFlow::Break(());
+        }
+        if found.len() == query.limit {
+            if query.from.is_some() {
+                next = Some(index);
+                return ControlFlow::Break(());
+            }
+            // Without `from`, the page has the newest matches.
+            found.pop_front();
+        }
+        found.extend((index >= query.from.unwrap_or(0)).then_some(index));
+        ControlFlow::Continue(())
+    })?;
+    Ok((found.into(), next))
+}
+
+impl NodeState {
+    pub(crate) async fn entries(self: &Arc<Self>, query: EntryQuery) -> Result<EntryPage, Problem> {
+        self.ledger(query.consistency, |_| ()).await?;
+        self.read_log(move |node, log, history| {
+            let total = log.len();
+            let (indexes, next) = page(log, &query, total)?;
+            let entries = indexes
+                .into_iter()
+                .map(|index| history.get(index).map(|e| node.view(&e)));
+            Ok(EntryPage {
+                entries: entries.collect::<Result<_, _>>()?,
+                next,
+                total,
+            })
+        })
+        .await
+    }
+
+    pub(crate) async fn entry(
+        self: &Arc<Self>,
+        index: u64,
+        consistency: Consistency,
+    ) -> Result<EntryView, Problem> {
+        let query = EntryQuery {
+            from: Some(index),
+            limit: 1,
+            filter: Filter::default(),
+            consistency,
+        };
+        let missing =
+            || Problem::not_found("entry", index, "`hale audit tail` shows the latest entries");
+        self.entries(query).await?.entries.pop().ok_or_else(missing)
+    }
+
+    /// Returns an entry's view. A record that is locked in S3 shows where.
+    fn view(&self, entry: &Entry) -> EntryView {
+        let mut view = EntryView::from(entry);
+        let lock = self.consensus.read_stale(|ledger| {
+            let receipts = ledger
+                .archives()
+                .filter_map(|archive| ledger.receipt(archive, entry.index));
+            let receipt = receipts.max_by_key(|receipt| receipt.retain_until)?;
+            Some(json!({
+                "mode": "COMPLIANCE",
+                "retain_until": receipt.retain_until?,
+                "destination": receipt.destination,
+                "key": receipt.key,
+                "version_id": receipt.version_id,
+            }))
+        });
+        let metadata = view
+            .body
+            .get_mut("audit_metadata")
+            .and_then(|m| m.as_object_mut());
+        if let (EntryKind::Record, Some(metadata), Some(lock)) = (entry.kind, metadata, lock) {
+            metadata.insert("s3_object_lock".into(), lock);
+        }
+        view
+    }
+
+    pub(crate) async fn stats(self: &Arc<Self>, query: StatsQuery) -> Result<Stats, Problem> {
+        self.read_log(move |_, log, history| {
+            let (service, playbook) = (
+                query.service.map(String::from),
+                query.playbook.map(String::from),
+            );
+            let mut collector = stats::Collector::new(query.period, service, playbook);
+            let filter = Filter {
+                kinds: stats::KINDS.into(),
+                ..query.filter
+            };
+            for index in log.select(&filter, log.len())? {
+                collector.add(&history.get(index)?);
+            }
+            Ok(collector.finish(filter.from, filter.until))
+        })
+        .await
+    }
+}
