@@ -425,7 +425,8 @@ class Verifier:
         need(node_id in (None, entry.signer.hex()), "`node_id` is not the signer (rule 3)")
         for host in (host for host in hosts if host is not None and self.members):
             owners = {key for key, name in self.members.items() if name == host}
-            need(owners <= {entry.signer}, f"the host {host[:80]} is another member's (rule 3)")
+            own = not owners or entry.signer in owners
+            need(own, f"the host {host[:80]} is another member's (rule 3)")
             if not owners:
                 self.notice("hosts", f"Entries name the host {host[:80]!r}, which no member had.")
         if entry.kind == "record" and entry.fence:

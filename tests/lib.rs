@@ -10,12 +10,14 @@
 
 mod harness;
 
+pub use harness::auditor::Auditor;
 pub use harness::chain::Chain;
 pub use harness::cluster::{Fleet, SETTLED};
 pub use harness::disk::Disk;
 pub use harness::events::Events;
 pub use harness::http::{Answer, Client};
 pub use harness::member::{Member, Start};
+pub use harness::minio::Minio;
 pub use harness::mysql::{Mysql, MysqlSession};
 pub use harness::network::Network;
 pub use harness::node::Node;
@@ -23,6 +25,7 @@ pub use harness::playbook::{Playbook, check, command};
 pub use harness::postgres::{Cluster, PgError, Session};
 pub use harness::process::{Ended, Guarded, run};
 pub use harness::program::{binary, hale, hale_command};
+pub use harness::proxy::{Proxy, ProxyMode};
 pub use harness::scene::{SOON, Scene};
 pub use harness::scratch::{Scratch, free_port};
 pub use harness::servers::{Nginx, Redis};

@@ -32,6 +32,9 @@ const HOMES: &[(&str, &[&str])] = &[
         "serde_json_canonicalizer",
         &["actors/model/src/canonical.rs"],
     ),
+    ("reqsign_aws_v4", &["actors/audit/src/archive/s3/"]),
+    ("quick_xml", &["actors/audit/src/archive/s3/"]),
+    ("maud", &["actors/audit/src/reports/html.rs"]),
     ("ed25519_dalek", &["actors/model/src/crypto.rs"]),
     (
         "curve25519_dalek",

@@ -222,6 +222,35 @@ pub enum What {
         /// The number of what was asked.
         ask: u64,
     },
+    /// The audit log has these Merkle leaves from an index on. After a recovery, they replace the
+    /// entries that it lost.
+    Logged {
+        /// The index of the first.
+        first: u64,
+        /// The leaves.
+        leaves: Vec<Digest>,
+    },
+    /// A majority of the voters cosigned a checkpoint.
+    Cosigned {
+        /// Its origin.
+        origin: String,
+        /// Its number of entries.
+        size: u64,
+        /// Its Merkle root.
+        root: Digest,
+    },
+    /// The archive's files contain further entries.
+    Archived {
+        /// Their Merkle leaves.
+        leaves: Vec<Digest>,
+    },
+    /// A host has deleted the start of its audit log.
+    Pruned {
+        /// The host.
+        host: usize,
+        /// The number of entries deleted.
+        entries: u64,
+    },
     /// A fault was put in, for people.
     Fault {
         /// Which.

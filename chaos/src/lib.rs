@@ -2,6 +2,8 @@
 //! Hale live through crashes, lost packets, drifting clocks and partitions, and an oracle that
 //! reads what happened and knows nothing of how it came about.
 
+mod archived;
+pub mod cosigning;
 pub mod event;
 pub mod gossip;
 mod histories;

@@ -1,6 +1,8 @@
 //! The oracle: reads an event log and says what did not hold. It shares no code with what it
 //! judges.
 
+mod audit;
+
 use crate::event::{Happened, What};
 use crate::histories;
 use hale_model::ledger::Scope;
@@ -194,6 +196,24 @@ pub enum Violation {
         /// Which.
         fence: Fence,
     },
+    /// A cosigned checkpoint is not a prefix of the audit log, or of a later one of its origin.
+    #[error("the checkpoint of {size} entries of {origin} disagrees with the audit log")]
+    CheckpointsDisagree {
+        /// Its origin.
+        origin: String,
+        /// Its number of entries.
+        size: u64,
+    },
+    /// A host deleted an entry that the archive lacks.
+    #[error("at {at_ms} ms host {host} had pruned entry {index}, which is not in the archive")]
+    PrunedEarly {
+        /// The time.
+        at_ms: u64,
+        /// The host.
+        host: usize,
+        /// The first such entry.
+        index: u64,
+    },
 }
 
 struct Grant {
@@ -216,6 +236,7 @@ pub fn judge(log: &[Happened]) -> Vec<Violation> {
         judge.hear(happened);
     }
     judge.wrong.extend(histories::judge(log));
+    judge.wrong.extend(audit::judge(log));
     judge.wrong
 }
 
@@ -358,6 +379,9 @@ impl Judge {
             }
             // See `histories`.
             What::Asked { .. } | What::Answered { .. } | What::Unanswered { .. } => {}
+            // See `audit`.
+            What::Logged { .. } | What::Cosigned { .. } => {}
+            What::Archived { .. } | What::Pruned { .. } => {}
             What::Fault { .. } => {}
             What::Quiet => {
                 let left = self

@@ -30,6 +30,19 @@ pub fn live<E>(
     seeds: Range<u64>,
     scenario: &Scenario,
     mistake: Option<Mistake>,
+    tell: impl FnMut(Lived) -> Result<bool, E>,
+) -> Result<(), E> {
+    simulate(seeds, &|seed| World::run(seed, scenario), mistake, tell)
+}
+
+/// Does the same as [`live`] for any model, given as a function from a seed to its events.
+///
+/// # Errors
+/// Returns the error of `tell`.
+pub fn simulate<E>(
+    seeds: Range<u64>,
+    model: &(dyn Fn(u64) -> Vec<Happened> + Sync),
+    mistake: Option<Mistake>,
     mut tell: impl FnMut(Lived) -> Result<bool, E>,
 ) -> Result<(), E> {
     let jobs = thread::available_parallelism().map_or(1, NonZero::get) as u64;
@@ -43,7 +56,7 @@ pub fn live<E>(
                     let mine = block.clone().skip(job as usize).step_by(jobs as usize);
                     scope.spawn(move || {
                         plant(mistake);
-                        mine.map(|seed| live_one(seed, scenario))
+                        mine.map(|seed| judged(seed, model(seed)))
                             .collect::<Vec<_>>()
                     })
                 })
@@ -68,8 +81,7 @@ pub fn live<E>(
     Ok(())
 }
 
-fn live_one(seed: u64, scenario: &Scenario) -> Lived {
-    let log = World::run(seed, scenario);
+fn judged(seed: u64, log: Vec<Happened>) -> Lived {
     let wrong = judge(&log);
     Lived { seed, log, wrong }
 }

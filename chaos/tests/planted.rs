@@ -2,7 +2,7 @@
 #![cfg(feature = "planted")]
 #![allow(clippy::print_stdout, reason = "how many worlds it took is printed")]
 
-use hale_chaos::{Scenario, shrink, sim};
+use hale_chaos::{Scenario, World, cosigning, shrink, sim};
 use hale_model::planted::Mistake;
 use std::convert::Infallible;
 
@@ -15,7 +15,11 @@ fn every_planted_mistake_is_found() {
     let mut missed = vec![];
     for mistake in Mistake::ALL {
         let mut found = None;
-        let told = sim::live(1..SEEDS + 1, &scenario, Some(mistake), |lived| {
+        let model = |seed| match mistake {
+            Mistake::OriginKept | Mistake::PrunedOnReceipt => cosigning::run(seed),
+            _ => World::run(seed, &scenario),
+        };
+        let told = sim::simulate(1..SEEDS + 1, &model, Some(mistake), |lived| {
             if let Some(wrong) = lived.wrong.first() {
                 found = Some((lived.seed, wrong.to_string()));
             }

@@ -38,6 +38,11 @@ fn broken(hale: PathBuf, name: &str, args: &[&str]) -> Value {
     for name in ["report.md", "report.json", "timeline.svg", "events.jsonl"] {
         assert!(dir.join(name).metadata().unwrap().len() > 100, "{name}");
     }
+    let events = std::fs::read_to_string(dir.join("events.jsonl")).unwrap();
+    assert!(
+        events.contains(r#""what":"cosigned""#),
+        "no checkpoint was judged"
+    );
     std::fs::remove_dir_all(&dir).unwrap();
     serde_json::from_str(&out).unwrap()
 }

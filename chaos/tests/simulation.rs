@@ -125,3 +125,30 @@ fn worlds_are_not_empty() {
     assert_eq!(kinds.len(), 12, "{kinds:?}");
     assert!(kinds.contains(&format!("{:?}", FaultKind::Freeze)));
 }
+
+#[test]
+fn checkpoints_agree_and_pruning_waits_for_the_archive() {
+    let mut seen = std::collections::BTreeSet::new();
+    for seed in 1..=100 {
+        let events = hale_chaos::cosigning::run(seed);
+        assert_eq!(hale_chaos::judge(&events), [], "seed {seed}");
+        seen.extend(events.into_iter().filter_map(|event| match event.what {
+            hale_chaos::What::Fault { fault } => Some(fault),
+            hale_chaos::What::Cosigned { .. } => Some("cosigned".to_owned()),
+            hale_chaos::What::Pruned { .. } => Some("pruned".to_owned()),
+            _ => None,
+        }));
+    }
+    for expected in [
+        "cosigned",
+        "pruned",
+        "pruning refused",
+        "handover to 5 voters",
+        "forged tree",
+        "recovery",
+        "restore",
+    ] {
+        assert!(seen.contains(expected), "{expected}: {seen:?}");
+    }
+    assert_eq!(hale_chaos::cosigning::run(7), hale_chaos::cosigning::run(7));
+}

@@ -81,3 +81,16 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Remediation has been frozen for 4 hours; run `hale thaw` to resume it"
+      - alert: HaleAuditCheckpointConflict
+        expr: hale_audit_checkpoint_conflict == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} saw audit log checkpoints that disagree"
+          description: "A voter may be compromised. `hale status` names the file with the evidence."
+      - alert: HaleAuditArchiveBehind
+        expr: hale_audit_archive_lag_seconds > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Audit log entries have waited {{ $value }} s for the archive"
+          description: "Run `hale audit archive status` for the cause."

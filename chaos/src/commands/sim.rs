@@ -1,7 +1,7 @@
 //! `hale-chaos sim`.
 
 use hale_chaos::sim::{self, Lived};
-use hale_chaos::{Fault, Scenario, World, shrink};
+use hale_chaos::{Fault, Scenario, World, cosigning, shrink};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -17,6 +17,9 @@ enum Kind {
     /// Node joins, failures and removals, and voter changes. Each simulation picks its own hosts;
     /// --incidents, --without and --no-shrink do not apply.
     Seats,
+    /// Checkpoints, archiving and pruning, across voter changes and recoveries. Only --seed, --runs,
+    /// --log and --json apply.
+    Audit,
 }
 
 #[derive(clap::Args)]
@@ -131,7 +134,11 @@ pub(crate) fn run(asked: &Sim) -> std::io::Result<usize> {
     let began = Instant::now();
     let (mut events, mut failed) = (0, vec![]);
     let seeds = asked.seed..asked.seed.saturating_add(asked.runs);
-    sim::live(seeds, &scenario, asked.mistake(), |lived: Lived| {
+    let model = |seed| match asked.world {
+        Kind::Audit => cosigning::run(seed),
+        _ => World::run(seed, &scenario),
+    };
+    sim::simulate(seeds, &model, asked.mistake(), |lived: Lived| {
         events += lived.log.len();
         if let Some(log) = &mut log {
             for happened in &lived.log {
@@ -152,7 +159,12 @@ pub(crate) fn run(asked: &Sim) -> std::io::Result<usize> {
     if let (Some(log), Some(path)) = (&mut log, &asked.log) {
         log.flush().map_err(|e| with_path(&e, path))?;
     }
-    summarise(&mut out, asked, "runs", events, &failed, began.elapsed())?;
+    let world = if asked.world == Kind::Audit {
+        "audit"
+    } else {
+        "runs"
+    };
+    summarise(&mut out, asked, world, events, &failed, began.elapsed())?;
     Ok(failed.len())
 }
 
@@ -225,6 +237,10 @@ fn show(
     writeln!(out, "seed {seed}, commit {}:", commit())?;
     for violation in lived.wrong.iter().take(10) {
         writeln!(out, "  {violation}")?;
+    }
+    if asked.world == Kind::Audit {
+        let replay = asked.replay(seed, &BTreeSet::new());
+        return writeln!(out, "  replay: {replay} --world audit");
     }
     let mut shortest = scenario.clone();
     if !asked.no_shrink {

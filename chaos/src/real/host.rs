@@ -41,6 +41,7 @@ impl Host {
         addr: SocketAddr,
         namespace: Option<String>,
         hale: &Path,
+        archive: Option<&Path>,
     ) -> Result<Self, RealError> {
         let disk = Disk::make(
             dir.join(format!("{name}.ext4")),
@@ -61,7 +62,12 @@ impl Host {
             name,
             addr,
         };
-        let (path, text) = (host.file("toml"), host.configuration());
+        let (path, mut text) = (host.file("toml"), host.configuration());
+        if let Some(archive) = archive {
+            text += &format!(
+                "\n[audit]\nprune_after = \"10s\"\n\n[audit.directory]\npath = {archive:?}\n"
+            );
+        }
         let what = format!("cannot write {}", path.display());
         fs::write(&path, text).map_err(RealError::io(what))?;
         Ok(host)

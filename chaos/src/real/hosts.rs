@@ -69,6 +69,17 @@ impl Client {
         path: &str,
         body: Option<&Value>,
     ) -> Option<Value> {
+        let bytes = self.bytes(method, path, body).await?;
+        Some(serde_json::from_slice(&bytes).unwrap_or_default())
+    }
+
+    /// Returns the body of a successful response.
+    pub(super) async fn bytes(
+        &self,
+        method: reqwest::Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Option<Vec<u8>> {
         let token = fs::read_to_string(self.data.join("api.token")).ok()?;
         let url = format!("http://{}{path}", self.addr);
         let mut ask = self.http.request(method, url).bearer_auth(token.trim());
@@ -79,8 +90,7 @@ impl Client {
         if !answer.status().is_success() {
             return None;
         }
-        let bytes = answer.bytes().await.ok()?;
-        Some(serde_json::from_slice(&bytes).unwrap_or_default())
+        Some(answer.bytes().await.ok()?.into())
     }
 }
 
@@ -169,7 +179,12 @@ impl Hosts {
         };
         let addr = SocketAddr::new(ip, port);
         let namespace = self.network.as_ref().map(|w| w.namespace(n));
-        Host::make(&self.dir, name, addr, namespace, hale)
+        // Earlier releases reject the archive's settings.
+        let archive = self
+            .newer
+            .is_none()
+            .then(|| self.dir.join(super::audit::ARCHIVE));
+        Host::make(&self.dir, name, addr, namespace, hale, archive.as_deref())
     }
 
     /// Starts a host that knows the others and has a token.

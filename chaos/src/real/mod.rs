@@ -5,6 +5,7 @@
 //! Every host is a network namespace where root can make some, else a port on loopback, and the
 //! report says which. The schedule is the seed's; when a step of it happens on the wall clock is not.
 
+mod audit;
 mod caps;
 mod clock;
 mod disk;
@@ -91,6 +92,7 @@ pub async fn run(
     let began = Instant::now();
     tell("clients start writing and contending for leases");
     let workload = Workload::start(&hosts);
+    let sampler = audit::Sampler::start(&hosts, began);
     let (mut done, mut left_out) = (vec![], vec![]);
     for step in scenario::plan(plan.seed, plan.hosts, plan.pause, plan.scenario) {
         if began.elapsed() >= plan.time {
@@ -125,7 +127,7 @@ pub async fn run(
     tell("fault injection finished; waiting for the cluster to settle");
     hosts.all_up().await?;
     let seen = workload.end().await;
-    let mut verdict = verdict::of(&hosts, &seen, began).await?;
+    let mut verdict = verdict::of(&hosts, &seen, sampler, began).await?;
     verdict.wrong.append(&mut hosts.failed);
     let log = std::mem::take(&mut verdict.log);
     let report = report::of(

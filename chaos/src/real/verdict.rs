@@ -3,6 +3,7 @@
 //! share.
 
 use super::RealError;
+use super::audit::Sampler;
 use super::hosts::{Hosts, LEASES};
 use super::workload::Seen;
 use crate::event::{Happened, What};
@@ -29,7 +30,12 @@ pub(super) struct Verdict {
     pub(super) held: Vec<(String, u64, u64)>,
 }
 
-pub(super) async fn of(hosts: &Hosts, seen: &Seen, began: Instant) -> Result<Verdict, RealError> {
+pub(super) async fn of(
+    hosts: &Hosts,
+    seen: &Seen,
+    sampler: Sampler,
+    began: Instant,
+) -> Result<Verdict, RealError> {
     let mut verdict = Verdict::default();
     if !rest(hosts).await {
         let why = format!("leases were still held or queued {REST:?} after the last fault");
@@ -39,6 +45,12 @@ pub(super) async fn of(hosts: &Hosts, seen: &Seen, began: Instant) -> Result<Ver
     let first = chains.first().map_or(&[][..], Vec::as_slice);
     verdict.entries = first.len();
     let mut log = seen.history.clone();
+    match sampler.finish(hosts).await {
+        Some(samples) => log.extend(samples),
+        None => verdict
+            .wrong
+            .push("the audit log could not be exported".into()),
+    }
     let mut tell = |what| log.push(Happened { at_ms: 0, what });
     let mut by_writer: BTreeMap<&str, usize> = BTreeMap::new();
     for entry in first {

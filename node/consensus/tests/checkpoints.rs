@@ -52,13 +52,8 @@ async fn one_origin_outlives_its_founder_and_a_change_of_voters() {
     let voters = [1, 2, new].map(|n| key(n as u8).node_id());
     cluster.node(leader).set_voters(&voters).await.unwrap();
     let is_active = |l: &hale_consensus::Ledger| {
-        l.cosigners()
-            .active
-            .as_ref()
-            .unwrap()
-            .set
-            .voter(&voters[2])
-            .is_some()
+        let active = l.cosigners().active.as_ref();
+        active.is_some_and(|a| a.set.voter(&voters[2]).is_some())
     };
     until("the handover", || cluster.node(new).read_stale(is_active)).await;
     cluster.kill(leader).await;

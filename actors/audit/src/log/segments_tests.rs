@@ -271,8 +271,11 @@ fn a_damaged_summary_is_rebuilt_while_its_segment_exists() {
 
 #[test]
 fn a_host_filter_finds_the_entries_that_name_or_belong_to_the_host() {
-    let dir = temp();
-    let s = write(dir.path(), SMALL, &chain(4), 3);
+    let (dir, mut log) = (temp(), crate::tests_support::CosignedLog::new(2));
+    log.run(2, "inc_a");
+    log.run(1, "inc_b");
+    log.approved_run(2, "inc_c", "ada");
+    let s = write(dir.path(), SMALL, &log.entries, 3);
     let select = |host: &str, kinds: &[EntryKind]| {
         let filter = Filter {
             host: Some(host.parse().unwrap()),
@@ -281,8 +284,8 @@ fn a_host_filter_finds_the_entries_that_name_or_belong_to_the_host() {
         };
         s.select(&filter, u64::MAX).unwrap()
     };
-    assert_eq!(select("db-2", &[]), [1, 4, 5, 8, 9]);
-    assert_eq!(select("db-1", &[EntryKind::Record]), [3, 7]);
+    assert_eq!(select("db-2", &[]), [3, 6, 7, 10, 11, 12, 13]);
+    assert_eq!(select("db-1", &[EntryKind::Record]), [9]);
     assert_eq!(select("db-3", &[]), [0; 0]);
 }
 

@@ -121,6 +121,7 @@ fn a_healed_incident_is_told_in_the_shape_that_auditors_know() {
           "rollback_log": [],
           "schema": "hale.record.v1",
           "timestamp_end": "2026-02-12T11:26:28.000Z",
+          "timestamp_first_signal": "2026-02-12T11:26:00.000Z",
           "timestamp_start": "2026-02-12T11:26:00.000Z",
           "verification_log": [
             {

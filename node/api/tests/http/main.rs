@@ -67,6 +67,7 @@ fn filled(path: &str) -> String {
         )
         .replace("{name}", "postgres_connection_pool_reset")
         .replace("{index}", "4")
+        .replace("{framework}", "soc2")
         .replace("{node}", "db-01")
         .replace(
             "{id}",

@@ -20,6 +20,9 @@ pub(crate) enum ArchiveCommand {
     /// Test that a bucket or directory can hold the archive
     Check(CheckArgs),
     /// Show how much of the audit log each archive holds
+    #[command(
+        after_help = "Examples:\n  hale audit archive status\n  hale audit archive status --json"
+    )]
     Status,
 }
 
