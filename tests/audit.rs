@@ -43,7 +43,8 @@ impl History {
         let sections = &mut fleet.members[watcher].sections;
         *sections = sections.replace("\"2s\"", "\"250ms\"");
         *sections += &format!(
-            "[[telemetry.health]]\nservice = \"shop\"\nhttp = {:?}\n[decision]\nexecute_at = 0.05\nask_at = 0.05\n",
+            "[[telemetry.health]]\nservice = \"shop\"\nhttp = {:?}\n[decision]\nexecute_at = 0.05\nask_at = 0.05\n\
+             [[baseline.overrides]]\nseries = \"health.latency_seconds\"\nignore = true\n",
             service.url()
         );
         fleet.members[watcher].run();

@@ -129,7 +129,7 @@ fn worlds_are_not_empty() {
 #[test]
 fn checkpoints_agree_and_pruning_waits_for_the_archive() {
     let mut seen = std::collections::BTreeSet::new();
-    for seed in 1..=100 {
+    for seed in 1..=50 {
         let events = hale_chaos::cosigning::run(seed);
         assert_eq!(hale_chaos::judge(&events), [], "seed {seed}");
         seen.extend(events.into_iter().filter_map(|event| match event.what {

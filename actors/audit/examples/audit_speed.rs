@@ -162,7 +162,7 @@ fn verify(hale: &str, file: &Path, trust: &Path) -> Result<(Duration, u64)> {
             .skip_while(|word| *word != "VmHWM:")
             .nth(1);
         peak = value.and_then(|kb| kb.parse().ok()).unwrap_or(peak);
-        std::thread::sleep(Duration::from_millis(20));
+        std::thread::park_timeout(Duration::from_millis(20));
     }
     match child.wait()?.success() {
         true => Ok((started.elapsed(), peak)),
@@ -170,14 +170,12 @@ fn verify(hale: &str, file: &Path, trust: &Path) -> Result<(Duration, u64)> {
     }
 }
 
-/// Returns the signatures per second that all cores check, on entries in memory.
-fn ed25519_rate(entries: &[Signed]) -> Result<f64> {
+/// Returns the signatures per second that all cores check, on bodies in memory.
+fn ed25519_rate(sample: &[Signed]) -> Result<f64> {
     let started = Instant::now();
-    match entries
-        .par_iter()
-        .all(|entry| entry.verify_strictly().is_ok())
-    {
-        true => Ok(entries.len() as f64 / started.elapsed().as_secs_f64()),
+    let is_valid = |s: &Signed| s.signer.verify_as_openssl(&s.body, &s.signature).is_ok();
+    match sample.par_iter().all(is_valid) {
+        true => Ok(sample.len() as f64 / started.elapsed().as_secs_f64()),
         false => Err("a signature is invalid".into()),
     }
 }
@@ -202,7 +200,14 @@ fn main() -> Result<()> {
     )?;
     let sample: Vec<Signed> = (1..=100_000)
         .into_par_iter()
-        .map(|index| log.sign(index).1)
+        .map(|index| {
+            let entry = log.sign(index).1;
+            Signed {
+                signer: log.log_key.node_id(),
+                signature: log.log_key.sign(&entry.body),
+                ..entry
+            }
+        })
         .collect();
     println!("{} cores", rayon::current_num_threads());
     for size in [size / 10, size] {

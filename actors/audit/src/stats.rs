@@ -120,11 +120,7 @@ impl Collector {
             tally.figures.failures += u64::from(has_lease && has_failed);
             tally.figures.rollbacks += u64::from(outcome.rollback_triggered);
         });
-        // A manual run without evidence opens an incident only to have an ID.
-        if decision.execution_mode == "manual"
-            && context.anomalies.is_empty()
-            && context.events.is_empty()
-        {
+        if !is_incident(record) {
             return;
         }
         let ending = match outcome.status {
@@ -226,6 +222,15 @@ impl Collector {
             by_playbook,
         }
     }
+}
+
+/// Returns whether a record is of a real incident. A manual run without evidence opens one only to
+/// have an ID.
+pub(crate) fn is_incident(record: &Record) -> bool {
+    let context = &record.incident_context;
+    record.decision.execution_mode != "manual"
+        || !context.anomalies.is_empty()
+        || !context.events.is_empty()
 }
 
 /// Returns whether a run failed a step or a verification, or did not finish.

@@ -151,7 +151,7 @@ async fn rest(hosts: &Hosts) -> bool {
     false
 }
 
-/// Every host's own chain, once all are equally long, or after long enough.
+/// Every host's own chain, once all are equally long and have no open lease, or after [`REST`].
 async fn chains(hosts: &Hosts) -> Result<Vec<Vec<Value>>, RealError> {
     let began = Instant::now();
     loop {
@@ -161,7 +161,15 @@ async fn chains(hosts: &Hosts) -> Result<Vec<Vec<Value>>, RealError> {
             chains.push(chain(hosts, host).await?);
         }
         let lengths: BTreeSet<usize> = chains.iter().map(Vec::len).collect();
-        if lengths.len() <= 1 || began.elapsed() > REST {
+        // A restarted host can resume a run after the cluster has looked idle.
+        let with_lease = |kind: &str| {
+            let entries = chains.iter().take(1).flatten();
+            entries
+                .filter(|e| e["kind"] == kind && e["fence"].as_u64() > Some(0))
+                .count()
+        };
+        let is_settled = lengths.len() <= 1 && with_lease("intent") <= with_lease("record");
+        if is_settled || began.elapsed() > REST {
             return Ok(chains);
         }
         tokio::time::sleep(Duration::from_millis(500)).await;

@@ -72,7 +72,10 @@ fn topics(entry: &Entry, has_operator: bool) -> Vec<Topic> {
             let status = record.as_ref().map(|r| r.outcome.status);
             let has_lease = entry.fence.0 != 0;
             let conditions = [
-                (Topic::Incidents, true),
+                (
+                    Topic::Incidents,
+                    record.as_ref().is_some_and(stats::is_incident),
+                ),
                 (
                     Topic::Responses,
                     has_lease || status == Some(OutcomeStatus::Escalated),

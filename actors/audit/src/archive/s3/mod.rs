@@ -158,7 +158,9 @@ impl Bucket {
             Err(ArchiveError::Refused { code, .. })
                 if code.starts_with("ObjectLockConfigurationNotFound") =>
             {
-                Ok((false, None))
+                // MinIO responds in the same way for a bucket that does not exist.
+                self.list_versions("checks/", None, None)
+                    .map(|_| (false, None))
             }
             Err(error) => Err(error),
         }
