@@ -11,6 +11,7 @@ import argparse
 import base64
 import json
 import re
+import signal
 import sys
 import textwrap
 import time
@@ -359,11 +360,17 @@ def read_text(file: BinaryIO, start: bytes = b"") -> str:
     return data.decode()
 
 
+def read_pin(file: BinaryIO, start: bytes = b"") -> str:
+    """Reads one of the auditor's own files, which an editor may have changed."""
+    data = start + file.read(MAX_LINE)
+    return data.decode("utf-8-sig").replace("\r\n", "\n")
+
+
 def read_since(path: Path) -> Head:
     with path.open("rb") as file:
         first = file.readline(MAX_LINE + 1)
         if not first.startswith(b"{"):
-            text = read_text(file, first)
+            text = read_pin(file, first)
             return Checkpoint(text).head if "\n\u2014 " in text else parse_trust(text).pin
         for line in read_lines(file, first):
             last = line.get("checkpoint")
@@ -757,7 +764,7 @@ class Verifier:
         if options.trust:
             self.place = {"file": options.trust}
             with options.trust.open("rb") as file:
-                self.trust = parse_trust(read_text(file))
+                self.trust = parse_trust(read_pin(file))
         for path in options.since:
             self.place = {"file": path}
             self.since.append(read_since(path))
@@ -944,4 +951,6 @@ def main(arguments: list[str] | None = None) -> int:
 
 
 if __name__ == "__main__":
+    if hasattr(signal, "SIGPIPE"):
+        signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     sys.exit(main())

@@ -204,6 +204,10 @@ impl History {
                 json.contains("unverified_approvers") && json.contains("no_archive"),
                 "{json}"
             );
+            assert!(
+                self.expect(1, "the report itself", &json)
+                    .contains("is a report")
+            );
             let json: Value = serde_json::from_str(&json).unwrap();
             self.expect(0, "the report's proof", json["proof"].to_string());
             let oscal: Value = serde_json::from_str(&report("oscal")).unwrap();

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import cluster
 import sandbox
+import stored
 from checks import Failure, Fatal, Report, eventually, require, require_none
 from hale import Hale, Node
 
@@ -130,6 +131,7 @@ def check_upgrade(old_binary: Path, new_binary: Path, directory: Path, leader_fi
         cluster.wait_for_equal_logs(nodes)
         require_writes(nodes[0], {name for writer in writers for name in writer.acknowledged})
         cluster.verify(nodes)
+        stored.check_checkpoint(nodes)
     finally:
         for writer in writers:
             writer.stopped.set()

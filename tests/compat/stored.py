@@ -19,6 +19,12 @@ def check_entries(nodes: list[Node]) -> None:
             require_equal(f"entry {index} on {node.name}", actual[index], entry)
 
 
+def check_checkpoint(nodes: list[Node]) -> None:
+    """Requires the voters to cosign the whole log, including the entries of the earlier release."""
+    result = eventually(lambda: nodes[0].cli("audit", "verify", "--require-quorum"))
+    require(result["valid"], f"the log has no quorum: {result}")
+
+
 def check_export(hale: Hale) -> None:
     result = hale.json("audit", "verify", "export.jsonl")
     require(result["valid"], f"the export has faults: {result}")

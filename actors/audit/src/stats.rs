@@ -236,10 +236,16 @@ pub(crate) fn is_incident(record: &Record) -> bool {
 /// Returns whether a run failed a step or a verification, or did not finish.
 pub(crate) fn has_failed(record: &Record) -> bool {
     use OutcomeStatus as S;
-    matches!(
-        record.outcome.status,
-        S::Failed | S::RolledBack | S::Abandoned
-    ) || !record.verification_log.is_empty() && !record.outcome.verification_passed
+    use hale_model::execution::StepStatus::{Failed, TimedOut};
+    let status = record.outcome.status;
+    // A failed run of a playbook without a rollback is recorded as escalated.
+    let has_failed_step = record
+        .execution_log
+        .iter()
+        .any(|step| matches!(step.status, Failed | TimedOut));
+    matches!(status, S::Failed | S::RolledBack | S::Abandoned)
+        || has_failed_step && status != S::Success
+        || !record.verification_log.is_empty() && !record.outcome.verification_passed
 }
 
 impl Tally {
@@ -367,6 +373,15 @@ mod tests {
         assert_eq!(weeks, [("2026-02-09", 3), ("2026-02-16", 1)]);
         assert_eq!(all.by_service["postgresql"], all.total);
         assert_eq!(stats(&log, Some("another")).total, Figures::default());
+    }
+
+    #[test]
+    fn an_escalated_run_is_a_failure_if_a_step_failed() {
+        let mut record = record::of(&report_of(OutcomeStatus::Success), key(1).node_id(), None);
+        record.outcome.status = OutcomeStatus::Escalated;
+        assert!(!has_failed(&record));
+        record.execution_log[0].status = hale_model::execution::StepStatus::Failed;
+        assert!(has_failed(&record));
     }
 
     #[test]

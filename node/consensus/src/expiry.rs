@@ -258,8 +258,10 @@ pub fn events_of(news: &LedgerEvent) -> Vec<Event> {
         LedgerEvent::Refilled { budget, fence } => {
             vec![Ended(Subject::Mark(budget.clone(), *fence))]
         }
-        LedgerEvent::Rules(_) => vec![Ended(Subject::Rules)],
-        LedgerEvent::Token { live: true, .. }
+        LedgerEvent::Rules(RULES) => vec![Ended(Subject::Rules)],
+        // A leader that replays the log of an earlier release still has to raise the rules.
+        LedgerEvent::Rules(_)
+        | LedgerEvent::Token { live: true, .. }
         | LedgerEvent::Enrolled { .. }
         | LedgerEvent::Removed { .. }
         | LedgerEvent::Budget { .. }
@@ -328,6 +330,15 @@ mod tests {
         );
         e.on(at(1200), Event::Ended(Subject::Lease(Fence(1))));
         assert_eq!(e.next_due(), None);
+    }
+
+    #[test]
+    fn replayed_rules_of_an_earlier_release_do_not_end_the_upgrade() {
+        assert_eq!(events_of(&LedgerEvent::Rules(RULES - 1)), []);
+        assert_eq!(
+            events_of(&LedgerEvent::Rules(RULES)),
+            [Event::Ended(Subject::Rules)]
+        );
     }
 
     #[test]

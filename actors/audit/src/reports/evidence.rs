@@ -287,12 +287,16 @@ fn custody(context: &Context) -> Vec<String> {
         ));
     }
     for archive in &context.archives {
-        let lock = archive.retention.map(|r| {
-            format!(
-                " New objects are locked in COMPLIANCE mode for {} days.",
-                r.as_secs() / 86_400
-            )
-        });
+        let lock = archive
+            .retention
+            .filter(|_| archive.entries > 0)
+            .map(|retention| {
+                let time = match retention.as_secs() / 86_400 {
+                    0 => counted(retention.as_secs() / 60, "minute", "minutes"),
+                    days => counted(days, "day", "days"),
+                };
+                format!(" New objects are locked in COMPLIANCE mode for {time}.")
+            });
         let entries = counted(archive.entries, "entry", "entries");
         statements.push(format!(
             "{} holds {entries}.{}",

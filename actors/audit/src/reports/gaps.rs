@@ -65,7 +65,9 @@ impl Collector {
 
     fn find(&self, concern: Concern, topic: Topic, context: &Context) -> Vec<Gap> {
         let archives = &context.archives;
-        let longest_lock = archives.iter().filter_map(|a| a.retention).max();
+        // A setting is no evidence until the store has accepted a locked object.
+        let in_use = archives.iter().filter(|a| a.entries > 0);
+        let longest_lock = in_use.filter_map(|a| a.retention).max();
         match concern {
             Concern::Names => {
                 let named = self.named(topic);
@@ -101,12 +103,26 @@ impl Collector {
             Concern::Archive if archives.is_empty() => gap_if(
                 true,
                 "no_archive",
-                "No archive is configured, so the only copies of the log are on the cluster's hosts.",
+                format!(
+                    "No archive is configured on {}, so the log may have no copy outside the cluster.",
+                    context.host
+                ),
             ),
             Concern::Archive => {
-                let behind = archives.iter().filter(|a| a.lag > MAX_ARCHIVE_LAG);
+                let behind = archives
+                    .iter()
+                    .filter(|a| a.lag > MAX_ARCHIVE_LAG || a.error.is_some());
                 let text = |a: &super::ArchiveState| {
-                    format!("{} is {} s behind the log.", a.destination, a.lag.as_secs())
+                    let cause = a
+                        .error
+                        .as_ref()
+                        .map(|e| format!(": {e}"))
+                        .unwrap_or_default();
+                    format!(
+                        "{} is {} s behind the log{cause}.",
+                        a.destination,
+                        a.lag.as_secs()
+                    )
                 };
                 behind
                     .map(|a| gap("archive_behind", text(a), vec![]))
@@ -115,7 +131,7 @@ impl Collector {
             Concern::Lock => gap_if(
                 !archives.is_empty() && longest_lock.is_none(),
                 "no_object_lock",
-                "The archive is a directory, which Hale cannot lock against changes.",
+                "No entry is under Object Lock. A directory cannot be locked.",
             ),
             Concern::Retention(days) => gap_if(
                 !archives.is_empty() && longest_lock.is_none_or(|lock| lock < DAY * days),

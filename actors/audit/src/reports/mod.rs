@@ -73,6 +73,8 @@ pub struct ArchiveState {
     pub entries: u64,
     /// The age of the oldest entry that it lacks.
     pub lag: Duration,
+    /// The reason why the last upload failed.
+    pub error: Option<String>,
     /// The Object Lock retention; `None` without locks.
     pub retention: Option<Duration>,
     /// The age at which segments move to Deep Archive.

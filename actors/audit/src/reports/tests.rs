@@ -60,6 +60,7 @@ fn bucket(retention: Duration, lag_seconds: u64) -> Vec<ArchiveState> {
         destination: "s3://audit/hale".into(),
         entries: 5,
         lag: Duration::from_secs(lag_seconds),
+        error: None,
         retention: Some(retention),
         deep_archive_after: Some(YEAR),
     }]
@@ -83,6 +84,12 @@ fn gaps_follow_the_state_of_the_log_and_the_archive() {
     assert_eq!(
         retention(bucket(YEAR, 500)),
         ["archive_behind", "short_retention"]
+    );
+    let mut refusing = bucket(YEAR * 6, 5);
+    (refusing[0].entries, refusing[0].error) = (0, Some("no Object Lock".into()));
+    assert_eq!(
+        retention(refusing),
+        ["archive_behind", "no_object_lock", "short_retention"]
     );
     let mut alone = log(1);
     assert_eq!(

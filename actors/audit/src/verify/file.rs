@@ -18,6 +18,13 @@ const LINES_PREFIXES: [&[u8]; 3] = [
     br#"{"format":"hale.audit.segment""#,
     br#"{"format":"hale.audit.extract""#,
 ];
+/// Text near the start of each format of a compliance report.
+const REPORT_MARKS: [&str; 4] = [
+    "<!DOCTYPE html>",
+    "framework,control,",
+    "\"hale.audit.report\"",
+    "\"assessment-results\"",
+];
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 /// Verifies an export, archive segments, an extract or a proof, given in pieces of any size.
@@ -174,6 +181,7 @@ impl FileVerifier {
             let mut lines = self.pending.split(|b| *b == b'\n').take(3);
             lines.any(|line| line.starts_with(br#"{"index":"#))
         };
+        let head = String::from_utf8_lossy(&self.pending[..self.pending.len().min(48)]);
         self.state = match self.pending[..] {
             [] => State::Refused("the file is empty"),
             [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => State::Refused(
@@ -183,6 +191,10 @@ impl FileVerifier {
             _ if is_lines || has_entries() => {
                 State::Log(Box::new(Verifier::new(self.trust.clone())))
             }
+            _ if REPORT_MARKS.iter().any(|mark| head.contains(mark)) => State::Refused(
+                "the file is a report, whose text is not signed; verify its proof, which is the \
+                 download in the HTML, or `jq .proof` of the JSON",
+            ),
             _ => State::Document,
         };
     }

@@ -218,6 +218,17 @@ fn suggest_verify(path: Option<&Path>, out: &Out) -> Result<ExitCode, CliError> 
     Ok(ExitCode::SUCCESS)
 }
 
+/// Requests a file, and warns if it cannot have a fresh checkpoint.
+async fn download(client: &Client, path: &str, out: &Out) -> Result<Stream, CliError> {
+    let (stream, checkpoint) =
+        tokio::join!(client.stream(path), client.get("/v1/audit/checkpoint"));
+    // A cluster that is being upgraded has no checkpoints, and the verifier says so.
+    if let (Ok(_), Ok(checkpoint)) = (&stream, checkpoint) {
+        warn_if_stale(&checkpoint, out);
+    }
+    stream
+}
+
 pub(super) async fn export(
     args: ExportArgs,
     client: &Client,
@@ -230,9 +241,7 @@ pub(super) async fn export(
         ..args.period.filter()?
     });
     let separator = if query.is_empty() { "" } else { "?" };
-    let stream = client
-        .stream(&format!("/v1/audit/export{separator}{query}"))
-        .await?;
+    let stream = download(client, &format!("/v1/audit/export{separator}{query}"), out).await?;
     suggest_verify(args.output.save(stream, "Exported", out).await?, out)
 }
 
@@ -241,12 +250,8 @@ pub(super) async fn prove(
     client: &Client,
     out: &Out,
 ) -> Result<ExitCode, CliError> {
-    let stream = client
-        .stream(&format!(
-            "/v1/incidents/{}/proof",
-            part(args.incident.as_str())
-        ))
-        .await?;
+    let path = format!("/v1/incidents/{}/proof", part(args.incident.as_str()));
+    let stream = download(client, &path, out).await?;
     suggest_verify(args.output.save(stream, "Wrote", out).await?, out)
 }
 
@@ -256,6 +261,15 @@ pub(super) async fn report(
     out: &Out,
 ) -> Result<ExitCode, CliError> {
     let Filter { from, until, .. } = args.period.filter()?;
+    if out.json
+        && args.output.path().is_none()
+        && matches!(args.format, Some(Format::Html | Format::Csv))
+    {
+        return Err(CliError::Usage {
+            what: "--json cannot print HTML or CSV".into(),
+            next: "name a file for the report, or omit --json".into(),
+        });
+    }
     let query = ReportQuery {
         framework: args.framework,
         format: args
@@ -265,7 +279,7 @@ pub(super) async fn report(
         until,
     };
     args.output
-        .save(client.stream(&query.path()).await?, "Wrote", out)
+        .save(download(client, &query.path(), out).await?, "Wrote", out)
         .await?;
     Ok(ExitCode::SUCCESS)
 }

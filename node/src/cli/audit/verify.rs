@@ -63,7 +63,12 @@ pub(crate) struct VerifyArgs {
     )]
     archive: Option<Option<String>>,
     /// Origin to read from the archive [default: that of the trust file, else the newest]
-    #[arg(long, requires = "archive", help_heading = "Archive")]
+    #[arg(
+        long,
+        requires = "archive",
+        conflicts_with = "file",
+        help_heading = "Archive"
+    )]
     origin: Option<String>,
     #[command(flatten)]
     location: LocationArgs,

@@ -141,6 +141,7 @@ impl NodeState {
             .into_iter()
             .map(|view| ArchiveState {
                 destination: view.destination,
+                error: view.error,
                 entries: view.entries.unwrap_or(0),
                 lag: Duration::from_secs(view.lag_seconds.unwrap_or(0)),
                 retention: view.retention_seconds.map(Duration::from_secs),
