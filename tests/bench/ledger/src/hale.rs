@@ -142,7 +142,13 @@ pub async fn node(n: u8, port: u16, dir: &Path, net: &Handle) {
             ["leads"] => println!("leads: {}", node.metrics().leads),
             ["load", clients, time, file] => {
                 let (clients, time) = (clients.parse().unwrap(), seconds(time));
+                let cosigned = || node.read_stale(|l| l.checkpoint().map(|c| c.tree.size));
+                let before = cosigned();
                 load(&node, n, clients, time, Path::new(file)).await;
+                assert!(
+                    cosigned() > before,
+                    "the voters did not cosign during the load"
+                );
             }
             _ => panic!("not understood: {line}"),
         }
@@ -151,15 +157,13 @@ pub async fn node(n: u8, port: u16, dir: &Path, net: &Handle) {
 
 async fn form(node: &Consensus, port: u16) {
     node.found().await.unwrap();
+    let version = hale_consensus::ledger::RULES;
+    assert_done(&node.propose(Command::Rules { version }).await.unwrap());
     for n in 1..GROUP {
         let enrol = Command::Enrol {
             node: key(n).node_id(),
             host: host(n),
-            entry: signed(
-                EntryKind::Enrolment,
-                &key(0),
-                &serde_json::json!({ "enrol": n }),
-            ),
+            entry: hale_audit::enrolment::sign(key(n).node_id(), &host(n), &key(0)),
         };
         assert_done(&node.propose(enrol).await.unwrap());
         node.add_learner(peer(n, port)).await.unwrap();
