@@ -198,13 +198,16 @@ impl Line {
             column: e.valid_up_to(),
             what: "invalid UTF-8".into(),
         })?;
-        let line = match text.split('"').nth(1) {
+        let mut line = match text.split('"').nth(1) {
             Some("format") => Self::Header(parse(text)?),
             Some("checkpoint") => Self::ExportEnd(parse(text)?),
             Some("note") => Self::SegmentEnd(parse(text)?),
             Some("entries") => Self::ExtractEnd(parse(text)?),
             _ => Self::Entry(parse(text)?),
         };
+        if line.is_plain_entry(text) {
+            return Ok(line);
+        }
         let mut again = Vec::with_capacity(bytes.len() + 1);
         line.write(&mut again);
         again.pop();
@@ -216,6 +219,24 @@ impl Line {
             what: "the line is not in canonical form".into(),
         })
     }
+
+    /// Returns whether `text` is the canonical line of this entry, in the common case that needs no
+    /// encoding of the body. `\u` and `\/` are the only escapes that give a string a second spelling.
+    fn is_plain_entry(&mut self, text: &str) -> bool {
+        const END: &str = "\"}";
+        let Self::Entry(entry) = self else {
+            return false;
+        };
+        if entry.inclusion.is_some() || text.contains("\\u") || text.contains("\\/") {
+            return false;
+        }
+        let body = std::mem::take(&mut entry.body);
+        let without_body = serde_json::to_string(entry).unwrap_or_default();
+        entry.body = body;
+        // The parser refused unknown and repeated members, so only the body lies between these.
+        let start = without_body.strip_suffix(END);
+        start.is_some_and(|start| text.starts_with(start)) && text.ends_with(END)
+    }
 }
 
 fn parse<T: DeserializeOwned>(text: &str) -> Result<T, BadLine> {
@@ -223,4 +244,37 @@ fn parse<T: DeserializeOwned>(text: &str) -> Result<T, BadLine> {
         column: e.column().saturating_sub(1),
         what: e.to_string(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_has_only_one_spelling() {
+        let mut entry = crate::tests_support::chain(0).remove(0);
+        entry.body = "a/\"\n".into();
+        let mut bytes = vec![];
+        Line::entry(&entry).unwrap().write(&mut bytes);
+        let text = std::str::from_utf8(bytes.trim_ascii_end()).unwrap();
+        assert_eq!(
+            Line::read(text.as_bytes()),
+            Ok(Line::entry(&entry).unwrap())
+        );
+        for (from, to) in [
+            ("a/", "a\\/"),
+            ("a/", "\\u0061/"),
+            ("\\n", "\\u000a"),
+            ("\"body\":", "\"body\": "),
+            ("\"}", "\" }"),
+            ("\"}", "\",\"inclusion\":null}"),
+            ("\"}", "\",\"body\":\"\"}"),
+            ("\"}", "\",\"other\":\"\"}"),
+        ] {
+            assert!(
+                Line::read(text.replace(from, to).as_bytes()).is_err(),
+                "{to}"
+            );
+        }
+    }
 }

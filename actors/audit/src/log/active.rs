@@ -24,7 +24,7 @@ pub(super) struct Active {
     pub(super) end: u64,
     /// Up to where the file has blocks.
     allocated: u64,
-    /// Up to where it is on the platter.
+    /// The number of bytes that are synced.
     pub(super) synced: u64,
 }
 
@@ -38,7 +38,7 @@ impl Active {
         Self::open(&path, header.first, FILE_HEADER as u64)
     }
 
-    /// Goes on writing a file after `end`, all of which is on the platter.
+    /// Opens a file for writing after `end`, up to which it is synced.
     pub(super) fn open(path: &Path, first: u64, end: u64) -> Result<Self, AuditError> {
         let io = || AuditError::io("opening", path);
         let file = OpenOptions::new()

@@ -9,7 +9,7 @@
 //! ```
 //! All numbers are big-endian; a sum is the first eight bytes of a SHA-256. A frame's is the
 //! entry's own hash, so checking it costs nothing extra. A batch's covers its header and the
-//! head of each frame. `synced` is how far the file was on the platter when the batch was
+//! head of each frame. `synced` is how far the file was synced when the batch was
 //! written: it tells a torn tail from damage. The first byte occurs in no UTF-8 text, so no body
 //! can pretend to be a batch.
 
@@ -105,7 +105,7 @@ pub(super) struct Batch {
     pub(super) tip: Digest,
 }
 
-/// Frames entries for writing at `at`, of a file whose first `synced` bytes are on the platter.
+/// Frames entries for writing at `at`, of a file whose first `synced` bytes are synced.
 pub(super) fn batch(entries: &[Entry], at: u64, synced: u64) -> Batch {
     let mut out = Batch {
         bytes: vec![0; BATCH_HEADER],

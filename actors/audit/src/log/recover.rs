@@ -20,7 +20,7 @@ pub(super) struct Scan {
 }
 
 /// Reads all batches. What follows the last whole one was cut short by a crash, unless a later
-/// batch knew it to be on the platter: then it is damage.
+/// batch records it as synced, in which case it is damage.
 pub(super) fn scan(path: &Path, file: &[u8], header: FileHeader) -> Result<Scan, AuditError> {
     let mut found = Scan {
         offsets: vec![],
@@ -38,7 +38,7 @@ pub(super) fn scan(path: &Path, file: &[u8], header: FileHeader) -> Result<Scan,
         }
         match format::read_batch(file, at) {
             Ok(batch) => take(path, header, &mut found, batch)?,
-            Err(what) if was_on_the_platter(file, at) => {
+            Err(what) if was_synced(file, at) => {
                 return Err(AuditError::damaged(path, at as u64, what));
             }
             Err(_) => {
@@ -72,7 +72,7 @@ fn take(path: &Path, header: FileHeader, found: &mut Scan, b: ReadBatch) -> Resu
 }
 
 /// Whether a whole batch after `at` says that the file was synced beyond `at` before.
-fn was_on_the_platter(file: &[u8], at: usize) -> bool {
+fn was_synced(file: &[u8], at: usize) -> bool {
     (at + 1..file.len().saturating_sub(BATCH_MAGIC.len()))
         .filter(|p| file[*p..].starts_with(&BATCH_MAGIC))
         .filter_map(|p| format::read_batch(file, p).ok())

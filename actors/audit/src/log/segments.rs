@@ -173,7 +173,7 @@ impl Segments {
         (view.leaves.frontier().clone(), view.tip)
     }
 
-    /// What was cut off on opening, if anything: bytes that nobody was told are safe.
+    /// Returns the unacknowledged bytes that were truncated on opening, if any.
     pub fn torn(&self) -> Option<&TornTail> {
         self.torn.as_ref()
     }
@@ -230,7 +230,7 @@ impl Segments {
         Ok(())
     }
 
-    /// Returns when all that was appended is on the platter.
+    /// Returns once every appended entry is durable.
     ///
     /// # Errors
     /// If the disk does not take it; nothing more is taken then.

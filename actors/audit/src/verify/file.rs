@@ -1,5 +1,5 @@
 //! Verifies a file as its bytes arrive. Lines are parsed and their signatures checked in parallel,
-//! one batch at a time.
+//! one batch ahead of the checks that need them in order.
 
 use super::excerpt::{Excerpt, verify_proof};
 use super::{Check, Place, Prepared, Report, Scope, Trust, Verifier};
@@ -8,10 +8,10 @@ use crate::prove::MAX_PROOF_BYTES;
 use hale_model::Digest;
 use rayon::prelude::*;
 
-/// Complete lines are verified once this many bytes wait.
+/// Complete lines are verified once this many bytes are pending.
 const BATCH_BYTES: usize = 1 << 20;
-/// The limit on lines in a batch, so that a file of empty lines needs little memory.
-const MAX_BATCH_LINES: usize = 4096;
+/// The lines in a batch. Small batches let the two stages overlap.
+const MAX_BATCH_LINES: usize = 128;
 /// The start of every format that consists of lines.
 const LINES_PREFIXES: [&[u8]; 3] = [
     br#"{"format":"hale.audit.export""#,
@@ -221,17 +221,16 @@ impl FileVerifier {
         let mut lines = pending[..complete]
             .split_inclusive(|b| *b == b'\n')
             .peekable();
-        while lines.peek().is_some() {
+        let mut ready: Vec<(&[u8], Parsed)> = vec![];
+        while lines.peek().is_some() || !ready.is_empty() {
             let batch: Vec<&[u8]> = lines.by_ref().take(MAX_BATCH_LINES).collect();
-            let parsed: Vec<_> = batch.par_iter().map(|l| parse(&l[..l.len() - 1])).collect();
-            for (line, parsed) in batch.into_iter().zip(parsed) {
-                if !std::mem::take(&mut self.is_skipping) {
-                    self.take(parsed);
-                }
-                self.crlf_lines += u64::from(line.ends_with(b"\r\n"));
-                self.offset += line.len() as u64;
-                self.line += 1;
-            }
+            let parse_next = || {
+                batch
+                    .par_iter()
+                    .map(|l| (*l, parse(&l[..l.len() - 1])))
+                    .collect()
+            };
+            (ready, ()) = rayon::join(parse_next, || self.take_all(ready));
         }
         pending.drain(..complete);
         if pending.len() >= MAX_LINE_BYTES {
@@ -242,6 +241,18 @@ impl FileVerifier {
             pending.clear();
         }
         self.pending = pending;
+    }
+
+    /// Runs the checks that depend on earlier lines.
+    fn take_all(&mut self, lines: Vec<(&[u8], Parsed)>) {
+        for (line, parsed) in lines {
+            if !std::mem::take(&mut self.is_skipping) {
+                self.take(parsed);
+            }
+            self.crlf_lines += u64::from(line.ends_with(b"\r\n"));
+            self.offset += line.len() as u64;
+            self.line += 1;
+        }
     }
 
     fn take(&mut self, parsed: Parsed) {
