@@ -251,6 +251,11 @@ pub enum What {
         /// The number of entries deleted.
         entries: u64,
     },
+    /// A step of the simulation failed in a way that no fault explains.
+    Failed {
+        /// The step's error.
+        error: String,
+    },
     /// A fault was put in, for people.
     Fault {
         /// Which.

@@ -214,6 +214,14 @@ pub enum Violation {
         /// The first such entry.
         index: u64,
     },
+    /// A step of the simulation failed.
+    #[error("at {at_ms} ms the simulation failed: {error}")]
+    Failed {
+        /// The time.
+        at_ms: u64,
+        /// The step's error.
+        error: String,
+    },
 }
 
 struct Grant {
@@ -381,7 +389,7 @@ impl Judge {
             What::Asked { .. } | What::Answered { .. } | What::Unanswered { .. } => {}
             // See `audit`.
             What::Logged { .. } | What::Cosigned { .. } => {}
-            What::Archived { .. } | What::Pruned { .. } => {}
+            What::Archived { .. } | What::Pruned { .. } | What::Failed { .. } => {}
             What::Fault { .. } => {}
             What::Quiet => {
                 let left = self

@@ -45,19 +45,21 @@ struct World {
     dir: TempDir,
 }
 
-/// Runs the simulation of a seed and returns its events.
-///
-/// # Panics
-/// Panics if a step fails in a way that no fault explains.
+/// Runs the simulation of a seed and returns its events. A step that fails in a way that no fault
+/// explains ends it with [`What::Failed`].
 pub fn run(seed: u64) -> Vec<Happened> {
-    match World::simulate(seed) {
-        Ok(events) => events,
-        Err(error) => panic!("the simulation of seed {seed} failed: {error}"),
+    let mut events = vec![];
+    if let Err(error) = World::simulate(seed, &mut events) {
+        let at_ms = events.last().map_or(0, |last| last.at_ms);
+        let error = error.to_string();
+        let what = What::Failed { error };
+        events.push(Happened { at_ms, what });
     }
+    events
 }
 
 impl World {
-    fn simulate(seed: u64) -> Result<Vec<Happened>, Failure> {
+    fn simulate(seed: u64, events: &mut Vec<Happened>) -> Result<(), Failure> {
         // The segment files are synced often, which is free in memory.
         let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())?;
         let mut world = Self {
@@ -77,11 +79,12 @@ impl World {
         world.commit(Command::Rules { version: RULES });
         let founder = world.enrol()?;
         world.raft_voters.push(founder);
-        for step in 0..STEPS {
+        let result = (0..STEPS).try_for_each(|step| {
             world.now_ms = step * 1000;
-            world.step()?;
-        }
-        Ok(world.events)
+            world.step()
+        });
+        *events = world.events;
+        result
     }
 
     fn step(&mut self) -> Result<(), Failure> {

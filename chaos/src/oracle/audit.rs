@@ -34,6 +34,10 @@ pub(super) fn judge(log: &[Happened]) -> Vec<Violation> {
                     violations.push(Violation::PrunedEarly { at_ms, host, index });
                 }
             }
+            What::Failed { error } => {
+                let (at_ms, error) = (*at_ms, error.clone());
+                violations.push(Violation::Failed { at_ms, error });
+            }
             _ => {}
         }
     }
