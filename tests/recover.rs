@@ -248,7 +248,19 @@ fn a_backup_becomes_a_cluster_after_all_nodes_are_lost() {
     assert!(again.stderr.contains("is not empty"), "{again}");
 
     new.start(&["node"]);
-    assert_eq!(new.entries(), entries + 1);
+    // The restored log is followed by the recovery, and by the founding of a new set of cosigners.
+    wait_until("the new voter cosigns", LONG, || {
+        new.entries() >= entries + 3
+    });
+    let export = new.cli(&["audit", "export"]).succeeded().stdout;
+    let lines = export
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap());
+    let kinds: Vec<Value> = lines
+        .filter(|line: &Value| line["index"].as_u64() >= Some(entries))
+        .map(|entry| entry["kind"].clone())
+        .collect();
+    assert_eq!(kinds, ["recovery", "voters", "handover"]);
     let report = new.json(&["audit", "verify"]);
     assert_eq!(report["valid"], json!(true), "{report}");
     assert_eq!(report["recoveries"][0]["vouched"], json!(false), "{report}");
