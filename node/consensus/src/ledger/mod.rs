@@ -104,7 +104,7 @@ struct Recent {
 
 /// The rules that this binary follows when told to. The first are those of a ledger that was
 /// never told any.
-pub const RULES: u32 = RULES_WITH_CHECKPOINTS;
+pub const RULES: u32 = RULES_WITH_USERS;
 const FIRST_RULES: u32 = 1;
 /// From these on an execution whose scope is held waits in line.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -122,6 +122,8 @@ pub const RULES_WITH_LEVELS: u32 = 6;
 pub const RULES_WITH_SAFETY: u32 = 7;
 /// Adds cosigned checkpoints and archive receipts. An entry about a host must be signed by that host.
 pub const RULES_WITH_CHECKPOINTS: u32 = 8;
+/// Adds users and roles, notifications and published playbooks.
+pub const RULES_WITH_USERS: u32 = 9;
 
 /// From which rules on a command means something: an older binary can't read a later one's.
 pub fn rules_for(command: &Command) -> u32 {
