@@ -31,6 +31,7 @@ mod segments;
 mod serve;
 mod shell;
 mod store;
+mod strict_signatures;
 mod types;
 mod voter_filter;
 pub mod voters;

@@ -3,15 +3,15 @@
 use crate::bulk_reads::MAX_ENTRIES;
 use crate::ledger::Ledger;
 use crate::network::{self, AskError, Lane, Reply, Request};
-use crate::proposer::{FEW_SIGNATURES, write_here};
+use crate::proposer::write_here;
 use crate::shell::{Running, Shell};
 use crate::store::{blocking, locked};
 use crate::types::{Pack, Peer, SnapshotMeta, Types, Vote};
-use crate::voter_filter;
+use crate::{strict_signatures, voter_filter};
 use hale_audit::log::Summary;
 use hale_model::NodeId;
 use hale_model::chain::Entry;
-use hale_model::ledger::{Answer, Command, Refusal};
+use hale_model::ledger::{Answer, Refusal};
 use openraft::SnapshotSegmentId;
 use openraft::error::{InstallSnapshotError, SnapshotMismatch};
 use openraft::raft::{AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse};
@@ -141,15 +141,7 @@ impl Shell {
         if let Err(e) = self.has_room() {
             return Reply::Unable(e.to_string());
         }
-        // The state machine verifies in batches, which also accepts some signatures that an auditor's
-        // OpenSSL rejects. Only their signer can make those, so they are stopped here.
-        let entries = || pack.0.iter().filter_map(Command::entry);
-        let is_strict = || entries().all(|e| e.verify_strictly().is_ok() || e.verify().is_err());
-        if !(if entries().count() > FEW_SIGNATURES {
-            blocking(is_strict)
-        } else {
-            is_strict()
-        }) {
+        if !strict_signatures::agree(&pack).await {
             self.counters.refused.fetch_add(1, Ordering::Relaxed);
             return Reply::Proposed(vec![Answer::Refused(Refusal::BadSignature); pack.0.len()]);
         }

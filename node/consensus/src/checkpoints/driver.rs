@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// The minimum time between rounds that new entries cause. Each costs every voter an fsync.
-const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 /// The minimum time between any two steps, which limits the rounds that requests can cause.
 const STEP_INTERVAL: Duration = Duration::from_millis(50);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
