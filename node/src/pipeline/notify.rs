@@ -3,6 +3,12 @@
 //! Messages are sent in order from a bounded queue, so a slow or unavailable webhook never blocks
 //! the pipeline. The URL is a secret and appears in no log or error.
 
+#![allow(dead_code, reason = "not every kind of alert has a caller")]
+
+mod alert;
+
+pub(crate) use alert::Alert;
+
 use super::timeline::human_duration;
 use crate::config::NotifyConfig;
 use hale_model::decision::format_confidence;
@@ -12,6 +18,7 @@ use hale_model::record::Record;
 use hale_model::{HostName, PlaybookName};
 use reqwest::{StatusCode, header};
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -49,7 +56,15 @@ pub(crate) enum NotifyError {
 
 /// A handle for sending notifications. Does nothing if no webhook is configured.
 #[derive(Clone)]
-pub(crate) struct Notifier(Option<Arc<Channel>>);
+pub(crate) struct Notifier {
+    channel: Arc<Mutex<Option<Arc<Channel>>>>,
+    /// The key and host of each open alert.
+    open: Arc<Mutex<BTreeSet<(String, HostName)>>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 struct Channel {
     queue: mpsc::Sender<String>,
@@ -64,8 +79,47 @@ impl Notifier {
     /// # Errors
     /// Fails if the webhook's configuration is invalid.
     pub(crate) fn start(config: &NotifyConfig) -> Result<Self, NotifyError> {
+        Ok(Self {
+            channel: Arc::new(Mutex::new(Self::connect(config)?)),
+            open: Arc::default(),
+        })
+    }
+
+    /// Validates a configuration without sending anything.
+    pub(crate) fn check(config: &NotifyConfig) -> Result<(), NotifyError> {
+        webhook(config).map(drop)
+    }
+
+    /// Replaces the configuration. After an error, the old one stays in force.
+    pub(crate) fn reconfigure(&self, config: &NotifyConfig) -> Result<(), NotifyError> {
+        *lock(&self.channel) = Self::connect(config)?;
+        Ok(())
+    }
+
+    /// Opens an alert, unless it is already open for this host. Returns whether it is queued.
+    pub(crate) async fn raise(&self, alert: Alert) -> bool {
+        let is_open = lock(&self.open).contains(&(alert.key.clone(), alert.host.clone()));
+        is_open || self.follow_up(alert).await
+    }
+
+    /// Opens an alert, or notifies again of an open one. Returns whether it is queued.
+    pub(crate) async fn follow_up(&self, alert: Alert) -> bool {
+        self.enqueue(|| alert_text("⚠️ *Action required*", &alert));
+        lock(&self.open).insert((alert.key, alert.host));
+        true
+    }
+
+    /// Reports that a host has recovered. Returns whether it is queued.
+    pub(crate) async fn resolve(&self, alert: Alert) -> bool {
+        if lock(&self.open).remove(&(alert.key.clone(), alert.host.clone())) {
+            self.enqueue(|| alert_text("✅ *Recovered*", &alert));
+        }
+        true
+    }
+
+    fn connect(config: &NotifyConfig) -> Result<Option<Arc<Channel>>, NotifyError> {
         let Some(url) = webhook(config)? else {
-            return Ok(Self(None));
+            return Ok(None);
         };
         let http = reqwest::Client::builder()
             .timeout(ATTEMPT_TIMEOUT)
@@ -82,7 +136,7 @@ impl Notifier {
             stopping,
             task: Mutex::new(Some(task)),
         };
-        Ok(Self(Some(Arc::new(channel))))
+        Ok(Some(Arc::new(channel)))
     }
 
     /// Notifies that a plan needs approval.
@@ -119,7 +173,9 @@ impl Notifier {
     }
 
     fn enqueue(&self, text: impl FnOnce() -> String) {
-        let Some(channel) = &self.0 else { return };
+        let Some(channel) = lock(&self.channel).clone() else {
+            return;
+        };
         if channel.queue.try_send(text()).is_err() {
             let dropped = channel.dropped.fetch_add(1, Ordering::Relaxed) + 1;
             tracing::warn!(dropped, "dropped a notification: the webhook queue is full");
@@ -128,7 +184,9 @@ impl Notifier {
 
     /// Makes one last attempt for each queued message, for at most `limit` in total.
     pub(crate) async fn stop(&self, limit: Duration) {
-        let Some(channel) = &self.0 else { return };
+        let Some(channel) = lock(&self.channel).clone() else {
+            return;
+        };
         channel.stopping.send_replace(true);
         let task = channel
             .task
@@ -270,6 +328,11 @@ fn backoff(attempt: u32, random: u32) -> Duration {
 /// Returns false for incidents that resolved without intervention and for denied requests.
 fn needs_notification(status: OutcomeStatus) -> bool {
     !matches!(status, OutcomeStatus::SelfResolved | OutcomeStatus::Denied)
+}
+
+fn alert_text(result: &str, alert: &Alert) -> String {
+    let headline = headline(result, alert.host.as_str(), &alert.title);
+    truncate(format!("{headline}\n{}", escaped(&alert.text)))
 }
 
 fn approval_text(a: &Approval) -> String {

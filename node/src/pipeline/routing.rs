@@ -1,6 +1,7 @@
 //! Passes each actor's output to the next actor, the timeline and the notifier.
 
 use super::Context;
+use super::notify::Alert;
 use super::timeline::{self, Subject};
 use crate::support::now;
 use hale_audit::actor::Recorded;
@@ -81,6 +82,8 @@ impl Context {
             Change::Resolved(incident) => {
                 tracing::info!(incident = %incident.id, "incident resolved");
                 self.deps.feed.publish(timeline::resolved(&incident));
+                let recovered = Alert::of(&incident, "The signals are normal again.");
+                self.notifier.resolve(recovered).await;
                 self.exclude_from_baselines(&incident, incident.opened_at, incident.updated_at);
                 let mut evidence = self.shadow.resolved(&incident.id);
                 evidence.extend(self.resolving.resolved(&incident.id, now()));

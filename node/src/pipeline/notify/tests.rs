@@ -167,7 +167,11 @@ async fn a_hung_webhook_neither_blocks_nor_grows_the_queue() {
     for _ in 0..QUEUE_CAPACITY * 2 {
         notifier.approval_requested(&approval());
     }
-    let dropped = notifier.0.as_ref().unwrap().dropped.load(Ordering::Relaxed);
+    let dropped = lock(&notifier.channel)
+        .clone()
+        .unwrap()
+        .dropped
+        .load(Ordering::Relaxed);
     assert!(dropped as usize >= QUEUE_CAPACITY - 1, "{dropped}");
     notifier.stop(Duration::from_millis(200)).await;
 }
