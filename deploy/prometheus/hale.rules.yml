@@ -94,3 +94,10 @@ groups:
         annotations:
           summary: "Audit log entries have waited {{ $value }} s for the archive"
           description: "Run `hale audit archive status` for the cause."
+      - alert: HaleConfigReloadFailed
+        expr: hale_config_last_reload_successful == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} rejected its configuration file and would not restart"
+          description: "Run `hale status` for the cause."

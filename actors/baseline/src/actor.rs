@@ -65,6 +65,8 @@ pub enum Message {
     Forget(SeriesFilter, RpcReplyPort<usize>),
     /// How many series are kept, and how many gave way to others.
     Counts(RpcReplyPort<Counts>),
+    /// Replaces the configuration, except for the save interval, and keeps what was learned.
+    Reconfigure(Box<BaselineConfig>),
     /// Saves what has changed; answered when it is saved or could not be.
     Save(Option<RpcReplyPort<Result<(), StoreFailure>>>),
 }
@@ -167,6 +169,11 @@ impl Actor for BaselineActor {
                     evicted: state.host.evicted(),
                 },
             ),
+            Message::Reconfigure(config) => {
+                if let Err(error) = state.host.reconfigure(*config) {
+                    tracing::error!(%error, "failed to apply the baseline configuration");
+                }
+            }
             Message::Save(reply) => {
                 let saved = state.save_all().await;
                 if let Some(reply) = reply {

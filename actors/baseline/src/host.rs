@@ -222,6 +222,26 @@ impl HostBaselines {
             return;
         }
         self.tags = tags;
+        self.apply_overrides();
+    }
+
+    /// Replaces the configuration and keeps what was learned.
+    ///
+    /// # Errors
+    /// Fails, and changes nothing, if the configuration is invalid.
+    pub fn reconfigure(&mut self, config: BaselineConfig) -> Result<(), BaselineError> {
+        config.check()?;
+        self.local = LocalTime::named(&config.timezone)?;
+        let active = self.series.values_mut().map(|series| &mut series.baseline);
+        for baseline in active.chain(self.restored.values_mut().map(|b| &mut **b)) {
+            baseline.set_window(config.window());
+        }
+        self.config = config;
+        self.apply_overrides();
+        Ok(())
+    }
+
+    fn apply_overrides(&mut self) {
         for series in self.series.values_mut() {
             series.sensitivity = self.config.sensitivity_for(&series.sample, &self.tags);
             let profile = self.config.profile_for(&series.sample, &self.tags);

@@ -108,6 +108,8 @@ pub enum Message {
     Observe(Box<Observed>, RpcReplyPort<()>),
     /// Replaces the playbooks. The old ones stay in use until the new index is built.
     Reload(Vec<Arc<Playbook>>),
+    /// Replaces the product that each service runs.
+    Software(BTreeMap<ServiceName, String>),
     /// See [`Event::CausesFound`].
     CausesFound(BTreeMap<Digest, Timestamp>),
     /// Lists the remembered incidents, newest first.
@@ -201,6 +203,10 @@ impl Actor for DecisionActor {
             Message::Reload(playbooks) => {
                 state.generation += 1;
                 build_index(myself, state.generation, playbooks);
+                return Ok(());
+            }
+            Message::Software(software) => {
+                state.software = Arc::new(software);
                 return Ok(());
             }
             Message::Built(generation, ranker) if generation == state.generation => {

@@ -106,6 +106,8 @@ pub enum Message {
     Running(RpcReplyPort<Vec<Running>>),
     /// Other playbooks.
     Reload(Vec<Arc<Playbook>>),
+    /// Replaces the configuration. A run in progress keeps the one that it started with.
+    Reconfigure(Box<ExecutorConfig>),
     /// What a dead node left was found: from the actor to itself.
     Recovered(Box<Recovered>),
     /// The ledger granted this node a lease.
@@ -227,6 +229,12 @@ impl Actor for Executor {
                 let _ = reply.send(state.running.values().map(Handle::shown).collect());
             }
             Message::Reload(playbooks) => state.playbooks = Arc::new(by_name(playbooks)),
+            Message::Reconfigure(config) if *config == state.shared.config => {}
+            Message::Reconfigure(config) => {
+                state.shared = Arc::new(state.shared.reconfigured(*config));
+                state.shared.stay_connected();
+                state.start_waiting(&myself);
+            }
             Message::Recovered(recovered) => state.recovered(&myself, *recovered).await,
             Message::Granted(lease) => state.granted(*lease),
             Message::Ended(id, has_closed, unapproved) => {

@@ -12,7 +12,7 @@ use regex::bytes::{Regex, RegexBuilder};
 use serde_json::Value;
 use std::borrow::Cow;
 use std::ops::Range;
-use std::sync::OnceLock;
+use std::sync::{PoisonError, RwLock};
 
 /// Replaces each redacted value.
 pub const MASK: &str = "***";
@@ -21,7 +21,7 @@ pub const MAX_PATTERNS: usize = 64;
 /// The maximum size of one compiled pattern.
 const MAX_PATTERN_BYTES: usize = 1 << 20;
 
-static CONFIGURED: OnceLock<Patterns> = OnceLock::new();
+static CONFIGURED: RwLock<Patterns> = RwLock::new(Patterns(Vec::new()));
 
 /// The operator's own patterns, which apply in addition to the built-in rules.
 #[derive(Debug, Clone, Default)]
@@ -57,9 +57,9 @@ impl Patterns {
         compiled.map(Self)
     }
 
-    /// Applies these patterns to all text in this process. Only the first call has an effect.
+    /// Applies these patterns to all text in this process, in place of those installed before.
     pub fn install(self) {
-        CONFIGURED.get_or_init(|| self);
+        *CONFIGURED.write().unwrap_or_else(PoisonError::into_inner) = self;
     }
 
     fn redact<'a>(&self, text: &'a str) -> Cow<'a, str> {
@@ -75,8 +75,8 @@ impl Patterns {
 
 /// Returns `text` with each secret and each piece of personal data replaced by [`MASK`].
 pub fn text(text: &str) -> Cow<'_, str> {
-    let built_in_only = Patterns::default();
-    CONFIGURED.get().unwrap_or(&built_in_only).redact(text)
+    let configured = CONFIGURED.read().unwrap_or_else(PoisonError::into_inner);
+    configured.redact(text)
 }
 
 /// Redacts a string in place.

@@ -2,6 +2,7 @@
 //! the sensors and hands each [`Batch`] on.
 
 mod rounds;
+mod specs;
 
 use crate::config::TelemetryConfig;
 use crate::consumers::ConsumersQuery;
@@ -17,13 +18,19 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
 /// Questions for consumers answered at a time: each may walk a file system.
 const MAX_QUESTIONS: usize = 2;
 /// The most tags a host may have, those set at run time included.
 const MAX_TAGS: usize = 128;
+
+/// The maximum number of reloads that wait for a collection cycle to end.
+const MAX_PENDING_RELOADS: usize = 4;
+
+/// A new configuration, and the caller that waits for it to take effect.
+type Reconfigure = (Box<TelemetryConfig>, RpcReplyPort<()>);
 
 /// The actor.
 #[derive(Debug, Default, Clone, Copy)]
@@ -57,6 +64,9 @@ pub enum Message {
     },
     /// The host's tags, those set at run time included.
     Tags(RpcReplyPort<BTreeMap<String, String>>),
+    /// Replaces the sensors and tags, but not the host name or environment. After the reply, no
+    /// batch contains data from a removed sensor.
+    Reconfigure(Box<TelemetryConfig>, RpcReplyPort<()>),
     /// The rounds have ended by themselves: the actor fails, so that its supervisor starts it anew.
     Ended(String),
 }
@@ -94,6 +104,7 @@ pub(crate) struct Shared {
 pub struct State {
     shared: Arc<Shared>,
     rounds: JoinHandle<()>,
+    reloads: mpsc::Sender<Reconfigure>,
     questions: Arc<Semaphore>,
 }
 
@@ -121,11 +132,12 @@ impl Actor for Telemetry {
         config.validate()?;
         let shared = Arc::new(share(&config)?);
         let rounds = Rounds::new(&config, Arc::clone(&shared), hand_on, log_positions).await?;
+        let (reloads, pending) = mpsc::channel(MAX_PENDING_RELOADS);
         let rounds = tokio::spawn(async move {
-            let ended = tokio::spawn(rounds.run());
+            let ended = tokio::spawn(rounds.run(pending));
             let _abort = AbortOnDrop(ended.abort_handle());
             let why = match ended.await {
-                Ok(never) => match never {},
+                Ok(error) => error.to_string(),
                 Err(e) => e.to_string(),
             };
             let _ = myself.cast(Message::Ended(why));
@@ -133,6 +145,7 @@ impl Actor for Telemetry {
         Ok(State {
             shared,
             rounds,
+            reloads,
             questions: Arc::new(Semaphore::new(MAX_QUESTIONS)),
         })
     }
@@ -150,6 +163,11 @@ impl Actor for Telemetry {
             Message::Tags(reply) => answer(reply, lock(&shared.tags).clone()),
             Message::TopConsumers(query, reply) => state.top_consumers(query, reply),
             Message::SetTag { name, value } => set_tag(shared, name, value),
+            // If collection is stuck, the actor fails and restarts with the current configuration.
+            Message::Reconfigure(config, reply) => state
+                .reloads
+                .try_send((config, reply))
+                .map_err(|_| "the sensors do not accept a new configuration")?,
             Message::Ended(why) => return Err(why.into()),
         }
         Ok(())

@@ -60,6 +60,11 @@ impl Gate {
         }
     }
 
+    /// Changes the limit. Series that are already known keep their places.
+    pub fn set_limit(&mut self, max: usize) {
+        self.max = max;
+    }
+
     /// Begins a round.
     pub fn next_round(&mut self) {
         self.round += 1;

@@ -34,6 +34,7 @@ pub use request::{
     RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest, StatsQuery, TransferRequest,
     filter_query,
 };
+pub use response::ConfigStatus;
 pub use response::{
     ApprovalView, ArchiveView, AuditStatus, BudgetLimitView, BudgetView, ChainProblem,
     CheckpointView, EntryPage, EntryView, EpisodeView, ErrorBody, ErrorView, Excluded,

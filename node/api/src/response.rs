@@ -4,11 +4,13 @@
 mod audit;
 mod cluster;
 pub(crate) mod envelopes;
+mod fleet;
 mod series;
 pub(crate) mod untyped;
 
 pub use audit::*;
 pub use cluster::*;
+pub use fleet::*;
 pub use series::*;
 
 use hale_model::chain::Entry;
@@ -58,7 +60,7 @@ pub struct Readiness {
 
 /// A summary of the node's state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(transform = Optional(&["mode", "mode_note", "maintenance", "audit"]))]
+#[schemars(transform = Optional(&["mode", "mode_note", "maintenance", "audit", "config"]))]
 pub struct Status {
     /// The Hale version.
     pub version: String,
@@ -110,6 +112,9 @@ pub struct Status {
     /// The audit log's checkpoints and archives.
     #[serde(default)]
     pub audit: AuditStatus,
+    /// The configuration file and its last reload.
+    #[serde(default)]
+    pub config: ConfigStatus,
 }
 
 const fn mode_of_0_5() -> NodeMode {

@@ -179,6 +179,9 @@ pub(crate) enum ClientCommand {
     Recover(recover::RecoverArgs),
     /// Show what Hale would have detected and done in recorded metrics
     Backtest(backtest::BacktestArgs),
+    /// Validate the configuration
+    #[command(subcommand)]
+    Config(super::config::ConfigCommand),
     /// Print a shell completion script
     Completions(manual::CompletionsArgs),
     /// Print or install the manual pages
@@ -195,6 +198,8 @@ Examples:
   hale node                                   monitor this host with the defaults
   hale node --config /etc/hale/hale.toml      add databases, logs, health checks and notifications
   hale node --interval 1s --listen 127.0.0.1:0
+
+SIGHUP reloads the configuration; `hale config check` validates it.
 
 The configuration is TOML. Every key has a default; deploy/hale.toml documents them all. Example:
   [node]

@@ -4,10 +4,11 @@ use super::args::{
     Cli, ClientCommand, Command, DecisionCommand, DemoServiceCommand, Globals, JoinArgs, NodeArgs,
 };
 use super::baseline::BaselineCommand;
+use crate::daemon::{ConfigSource, Overrides};
 use crate::offline::replay;
 use crate::pipeline::step_helper;
-use crate::support::{logging, tls};
-use crate::{cli, config, daemon, demo};
+use crate::support::tls;
+use crate::{cli, daemon, demo};
 use clap::Parser;
 use std::error::Error;
 use std::process::ExitCode;
@@ -82,8 +83,8 @@ async fn run(command: Command, globals: &Globals) -> ExitCode {
     result.unwrap_or_else(|e| cli::failed(&*e, globals))
 }
 
-fn configured(args: NodeArgs, globals: &Globals) -> Result<config::Config, daemon::NodeError> {
-    daemon::configured(daemon::Overrides {
+fn overrides(args: NodeArgs, globals: &Globals) -> Overrides {
+    Overrides {
         config: args.config,
         data_dir: globals.data_dir.clone(),
         listen: args.listen,
@@ -93,20 +94,18 @@ fn configured(args: NodeArgs, globals: &Globals) -> Result<config::Config, daemo
         bind: args.bind,
         advertise: args.advertise,
         zone: args.zone,
-        seeds: Vec::new(),
-    })
+        ..Overrides::default()
+    }
 }
 
 async fn node(args: NodeArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Error>> {
-    let config = configured(args, globals)?;
-    logging::start(&config.node.log_level, config.node.log_format);
-    daemon::run(config, None).await?;
+    daemon::run(ConfigSource::new(overrides(args, globals)), None).await?;
     Ok(ExitCode::SUCCESS)
 }
 
 async fn init(args: NodeArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Error>> {
     let options = args.for_each_start();
-    let config = configured(args, globals)?;
+    let config = ConfigSource::new(overrides(args, globals)).load()?;
     let founding = daemon::init(config).await?;
     cli::print_initialized(&founding, &options, globals);
     Ok(ExitCode::SUCCESS)
@@ -114,13 +113,11 @@ async fn init(args: NodeArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Err
 
 async fn join(args: JoinArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Error>> {
     let token = args.token.as_deref().map(str::parse).transpose()?;
-    let mut config = configured(args.node, globals)?;
-    if !args.seeds.is_empty() {
-        config.cluster.seeds = args.seeds;
-    }
-    config.cluster.token_file = args.token_file.or(config.cluster.token_file);
-    config.cluster.check()?;
-    logging::start(&config.node.log_level, config.node.log_format);
-    daemon::run(config, token).await?;
+    let overrides = Overrides {
+        seeds: args.seeds,
+        token_file: args.token_file,
+        ..overrides(args.node, globals)
+    };
+    daemon::run(ConfigSource::new(overrides), token).await?;
     Ok(ExitCode::SUCCESS)
 }

@@ -10,6 +10,7 @@ mod baseline;
 mod budget;
 mod chart;
 mod client;
+mod config;
 pub(crate) mod entry;
 mod error;
 mod freeze;
@@ -100,6 +101,7 @@ async fn dispatch(
         ClientCommand::Backtest(args) => return backtest::run(args, out).await,
         ClientCommand::Restore(args) => return restore::run(args, globals, out),
         ClientCommand::Recover(args) => return recover::run(args, globals, out),
+        ClientCommand::Config(command) => return config::run(command, globals, out),
         ClientCommand::Completions(args) => return manual::completions(&args, out),
         ClientCommand::Man(args) => return manual::man(&args, out),
         command => command,
@@ -134,6 +136,7 @@ async fn dispatch(
         ClientCommand::Backtest(args) => backtest::run(args, out).await,
         ClientCommand::Restore(args) => restore::run(args, globals, out),
         ClientCommand::Recover(args) => recover::run(args, globals, out),
+        ClientCommand::Config(command) => config::run(command, globals, out),
         ClientCommand::Completions(args) => manual::completions(&args, out),
         ClientCommand::Man(args) => manual::man(&args, out),
     }

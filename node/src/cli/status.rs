@@ -128,6 +128,14 @@ fn facts(s: &Status, out: &Out) -> Result<(), CliError> {
         ),
     )?;
     out.fact("playbooks", &format!("{} loaded", count(s.playbooks)))?;
+    if let (Some(file), Some(at)) = (&s.config.file, s.config.loaded_at) {
+        let text = format!("{file}, loaded {}", ago(at));
+        out.fact("config", &out.paint(Style::Plain, &text))?;
+    }
+    if !s.config.needs_restart.is_empty() {
+        let text = format!("needed to apply {}", s.config.needs_restart.join(", "));
+        out.fact("restart", &out.paint(Style::Warn, &text))?;
+    }
     let l = &s.ledger;
     if l.members_known > 0 {
         out.fact("members", &members(l, s.node, out))?;

@@ -25,13 +25,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) fn spawn(on: &Handle, shared: &Arc<Shared>, info: &NodeInfo) {
     on.spawn(discover_peers(Arc::downgrade(shared)));
     on.spawn(enforce_removals(Arc::downgrade(shared)));
-    let info = NodeInfo {
-        host: info.host.clone(),
-        zone: info.zone.clone(),
-        http: info.http,
-        tags: info.tags.clone(),
-    };
-    on.spawn(refresh(Arc::downgrade(shared), info));
+    on.spawn(refresh(Arc::downgrade(shared), info.clone()));
 }
 
 /// Contacts the last known addresses and the seeds whenever no peer is alive.

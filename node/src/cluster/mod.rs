@@ -12,6 +12,7 @@ mod raft_transport;
 pub(crate) mod remote;
 mod serving;
 
+use crate::config::SharedConfig;
 use crate::storage::data_dir::{DataDir, DataDirError};
 use address_book::{AddressBook, Settings, own_ip};
 use gossip::Gossip;
@@ -24,7 +25,6 @@ use hale_model::{Digest, HostName, Keypair, NodeId};
 use hale_transport::{Arrivals, Config, Endpoint, Limits, TransportError, Trust};
 use members::Members;
 use raft_transport::PeerNetwork;
-use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -145,12 +145,13 @@ pub(crate) struct BoundPort {
     consensus: Arc<OnceLock<Weak<Consensus>>>,
 }
 
-/// The static part of the profile that a node gossips.
+/// The inputs of the profile that a node gossips.
+#[derive(Clone)]
 pub(crate) struct NodeInfo {
     pub(crate) host: HostName,
     pub(crate) zone: String,
     pub(crate) http: Option<SocketAddr>,
-    pub(crate) tags: BTreeMap<String, String>,
+    pub(crate) config: SharedConfig,
 }
 
 /// A running cluster member. Dropping it is equivalent to a crash.
@@ -341,7 +342,7 @@ impl NodeInfo {
                 .http
                 .filter(|a| !a.ip().is_loopback())
                 .map(|a| a.to_string()),
-            tags: self.tags.clone(),
+            tags: self.config.current().telemetry.tags.clone(),
             chain: consensus.is_raft_member().then_some(hale_membership::Tip {
                 size: tip.entries,
                 hash: tip.hash,

@@ -29,7 +29,7 @@ pub(crate) struct AuditConfig {
 }
 
 /// The `[audit.s3]` section. [`S3Settings`] describes the fields.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct S3Config {
     pub(crate) bucket: String,
@@ -56,14 +56,14 @@ impl Default for S3Config {
 }
 
 /// The `[audit.directory]` section.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct DirectoryConfig {
     pub(crate) path: PathBuf,
 }
 
 /// One `[[audit.witness]]`.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct WitnessConfig {
     /// The prefix of its `add-checkpoint` route.

@@ -20,7 +20,7 @@ use std::time::Duration;
 const MAX_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The settings of an OpenAI-compatible embeddings endpoint.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct EmbeddingsConfig {
     /// The URL of the endpoint.

@@ -41,6 +41,18 @@ pub(crate) enum ConfigError {
     Baseline(#[source] hale_baseline::BaselineError),
 }
 
+impl ConfigError {
+    /// Describes the error on one line. Omits the excerpt of the file, which may contain a secret.
+    pub(crate) fn summary(&self) -> String {
+        let Self::Parse { path, source } = self else {
+            return crate::support::with_causes(self);
+        };
+        let rendered = source.to_string();
+        let position = rendered.lines().next().unwrap_or_default();
+        format!("{}: {position}: {}", path.display(), source.message())
+    }
+}
+
 /// Returns the error for a field with an invalid value.
 pub(super) fn invalid(field: impl Into<String>, why: impl Into<String>) -> ConfigError {
     ConfigError::Field {

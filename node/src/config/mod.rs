@@ -6,15 +6,18 @@ mod discovery;
 pub(crate) mod embeddings;
 mod error;
 mod load;
+mod restart;
 mod safety;
 mod sections;
 mod services;
+mod shared;
 #[cfg(test)]
 mod tests;
 mod validate;
 
 pub(crate) use error::ConfigError;
 pub(crate) use sections::*;
+pub(crate) use shared::SharedConfig;
 
 use hale_baseline::BaselineConfig;
 use hale_executor::config::ExecutorConfig;

@@ -1,10 +1,13 @@
 //! `hale node` and `hale init`: open the data directory, create or join a cluster, and run the node
 //! until it is stopped.
 
+mod check;
 mod node;
+mod reload;
 mod setup;
 
-pub(crate) use setup::{Overrides, advertised, configured, machine_name};
+pub(crate) use check::check;
+pub(crate) use setup::{ConfigSource, Overrides, advertised, machine_name};
 
 use crate::cluster::join::JoinError;
 use crate::cluster::{self, ClusterError};
@@ -12,6 +15,7 @@ use crate::config::{Config, ConfigError};
 use crate::pipeline::PipelineError;
 use crate::storage::data_dir::DataDirError;
 use crate::storage::store::StoreError;
+use crate::support::logging;
 use hale_api::ServerError;
 use hale_audit::log::Options;
 use hale_consensus::{Consensus, ConsensusError, NoPeers, SegmentChain};
@@ -72,15 +76,22 @@ pub(crate) enum NodeError {
     Signals(#[source] std::io::Error),
 }
 
-/// Runs the node until it receives a signal or leaves its cluster. A node without a cluster joins
+/// Runs the node until it receives SIGTERM or SIGINT or leaves its cluster. A node without a cluster joins
 /// one if it has seeds, and otherwise creates its own.
 ///
 /// # Errors
 /// Fails if any component cannot start. Nothing is left running.
-pub(crate) async fn run(config: Config, token: Option<JoinToken>) -> Result<(), NodeError> {
+pub(crate) async fn run(
+    mut source: ConfigSource,
+    token: Option<JoinToken>,
+) -> Result<(), NodeError> {
+    // First, because SIGHUP ends a process that does not handle it.
+    let hangup = signal(SignalKind::hangup()).map_err(NodeError::Signals)?;
+    let config = source.load()?;
+    logging::start(&config.node.log_level, config.node.log_format);
     let mut terminate = signal(SignalKind::terminate()).map_err(NodeError::Signals)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(NodeError::Signals)?;
-    let starting = Node::start(config, token);
+    let starting = Node::start(config, source.overrides.config.as_deref(), token);
     let node = tokio::select! {
         node = starting => node?,
         _ = terminate.recv() => return Ok(()),
@@ -89,6 +100,7 @@ pub(crate) async fn run(config: Config, token: Option<JoinToken>) -> Result<(), 
     tokio::select! {
         _ = terminate.recv() => tracing::info!("stopping"),
         _ = interrupt.recv() => tracing::info!("stopping"),
+        () = node.reload_on(hangup, source) => {}
         () = node.left() => {
             tracing::info!("this node has left its cluster; stopping");
             if let Err(error) = node.data.mark_left() {

@@ -1,16 +1,17 @@
 //! Starts and stops the components of a node in order.
 
 use super::NodeError;
-use super::setup::{join_token, ledger_config, open_data_dir, settings};
+use super::check::check_playbook_settings;
+use super::setup::{join_token, ledger_config, open_data_dir, resolve_mode, settings};
 use crate::audit::{AuditLog, Witnesses};
 use crate::cluster::join::{self, JoinParams};
 use crate::cluster::{BoundPort, Cluster, NodeInfo};
-use crate::config::{Config, ConfigError};
+use crate::config::{Config, SharedConfig};
 use crate::library::{Library, SharedLibrary};
 use crate::pipeline::cache::Cache;
 use crate::pipeline::{self, Pipeline};
 use crate::service::backend::NodeBackend;
-use crate::service::{INHERITED_MODE, NodeState, peer_baselines};
+use crate::service::{NodeState, peer_baselines};
 use crate::storage::ballast::Ballast;
 use crate::storage::data_dir::DataDir;
 use crate::storage::store::HostStore;
@@ -19,13 +20,16 @@ use hale_api::{ApiConfig, Feed, Internal, Token};
 use hale_audit::log::Options;
 use hale_consensus::{Consensus, NoPeers, PeerTransport, SegmentChain};
 use hale_membership::join::JoinToken;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 /// A running node.
 pub(super) struct Node {
-    pipeline: Pipeline,
+    pub(super) config: SharedConfig,
+    pub(super) library: SharedLibrary,
+    pub(super) pipeline: Pipeline,
     audit_tasks: tokio::task::JoinSet<()>,
     consensus: Arc<Consensus>,
     cluster: Option<Cluster>,
@@ -38,6 +42,7 @@ pub(super) struct Node {
 impl Node {
     pub(super) async fn start(
         mut config: Config,
+        config_file: Option<&Path>,
         token: Option<JoinToken>,
     ) -> Result<Self, NodeError> {
         let (data, data_dir, key, host) = open_data_dir(&config)?;
@@ -45,23 +50,12 @@ impl Node {
             return Err(NodeError::Removed(data_dir));
         }
         config.redaction.compile()?.install();
-        config.decision.predates_modes = data.predates_modes() && config.decision.mode.is_none();
-        if config.decision.predates_modes {
-            tracing::warn!("{INHERITED_MODE}");
-        } else if let Err(error) = data.adopt_modes() {
-            tracing::warn!(%error, "failed to store the default mode; removing the mode setting will revert to `auto`");
-        }
+        resolve_mode(&mut config, &data);
+        let shared_config = SharedConfig::new(config.clone(), config_file);
         let ballast = Ballast::start(&data_dir);
         let api_token = data.token()?;
         let (library, report) = Library::load(&config.playbooks);
-        if let Some(m) = report.config_errors.first() {
-            let why = format!("{}; {}", m.message, m.instead);
-            return Err(ConfigError::Field {
-                field: m.file.clone(),
-                why,
-            }
-            .into());
-        }
+        check_playbook_settings(&report)?;
         for finding in &report.findings {
             tracing::error!("playbook: {finding}");
         }
@@ -138,7 +132,7 @@ impl Node {
             host: host.clone(),
             zone: settings.zone.clone().unwrap_or_default(),
             http: Some(server.addr()),
-            tags: config.telemetry.tags.clone(),
+            config: shared_config.clone(),
         };
         let cluster = match port {
             None => None,
@@ -155,7 +149,7 @@ impl Node {
         drop(segments);
         let feed = Feed::new();
         let deps = pipeline::Dependencies {
-            config: config.clone(),
+            config: shared_config.clone(),
             host: host.clone(),
             key: key.clone(),
             consensus: Arc::clone(&consensus),
@@ -170,7 +164,7 @@ impl Node {
         let audit_tasks = audit.start(&consensus);
         let (stop_api, stopping) = watch::channel(false);
         let state = Arc::new(NodeState {
-            config,
+            config: shared_config.clone(),
             host: host.clone(),
             key,
             consensus: Arc::clone(&consensus),
@@ -181,7 +175,7 @@ impl Node {
             audit,
             witnesses,
             slots: pipeline.slots(),
-            library,
+            library: library.clone(),
             cache,
             feed,
             started_at: now(),
@@ -200,6 +194,8 @@ impl Node {
         let api = tokio::spawn(server.serve(backend, stopping));
         tracing::info!(%host, %addr, data = %data_dir.display(), "node started; check it with `hale status`");
         Ok(Self {
+            config: shared_config,
+            library,
             pipeline,
             audit_tasks,
             consensus,

@@ -4,11 +4,15 @@ use super::NodeError;
 use crate::cluster::address_book::{Settings, own_ip};
 use crate::cluster::join::JoinError;
 use crate::config::{Config, ConfigError};
+use crate::service::INHERITED_MODE;
 use crate::storage::data_dir::{self, DataDir};
 use hale_membership::join::{JoinToken, NotAToken};
-use hale_telemetry::sensors::running;
+use hale_telemetry::sensors::running::{self, RunningUnit};
 use std::net::SocketAddr;
 use std::path::PathBuf;
+
+/// The maximum number of stopped units that discovery remembers.
+const MAX_STOPPED_UNITS: usize = 1024;
 
 /// Command-line options that override the configuration.
 #[derive(Debug, Default, Clone)]
@@ -23,6 +27,7 @@ pub(crate) struct Overrides {
     pub(crate) advertise: Option<SocketAddr>,
     pub(crate) zone: Option<String>,
     pub(crate) seeds: Vec<String>,
+    pub(crate) token_file: Option<PathBuf>,
 }
 
 pub(crate) fn machine_name() -> String {
@@ -32,8 +37,43 @@ pub(crate) fn machine_name() -> String {
         .into_owned()
 }
 
-/// Reads the configuration, applies the overrides and fills in what is discovered on the host.
-pub(crate) fn configured(overrides: Overrides) -> Result<Config, NodeError> {
+/// The inputs of the configuration: the file, the command line and discovery.
+#[derive(Debug, Clone)]
+pub(crate) struct ConfigSource {
+    pub(super) overrides: Overrides,
+    /// The units that discovery has seen running. A service that is down during a reload must keep
+    /// the unit that was discovered for it.
+    units: Vec<RunningUnit>,
+}
+
+impl ConfigSource {
+    pub(crate) fn new(overrides: Overrides) -> Self {
+        let units = Vec::new();
+        Self { overrides, units }
+    }
+
+    /// Reads the configuration, applies the overrides and fills in what is discovered on the host.
+    pub(crate) fn load(&mut self) -> Result<Config, ConfigError> {
+        let mut config = with_overrides(self.overrides.clone())?;
+        if !config.local_services().is_empty() {
+            config.rename_units(running::behind_alias);
+            self.remember(running::running_units());
+            config.complete(&self.units, running::is_a_unit());
+            config.discover_upstreams(&self.units);
+        }
+        Ok(config)
+    }
+
+    /// Lists the running units first, so that discovery prefers them to those that have stopped.
+    fn remember(&mut self, running: Vec<RunningUnit>) {
+        let mut stopped = std::mem::replace(&mut self.units, running);
+        stopped.retain(|old| self.units.iter().all(|unit| unit.name != old.name));
+        stopped.truncate(MAX_STOPPED_UNITS);
+        self.units.extend(stopped);
+    }
+}
+
+fn with_overrides(overrides: Overrides) -> Result<Config, ConfigError> {
     let mut config = match &overrides.config {
         Some(path) => Config::read(path)?,
         None => Config::default(),
@@ -50,6 +90,7 @@ pub(crate) fn configured(overrides: Overrides) -> Result<Config, NodeError> {
     cluster.bind = overrides.bind.or(cluster.bind);
     cluster.advertise = overrides.advertise.or(cluster.advertise);
     cluster.zone = overrides.zone.or(cluster.zone.take());
+    cluster.token_file = overrides.token_file.or(cluster.token_file.take());
     if !overrides.seeds.is_empty() {
         cluster.seeds = overrides.seeds;
     }
@@ -61,14 +102,17 @@ pub(crate) fn configured(overrides: Overrides) -> Result<Config, NodeError> {
         }
         None => machine_name(),
     };
-    let mut config = config.settled(&machine)?;
-    if !config.local_services().is_empty() {
-        config.rename_units(running::behind_alias);
-        let (units, is_a_unit) = (running::running_units(), running::is_a_unit());
-        config.complete(&units, is_a_unit);
-        config.discover_upstreams(&units);
+    config.settled(&machine)
+}
+
+/// Resolves the default mode, which depends on the version that created the data directory.
+pub(super) fn resolve_mode(config: &mut Config, data: &DataDir) {
+    config.decision.predates_modes = data.predates_modes() && config.decision.mode.is_none();
+    if config.decision.predates_modes {
+        tracing::warn!("{INHERITED_MODE}");
+    } else if let Err(error) = data.adopt_modes() {
+        tracing::warn!(%error, "failed to store the default mode; removing the mode setting will revert to `auto`");
     }
-    Ok(config)
 }
 
 /// Returns the address to advertise to other nodes. Fails if the port is in use.
@@ -153,4 +197,23 @@ pub(super) fn join_token(
     };
     let text = std::fs::read_to_string(path).map_err(|e| invalid(e.into()))?;
     text.parse().map_err(|e: NotAToken| invalid(e.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn discovery_remembers_a_unit_that_has_stopped() {
+        let unit = |name: &str, program: &str| RunningUnit {
+            name: name.into(),
+            programs: [program.to_owned()].into(),
+            ..RunningUnit::default()
+        };
+        let mut source = ConfigSource::new(Overrides::default());
+        source.remember(vec![unit("a.service", "old"), unit("b.service", "old")]);
+        source.remember(vec![unit("b.service", "new")]);
+        let expected = [unit("b.service", "new"), unit("a.service", "old")];
+        assert_eq!(source.units, expected);
+    }
 }

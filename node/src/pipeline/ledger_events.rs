@@ -33,9 +33,20 @@ impl Context {
         }
     }
 
-    /// Registers this host's services, which budgets count. Retries until the ledger has them.
+    /// Registers this host's services, which budgets count, at start-up and after each reload.
     pub(super) async fn register_services(self: Arc<Self>) {
-        let services = self.deps.config.local_services();
+        let mut config = self.deps.config.subscribe();
+        loop {
+            let services = config.borrow_and_update().local_services();
+            self.register(services).await;
+            if config.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Retries until the ledger has the services or refuses them.
+    async fn register(&self, services: Vec<hale_model::ServiceName>) {
         let node = self.deps.key.node_id();
         let is_registered = |l: &hale_consensus::Ledger| l.services(&node) == services;
         while !self.deps.consensus.read_stale(is_registered) {
@@ -182,6 +193,7 @@ impl Context {
         let delay = self
             .deps
             .config
+            .current()
             .telemetry
             .interval
             .0

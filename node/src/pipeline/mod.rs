@@ -8,6 +8,7 @@ mod ledger_events;
 mod maintenance;
 mod notes;
 mod notify;
+mod reconfigure;
 mod reload;
 mod resolving;
 mod routing;
@@ -18,8 +19,8 @@ mod supervisor;
 mod timeline;
 mod wiring;
 
-use crate::config::Config;
 use crate::config::embeddings::EmbeddingsConfig;
+use crate::config::{Config, SharedConfig};
 use crate::library::SharedLibrary;
 use crate::storage::store::HostStore;
 use autonomy::promotion;
@@ -32,7 +33,6 @@ use hale_model::port::{Port, port};
 use hale_model::{HostName, Keypair};
 use notify::Notifier;
 use ractor::{Actor, ActorRef};
-use secrets::Secrets;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,7 +47,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// The pipeline's dependencies.
 #[derive(Clone)]
 pub(crate) struct Dependencies {
-    pub(crate) config: Config,
+    pub(crate) config: SharedConfig,
     pub(crate) host: HostName,
     pub(crate) key: Keypair,
     pub(crate) consensus: Arc<Consensus>,
@@ -69,13 +69,14 @@ pub(crate) struct Slots {
     pub(crate) audit: Slot<hale_audit::actor::Message>,
 }
 
-/// An error in starting the pipeline.
+/// An error in configuring or starting the pipeline.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot start the node: {0}")]
+#[error("{0}")]
 pub(crate) struct PipelineError(String);
 
 /// The running pipeline.
 pub(crate) struct Pipeline {
+    context: Arc<Context>,
     slots: Slots,
     supervisor: ActorRef<supervisor::Restart>,
     /// Background tasks that run alongside the actors.
@@ -87,7 +88,6 @@ pub(crate) struct Pipeline {
 struct Context {
     deps: Dependencies,
     slots: Slots,
-    secrets: Secrets,
     notifier: Notifier,
     shadow: ShadowTracker,
     resolving: resolving::Resolving,
@@ -96,6 +96,8 @@ struct Context {
     /// When each playbook last changed since start-up. Locked while the library is replaced and
     /// while a decision is dispatched, so that a run uses the revision that was decided on.
     changed_at: tokio::sync::Mutex<reload::ChangedAt>,
+    /// Locked while the library is rebuilt, so that an older one cannot replace a newer one.
+    rebuilding: tokio::sync::Mutex<()>,
 }
 
 impl Pipeline {
@@ -108,22 +110,19 @@ impl Pipeline {
             executor: Slot::empty(),
             audit: Slot::empty(),
         };
-        let notifier =
-            Notifier::start(&deps.config.notify).map_err(|e| PipelineError(e.to_string()))?;
-        let embeddings = deps.config.decision.embeddings.as_ref();
-        let endpoint = embeddings.map(EmbeddingsConfig::endpoint).transpose();
-        let endpoint = endpoint.map_err(|e| PipelineError(e.to_string()))?;
-        let secrets = Secrets::new(&deps.config);
+        let config = deps.config.current();
+        let notifier = Notifier::start(&config.notify).map_err(|e| PipelineError(e.to_string()))?;
+        let endpoint = endpoint(&config)?;
         let context = Arc::new(Context {
             deps,
             slots: slots.clone(),
-            secrets,
             notifier: notifier.clone(),
             shadow: ShadowTracker::default(),
             resolving: resolving::Resolving::default(),
             safety: safety::Safety::default(),
             pending: promotion::PendingUpdates::default(),
             changed_at: tokio::sync::Mutex::default(),
+            rebuilding: tokio::sync::Mutex::default(),
         });
         let children = vec![
             context.audit(),
@@ -141,11 +140,12 @@ impl Pipeline {
         background.spawn(Arc::clone(&context).report_pending_forever());
         let (supervisor, _) = Supervisor::spawn(None, Supervisor, children)
             .await
-            .map_err(|e| PipelineError(e.to_string()))?;
+            .map_err(|e| PipelineError(format!("cannot start the node: {e}")))?;
         // A freeze from before the start still applies.
         context.resync();
-        background.spawn(context.watch_playbooks());
+        background.spawn(Arc::clone(&context).watch_playbooks());
         Ok(Self {
+            context,
             slots,
             supervisor,
             background,
@@ -177,6 +177,18 @@ impl Pipeline {
             tracing::warn!("timed out stopping the supervisor");
         }
     }
+}
+
+/// Checks the settings that would keep the pipeline from starting.
+pub(crate) fn check(config: &Config) -> Result<(), PipelineError> {
+    Notifier::check(&config.notify).map_err(|e| PipelineError(e.to_string()))?;
+    endpoint(config).map(drop)
+}
+
+fn endpoint(config: &Config) -> Result<Option<hale_decision::actor::Endpoint>, PipelineError> {
+    let embeddings = config.decision.embeddings.as_ref();
+    let endpoint = embeddings.map(EmbeddingsConfig::endpoint).transpose();
+    endpoint.map_err(|e| PipelineError(e.to_string()))
 }
 
 /// Returns a port that calls `f` with the context and the request.

@@ -20,27 +20,25 @@ pub(super) type ChangedAt = BTreeMap<PlaybookName, Timestamp>;
 impl Context {
     /// Watches the directory of custom playbooks for as long as the node runs.
     pub(super) async fn watch_playbooks(self: Arc<Self>) {
-        let Some(directory) = &self.deps.config.playbooks.directory else {
-            return;
-        };
         let mut before = None;
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            let directory = directory.clone();
+            let Some(directory) = self.deps.config.current().playbooks.directory.clone() else {
+                continue;
+            };
             let listing = spawn_blocking(move || Listing::of(&directory)).await.ok();
             if listing == before && listing.as_ref() != Some(self.deps.library.snapshot().listing())
             {
-                self.reload().await;
+                self.reload_playbooks().await;
             }
             before = listing;
         }
     }
 
-    async fn reload(&self) {
-        let (previous, config) = (
-            self.deps.library.snapshot(),
-            self.deps.config.playbooks.clone(),
-        );
+    pub(super) async fn reload_playbooks(&self) {
+        let _rebuilding = self.rebuilding.lock().await;
+        let previous = self.deps.library.snapshot();
+        let config = self.deps.config.current().playbooks.clone();
         let Ok((library, report)) = spawn_blocking(move || previous.reload(&config)).await else {
             return tracing::error!("failed to reload playbooks; keeping the current ones");
         };

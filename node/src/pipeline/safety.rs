@@ -67,6 +67,11 @@ impl Safety {
         }
     }
 
+    /// Discards the check results of the selected services.
+    pub(super) fn forget_checks(&self, is_selected: impl Fn(&ServiceName) -> bool) {
+        lock(&self.checks).retain(|service, _| !is_selected(service));
+    }
+
     pub(super) fn checks(&self, service: &ServiceName) -> Option<Checks> {
         lock(&self.checks).get(service).map(|checks| Checks {
             failing_at: checks.failing.values().max().copied(),
@@ -136,7 +141,7 @@ impl Context {
                 context.safety.checks(&service)
             }),
             count_run: context_port(self, |context, run| async move {
-                let limit = context.deps.config.breakers.runs_per_hour;
+                let limit = context.deps.config.current().breakers.runs_per_hour;
                 context
                     .safety
                     .count(&context.deps.data_dir, run, limit, now())

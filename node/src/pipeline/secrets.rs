@@ -2,18 +2,17 @@
 
 use crate::config::{Config, SecretSource};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// Maximum size of a secret file.
 const MAX_BYTES: u64 = 64 << 10;
 
 /// The configured source of each secret.
 #[derive(Debug, Clone)]
-pub(crate) struct Secrets(Arc<BTreeMap<String, SecretSource>>);
+pub(crate) struct Secrets<'a>(&'a BTreeMap<String, SecretSource>);
 
-impl Secrets {
-    pub(crate) fn new(config: &Config) -> Self {
-        Self(Arc::new(config.secrets.clone()))
+impl<'a> Secrets<'a> {
+    pub(crate) fn new(config: &'a Config) -> Self {
+        Self(&config.secrets)
     }
 
     /// Returns a secret's value. Errors never contain any part of it.

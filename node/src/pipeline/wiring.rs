@@ -1,8 +1,9 @@
 //! Describes each actor for the supervisor and connects its ports to the ledger, the local store
 //! and the other actors.
 
+use super::secrets::Secrets;
 use super::supervisor::Child;
-use super::{CALL_TIMEOUT, Context, cache, context_port, step_helper};
+use super::{CALL_TIMEOUT, Context, cache, context_port};
 use crate::storage::store::{Part, StoreError};
 use hale_audit::actor::{Audit, Outbox, OutboxAnswer};
 use hale_baseline::SeriesView;
@@ -30,7 +31,7 @@ impl Context {
             &self.slots.telemetry,
             || Telemetry,
             move || hale_telemetry::Arguments {
-                config: context.deps.config.telemetry.clone(),
+                config: context.deps.config.current().telemetry.clone(),
                 hand_on: context_port(&context, Self::on_batch),
                 log_positions: Some(context.deps.log_positions.clone()),
             },
@@ -44,7 +45,7 @@ impl Context {
             &self.slots.baseline,
             || BaselineActor,
             move || hale_baseline::actor::Arguments {
-                config: context.deps.config.baseline.clone(),
+                config: context.deps.config.current().baseline.clone(),
                 next: context_port(&context, Self::on_observed),
                 load: context_port(&context, |context, ()| async move {
                     context.load(Part::Baselines).await
@@ -104,7 +105,7 @@ impl Context {
                 };
                 hale_decision::actor::Arguments {
                     settings: hale_decision::incident::Settings::default(),
-                    software: context.deps.config.software(),
+                    software: context.deps.config.current().software(),
                     playbooks: context.deps.library.snapshot().playbooks(),
                     endpoint: endpoint.clone(),
                     ports,
@@ -149,18 +150,13 @@ impl Context {
             "executor",
             &self.slots.executor,
             || Executor,
-            move || {
-                let mut config = context.deps.config.executor.clone();
-                config.protected.push(context.deps.data_dir.clone());
-                config.step_helper = step_helper::command_line();
-                executor::Arguments {
-                    config,
-                    host: context.deps.host.clone(),
-                    environment: context.deps.config.node.environment.clone(),
-                    playbooks: context.deps.library.snapshot().playbooks(),
-                    keypair: context.deps.key.clone(),
-                    ports: context.executor_ports(),
-                }
+            move || executor::Arguments {
+                config: context.executor_config(),
+                host: context.deps.host.clone(),
+                environment: context.deps.config.current().node.environment.clone(),
+                playbooks: context.deps.library.snapshot().playbooks(),
+                keypair: context.deps.key.clone(),
+                ports: context.executor_ports(),
             },
         )
     }
@@ -219,7 +215,7 @@ impl Context {
             }),
             readings: context_port(self, Self::readings),
             secrets: context_port(self, |context, name: String| async move {
-                context.secrets.resolve(&name)
+                Secrets::new(&context.deps.config.current()).resolve(&name)
             }),
             tags: context_port(self, |context, ()| async move {
                 let tags = context
@@ -227,7 +223,7 @@ impl Context {
                     .telemetry
                     .call(CALL_TIMEOUT, hale_telemetry::Message::Tags)
                     .await;
-                tags.unwrap_or_else(|| context.deps.config.telemetry.tags.clone())
+                tags.unwrap_or_else(|| context.deps.config.current().telemetry.tags.clone())
             }),
         }
     }

@@ -111,7 +111,7 @@ impl NodeState {
 
     fn zone(&self) -> Option<String> {
         let stored = self.cluster.as_ref().and_then(|c| c.settings.zone.clone());
-        stored.or_else(|| self.config.telemetry.tags.get(ZONE_TAG).cloned())
+        stored.or_else(|| self.config.current().telemetry.tags.get(ZONE_TAG).cloned())
     }
 
     /// Resolves a member by name or ID.
@@ -297,7 +297,7 @@ impl NodeState {
             .telemetry
             .call(CALL_TIMEOUT, hale_telemetry::Message::Tags)
             .await;
-        tags.unwrap_or_else(|| self.config.telemetry.tags.clone())
+        tags.unwrap_or_else(|| self.config.current().telemetry.tags.clone())
     }
 }
 

@@ -23,7 +23,7 @@ pub(crate) use status::INHERITED_MODE;
 
 use crate::audit::{AuditLog, Witnesses};
 use crate::cluster::Shared;
-use crate::config::Config;
+use crate::config::SharedConfig;
 use crate::library::SharedLibrary;
 use crate::pipeline::Slots;
 use crate::pipeline::cache::Cache;
@@ -38,7 +38,7 @@ use std::time::Instant;
 
 /// The state from which requests are served.
 pub(crate) struct NodeState {
-    pub(crate) config: Config,
+    pub(crate) config: SharedConfig,
     pub(crate) host: HostName,
     pub(crate) key: Keypair,
     pub(crate) consensus: Arc<Consensus>,

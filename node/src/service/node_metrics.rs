@@ -42,6 +42,7 @@ pub(crate) async fn families(n: &NodeState) -> Vec<Family> {
         "Size of the local store on disk, in bytes.",
         (n.store_bytes)() as f64,
     ));
+    configuration(n, &mut out);
     telemetry(n, &mut out).await;
     decisions(n, &mut out).await;
     ledger(n, &mut out);
@@ -76,6 +77,20 @@ fn process(out: &mut Vec<Family>) {
         "process_resident_memory_bytes",
         "Resident memory size, in bytes.",
         number(21) * page,
+    ));
+}
+
+fn configuration(n: &NodeState, out: &mut Vec<Family>) {
+    let status = n.config.status();
+    out.push(Family::gauge(
+        "hale_config_last_reload_successful",
+        "0 if the last configuration reload was rejected, otherwise 1.",
+        f64::from(u8::from(status.error.is_none())),
+    ));
+    out.push(Family::gauge(
+        "hale_config_keys_needing_restart",
+        "Changed configuration keys that take effect only after a restart.",
+        status.needs_restart.len() as f64,
     ));
 }
 

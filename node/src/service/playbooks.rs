@@ -47,7 +47,7 @@ impl NodeState {
         consistency: Consistency,
         view: impl FnOnce(Levels<'_>) -> T,
     ) -> Result<T, Problem> {
-        let (config, library) = (&self.config, &*self.library.snapshot());
+        let (config, library) = (&*self.config.current(), &*self.library.snapshot());
         self.ledger(consistency, |ledger| {
             view(Levels {
                 config,

@@ -47,7 +47,7 @@ impl NodeState {
         if let Some(error) = metrics.trouble {
             reasons.push(format!("the ledger (Raft state) has stopped: {error}"));
         }
-        let interval = self.config.telemetry.interval.0;
+        let interval = self.config.current().telemetry.interval.0;
         // Events arrive every 5 s even when the collection interval is longer.
         let max_age = (interval * MAX_MISSED_CYCLES).max(Duration::from_secs(10));
         match self.cache.last_cycle_at() {
@@ -87,19 +87,26 @@ impl NodeState {
             .await;
         let readiness = self.readiness();
         let latest = self.cache.latest_samples();
+        let (config, reload) = (self.config.current(), self.config.status());
+        let rejected = reload.error.iter().map(|error| {
+            format!(
+                "the last configuration reload failed, so the previous configuration is in force: \
+                 {error}; correct the file and reload again"
+            )
+        });
+        let problems = [readiness.reasons, self.audit_problems(), rejected.collect()];
         Ok(Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             host: self.host.clone(),
-            environment: self.config.node.environment.clone(),
-            mode: self.config.decision.mode(),
-            mode_note: (self.config.decision.predates_modes).then(|| INHERITED_MODE.into()),
+            environment: config.node.environment.clone(),
+            mode: config.decision.mode(),
+            mode_note: (config.decision.predates_modes).then(|| INHERITED_MODE.into()),
             node: self.key.node_id(),
             started_at: self.started_at,
             uptime_seconds: self.started.elapsed().as_secs(),
             ready: readiness.ready,
-            problems: [readiness.reasons, self.audit_problems()].concat(),
-            interval_ms: u64::try_from(self.config.telemetry.interval.0.as_millis())
-                .unwrap_or(u64::MAX),
+            problems: problems.concat(),
+            interval_ms: u64::try_from(config.telemetry.interval.0.as_millis()).unwrap_or(u64::MAX),
             last_round_at: latest.at,
             series: counts.map_or(0, |c| c.series as u64),
             samples: latest.taken,
@@ -112,6 +119,7 @@ impl NodeState {
             maintenance,
             ledger: self.ledger_status().await,
             audit: self.audit_status(),
+            config: reload,
         })
     }
 
@@ -120,7 +128,7 @@ impl NodeState {
         HostView {
             host: self.host.clone(),
             node: Some(self.key.node_id()),
-            environment: self.config.node.environment.clone(),
+            environment: self.config.current().node.environment.clone(),
             tags: self.tags().await,
             state: "alive".into(),
             last_round_at: self.cache.last_cycle_at(),

@@ -66,7 +66,7 @@ pub struct Tools {
     pub(crate) http: http_check::Http,
     passwords: BTreeMap<ServiceName, String>,
     protected: Vec<PathBuf>,
-    pub(crate) stalled: guards::Stalled,
+    pub(crate) stalled: Arc<guards::Stalled>,
     commands: transient::Runner,
 }
 
@@ -124,10 +124,19 @@ impl Tools {
             http: http_check::Http::default(),
             passwords: config.passwords.clone(),
             protected: config.protected.clone(),
-            stalled: guards::Stalled::default(),
+            stalled: Arc::default(),
             commands: transient::Runner::new(config.step_helper.clone()),
             lookups,
         }
+    }
+
+    /// Returns the tools for another configuration. They share this one's observations and its
+    /// connections to unchanged databases, which may refuse new ones.
+    pub(crate) fn reconfigured(&self, config: &ExecutorConfig) -> Self {
+        let mut tools = Self::new(config, self.lookups.clone());
+        tools.stalled = Arc::clone(&self.stalled);
+        tools.databases.inherit(&self.databases);
+        tools
     }
 
     /// Performs a check or step. Nothing of it is still running when this returns.

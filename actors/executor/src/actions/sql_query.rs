@@ -114,6 +114,15 @@ impl Databases {
         failed
     }
 
+    /// Shares the connection to each database whose settings are unchanged.
+    pub(super) fn inherit(&self, previous: &Self) {
+        for (name, config) in &self.configured {
+            if previous.configured.get(name) == Some(config) {
+                lock(&self.held).insert(name.clone(), previous.held(name));
+            }
+        }
+    }
+
     fn held(&self, name: &str) -> Slot {
         Arc::clone(lock(&self.held).entry(name.to_owned()).or_default())
     }

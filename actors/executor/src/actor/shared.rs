@@ -21,7 +21,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::task::{AbortHandle, JoinHandle};
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 /// The timeout of a ledger request.
@@ -41,14 +41,8 @@ pub(super) struct Shared {
     pub(super) ports: Ports,
     pub(super) tools: Tools,
     progress: mpsc::Sender<Progress>,
-    /// Tasks that end with the actor.
-    tasks: Vec<AbortHandle>,
-}
-
-impl Drop for Shared {
-    fn drop(&mut self) {
-        self.tasks.iter().for_each(AbortHandle::abort);
-    }
+    /// The task that publishes progress. It ends with the actor and its runs.
+    publisher: Arc<Owned<()>>,
 }
 
 impl Shared {
@@ -80,7 +74,21 @@ impl Shared {
             keypair,
             ports,
             progress,
-            tasks: vec![teller.abort_handle()],
+            publisher: Arc::new(Owned(teller)),
+        }
+    }
+
+    /// Returns a copy with another configuration.
+    pub(super) fn reconfigured(&self, config: ExecutorConfig) -> Self {
+        Self {
+            tools: self.tools.reconfigured(&config),
+            config,
+            host: self.host.clone(),
+            environment: self.environment.clone(),
+            keypair: self.keypair.clone(),
+            ports: self.ports.clone(),
+            progress: self.progress.clone(),
+            publisher: Arc::clone(&self.publisher),
         }
     }
 

@@ -2,29 +2,23 @@
 //! back in time is handed on. A sensor that takes longer is told as soon as it is done, and is
 //! not asked again before.
 
-use super::Shared;
+use super::specs::{QUICK, Spec};
+use super::{Reconfigure, Shared};
 use crate::config::TelemetryConfig;
 use crate::error::Error;
 use crate::limits::{Drops, Gate};
-use crate::sensors::{
-    Found, Source, checks, directories, health, journal, kernel, lock, logs, mysql, now, postgres,
-    process, redis, statsd, units,
-};
+use crate::sensors::{Found, Source, journal, lock, now};
 use crate::snapshot;
 use hale_model::{Batch, Event, Sample, Timestamp};
 use serde_json::Value;
-use std::collections::{BTreeSet, HashMap};
-use std::convert::Infallible;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Mutex;
-use tokio::task::{Id, JoinSet};
+use tokio::sync::{Mutex, mpsc};
+use tokio::task::{AbortHandle, Id, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout, timeout_at};
 
-/// However long the interval, logs, health checks and the kernel are looked at this often; what
-/// they tell does not wait.
-const QUICK: Duration = Duration::from_secs(5);
 /// How long a round waits for its sensors, at most.
 const SENSOR_TIMEOUT: Duration = Duration::from_millis(750);
 /// How long the next actor may take with a batch before the round gives it up.
@@ -36,10 +30,10 @@ const STALE_ROUNDS: u64 = 5;
 pub(super) struct Rounds {
     shared: Arc<Shared>,
     hand_on: super::Port<Batch, ()>,
+    log_positions: Option<PathBuf>,
     interval: Duration,
     slots: Vec<Slot>,
     running: JoinSet<Found>,
-    of_task: HashMap<Id, usize>,
     gate: Gate,
     journal: journal::Journal,
     round: u64,
@@ -52,10 +46,12 @@ const MAX_JOBS: usize = 64;
 
 /// A sensor, and what it last told.
 struct Slot {
+    spec: Spec,
     name: &'static str,
     quick: bool,
     source: Arc<Mutex<Source>>,
-    busy: bool,
+    /// The read in progress.
+    reading: Option<AbortHandle>,
     told_in: u64,
     samples: Vec<Sample>,
     extra: Vec<(&'static str, Value)>,
@@ -77,32 +73,71 @@ impl Rounds {
         hand_on: super::Port<Batch, ()>,
         log_positions: Option<PathBuf>,
     ) -> Result<Self, Error> {
-        let sources = sources(config, &shared, log_positions).await?;
-        let slot = |source: Source| Slot {
-            name: source.name(),
-            quick: source.is_quick(),
-            source: Arc::new(Mutex::new(source)),
-            busy: false,
-            told_in: 0,
-            samples: Vec::new(),
-            extra: Vec::new(),
-        };
-        Ok(Self {
+        let mut rounds = Self {
             shared,
             hand_on,
+            log_positions,
             interval: config.interval.0,
-            slots: sources.into_iter().map(slot).collect(),
+            slots: Vec::new(),
             running: JoinSet::new(),
-            of_task: HashMap::new(),
             gate: Gate::new(config.limits.series),
             journal: journal::Journal::new(config),
             round: 0,
             jobs: BTreeSet::new(),
-        })
+        };
+        rounds.configure(config).await?;
+        Ok(rounds)
     }
 
-    /// Goes the rounds for ever.
-    pub(super) async fn run(mut self) -> Infallible {
+    /// Keeps the sensors whose settings are unchanged and replaces the others.
+    async fn configure(&mut self, config: &TelemetryConfig) -> Result<(), Error> {
+        let specs = Spec::all(config);
+        let is_wanted = |slot: &Slot| specs.contains(&slot.spec);
+        let (mut kept, retired): (Vec<_>, Vec<_>) = self.slots.drain(..).partition(is_wanted);
+        for read in retired.iter().filter_map(|slot| slot.reading.as_ref()) {
+            read.abort();
+        }
+        for spec in specs {
+            if let Some(i) = kept.iter().position(|slot| slot.spec == spec) {
+                self.slots.push(kept.remove(i));
+                continue;
+            }
+            let positions = self.log_positions.as_deref();
+            let mut source = spec.build(&self.shared, positions).await?;
+            for previous in &retired {
+                source.inherit(&mut *previous.source.lock().await);
+            }
+            self.slots.push(Slot {
+                spec,
+                name: source.name(),
+                quick: source.is_quick(),
+                source: Arc::new(Mutex::new(source)),
+                reading: None,
+                told_in: 0,
+                samples: Vec::new(),
+                extra: Vec::new(),
+            });
+        }
+        self.interval = config.interval.0;
+        self.gate.set_limit(config.limits.series);
+        self.journal = journal::Journal::new(config);
+        Ok(())
+    }
+
+    /// Collects until a new configuration cannot be applied.
+    pub(super) async fn run(mut self, mut reloads: mpsc::Receiver<Reconfigure>) -> Error {
+        loop {
+            let (config, reply) = self.collect(&mut reloads).await;
+            if let Err(error) = self.configure(&config).await {
+                return error;
+            }
+            *lock(&self.shared.tags) = config.tags;
+            let _ = reply.send(());
+        }
+    }
+
+    /// Collects until a new configuration arrives, and returns it.
+    async fn collect(&mut self, reloads: &mut mpsc::Receiver<Reconfigure>) -> Reconfigure {
         // The first round comes soon: an operator who starts a node wants to see it.
         let first = Instant::now() + self.interval.min(Duration::from_millis(500));
         let mut ticks = interval_at(first, self.interval);
@@ -119,10 +154,14 @@ impl Rounds {
                     due = tick + self.interval;
                     self.go(false).await;
                 }
+                Some(reload) = reloads.recv() => return reload,
                 _ = quick.tick(), if self.interval > QUICK => self.go(true).await,
                 Some(done) = self.running.join_next_with_id(), if !self.running.is_empty() => {
                     let mut late = Gathered::default();
                     self.gather(done, &mut late);
+                    if late.slots.is_empty() {
+                        continue;
+                    }
                     let said = self.journal.explain(&late.events, now()).await;
                     late.events.extend(said);
                     self.ship(late, now()).await;
@@ -169,20 +208,19 @@ impl Rounds {
             if quick && !slot.quick {
                 continue;
             }
-            if slot.busy {
+            if slot.reading.is_some() {
                 *lock(&self.shared.stats)
                     .busy_sensors
                     .entry(slot.name)
                     .or_default() += 1;
                 continue;
             }
-            slot.busy = true;
             started.insert(i);
             let source = Arc::clone(&slot.source);
             let task = self
                 .running
                 .spawn(async move { source.lock().await.read(at).await });
-            self.of_task.insert(task.id(), i);
+            slot.reading = Some(task);
         }
         started
     }
@@ -195,14 +233,17 @@ impl Rounds {
     ) -> Option<usize> {
         let (id, found) = match done {
             Ok((id, found)) => (id, Some(found)),
+            // A reload removed the sensor.
+            Err(e) if e.is_cancelled() => return None,
             Err(e) => {
                 tracing::error!(error = %e, "sensor failed; retrying in the next collection cycle");
                 (e.id(), None)
             }
         };
-        let i = self.of_task.remove(&id)?;
+        let is_reader = |slot: &Slot| slot.reading.as_ref().is_some_and(|task| task.id() == id);
+        let i = self.slots.iter().position(is_reader)?;
         let slot = self.slots.get_mut(i)?;
-        slot.busy = false;
+        slot.reading = None;
         if let Some(found) = found {
             into.drops.merge(&found.drops);
             // Told with the next batch, and once: a quick round that ships nothing loses none.
@@ -261,7 +302,7 @@ impl Rounds {
         for i in slots {
             if let Some(slot) = self.slots.get(i)
                 && slot.name == "logs"
-                && !slot.busy
+                && slot.reading.is_none()
             {
                 slot.source.lock().await.commit().await;
             }
@@ -285,84 +326,4 @@ impl Rounds {
             extra,
         )
     }
-}
-
-async fn sources(
-    config: &TelemetryConfig,
-    shared: &Shared,
-    log_positions: Option<PathBuf>,
-) -> Result<Vec<Source>, Error> {
-    let evidence = || Arc::clone(&shared.evidence);
-    {
-        let mut known = lock(&shared.evidence.directories);
-        known.extend(
-            config
-                .directories
-                .iter()
-                .map(|d| (d.path.clone(), d.service.clone())),
-        );
-    }
-    let mut all = vec![
-        Source::System(Box::default()),
-        Source::Process(process::Processes::new(config.services.clone(), evidence())),
-    ];
-    for server in &config.postgres {
-        all.push(Source::Postgres(Box::new(postgres::Postgres::new(
-            server.clone(),
-            evidence(),
-        ))));
-    }
-    for server in &config.mysql {
-        let interval = config.interval.0;
-        all.push(Source::Mysql(mysql::Mysql::new(server.clone(), interval)));
-    }
-    for server in &config.redis {
-        all.push(Source::Redis(redis::Redis::new(server.clone())));
-    }
-    if let Some(address) = config.statsd {
-        let mut statsd = statsd::Statsd::new(address, config.limits.statsd_series);
-        // At once, so that what is sent in the first interval is not lost. A taken address is
-        // told in each round, and is no reason to keep the node from starting.
-        if let Err(e) = statsd.listen().await {
-            tracing::warn!(error = %e, "failed to start the StatsD listener; will retry");
-        }
-        all.push(Source::Statsd(statsd));
-    }
-    if !config.logs.is_empty() {
-        let (configs, limits) = (config.logs.clone(), config.limits.clone());
-        all.push(Source::Logs(logs::Logs::new(
-            configs,
-            limits,
-            log_positions,
-        )));
-    }
-    if !config.health.is_empty() {
-        all.push(Source::Health(health::Health::new(
-            &config.health,
-            config.interval.0.min(QUICK),
-        )?));
-    }
-    if !config.checks.is_empty() {
-        all.push(Source::Checks(checks::Checks::new(
-            &config.checks,
-            config.interval.0,
-        )));
-    }
-    if config.systemd.unwrap_or_else(hale_host::systemd::is_booted) {
-        let checked = config.health.iter().map(|h| h.service.clone());
-        all.push(Source::Units(units::Units::new(
-            config.services.clone(),
-            checked.collect(),
-            config.interval.0,
-        )));
-    }
-    if config.kernel {
-        all.push(Source::Kernel(kernel::Kernel::new(config.services.clone())));
-    }
-    if !config.directories.is_empty() {
-        all.push(Source::Directories(directories::Directories::new(
-            &config.directories,
-        )));
-    }
-    Ok(all)
 }

@@ -40,6 +40,17 @@ impl Checks {
         Self(configs.iter().map(check).collect())
     }
 
+    /// Continues the schedule and state of each unchanged check.
+    pub(super) fn inherit(&mut self, previous: &Self) {
+        for check in &mut self.0 {
+            if let Some(old) = previous.0.iter().find(|old| old.config == check.config) {
+                check.due = old.due;
+                check.is_unknown = old.is_unknown;
+                check.was_late = old.was_late;
+            }
+        }
+    }
+
     /// Runs those that are due, all at once.
     pub async fn read(&mut self, at: Timestamp) -> Found {
         let mut running = JoinSet::new();

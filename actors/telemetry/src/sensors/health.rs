@@ -76,6 +76,16 @@ impl Health {
         Ok(Self { checks })
     }
 
+    /// Continues the failure count of each check that still has the same target.
+    pub(super) fn inherit(&mut self, previous: &Self) {
+        for check in &mut self.checks {
+            let is_same = |old: &&Check| old.service == check.service && old.probe == check.probe;
+            if let Some(old) = previous.checks.iter().find(is_same) {
+                check.failures = old.failures;
+            }
+        }
+    }
+
     /// Runs those that are due, all at once.
     pub async fn read(&mut self, at: Timestamp) -> Found {
         let mut running = JoinSet::new();

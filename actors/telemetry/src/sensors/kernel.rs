@@ -44,6 +44,11 @@ impl Kernel {
         }
     }
 
+    /// Continues at the previous position in the kernel log.
+    pub(super) fn inherit(&mut self, previous: &Self) {
+        self.log = Arc::clone(&previous.log);
+    }
+
     /// What the kernel said since the last round.
     pub async fn read(&mut self, at: Timestamp) -> Found {
         let lines = blocking(&self.log, |log| log.as_mut().map(drain).unwrap_or_default()).await;

@@ -127,6 +127,18 @@ impl Source {
         }
     }
 
+    /// Takes over the state of the sensor that this one replaces, so that a reload does not hide a
+    /// fault in progress.
+    pub fn inherit(&mut self, previous: &mut Self) {
+        match (self, previous) {
+            (Self::Health(new), Self::Health(old)) => new.inherit(old),
+            (Self::Checks(new), Self::Checks(old)) => new.inherit(old),
+            (Self::Units(new), Self::Units(old)) => new.inherit(old),
+            (Self::Kernel(new), Self::Kernel(old)) => new.inherit(old),
+            _ => {}
+        }
+    }
+
     /// Says that what the last read found was handed on: it need not be read again after a
     /// restart.
     pub async fn commit(&mut self) {

@@ -70,6 +70,16 @@ impl Units {
         }
     }
 
+    /// Continues the history of each unit.
+    pub(super) fn inherit(&mut self, previous: &mut Self) {
+        self.suspended = std::mem::take(&mut previous.suspended);
+        self.histories = std::mem::take(&mut previous.histories);
+        let triggers = std::mem::take(&mut previous.triggers).into_iter();
+        self.triggers = triggers
+            .filter(|(_, unit)| self.is_monitored(unit))
+            .collect();
+    }
+
     /// Polls systemd if a poll is due.
     pub async fn read(&mut self, at: Timestamp) -> Found {
         let now = Instant::now();

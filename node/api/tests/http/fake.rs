@@ -73,6 +73,7 @@ impl Backend for Fake {
     }
     fn status(&self, _: Consistency) -> Reply<Status> {
         now(Status {
+            config: hale_api::ConfigStatus::default(),
             mode: hale_model::NodeMode::Safe,
             audit: AuditStatus::default(),
             mode_note: None,

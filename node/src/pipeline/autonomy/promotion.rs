@@ -58,7 +58,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Context {
     /// Calls `view` with the levels according to the local copy of the ledger.
     pub(in crate::pipeline) fn levels<T>(&self, view: impl FnOnce(Levels<'_>) -> T) -> T {
-        let (config, library) = (&self.deps.config, &*self.deps.library.snapshot());
+        let (config, library) = (&*self.deps.config.current(), &*self.deps.library.snapshot());
         self.deps.consensus.read_stale(|ledger| {
             view(Levels {
                 config,
@@ -116,7 +116,7 @@ impl Context {
 
     async fn report_environment(&self) -> Result<(), LedgerError> {
         let node = self.deps.key.node_id();
-        let environment = self.deps.config.node.environment.clone();
+        let environment = self.deps.config.current().node.environment.clone();
         let is_known = |l: &Ledger| l.environment(&node) == Some(&environment);
         if !self.deps.consensus.read_stale(is_known) {
             self.submit(

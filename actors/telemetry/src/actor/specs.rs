@@ -1,0 +1,126 @@
+//! The sensors that a configuration asks for. A reload keeps each sensor whose specification is
+//! unchanged, with its connections and counters.
+
+use super::Shared;
+use crate::config::{
+    CheckConfig, DirectoryConfig, HealthConfig, LimitsConfig, LogConfig, MysqlConfig,
+    PostgresConfig, RedisConfig, ServiceConfig, TelemetryConfig,
+};
+use crate::error::Error;
+use crate::sensors::{
+    Source, checks, directories, health, kernel, lock, logs, mysql, postgres, process, redis,
+    statsd, units,
+};
+use hale_model::ServiceName;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// However long the interval, logs, health checks and the kernel are read this often.
+pub(super) const QUICK: Duration = Duration::from_secs(5);
+
+/// The settings from which one sensor is built.
+#[derive(PartialEq)]
+pub(super) enum Spec {
+    System,
+    Process(Vec<ServiceConfig>),
+    Postgres(PostgresConfig),
+    Mysql(MysqlConfig, Duration),
+    Redis(RedisConfig),
+    Statsd(SocketAddr, usize),
+    Logs(Vec<LogConfig>, LimitsConfig),
+    Health(Vec<HealthConfig>, Duration),
+    Checks(Vec<CheckConfig>, Duration),
+    Units(Vec<ServiceConfig>, BTreeSet<ServiceName>, Duration),
+    Kernel(Vec<ServiceConfig>),
+    Directories(Vec<DirectoryConfig>),
+}
+
+impl Spec {
+    /// Returns the sensors of a configuration.
+    pub(super) fn all(config: &TelemetryConfig) -> Vec<Self> {
+        let (interval, services) = (config.interval.0, || config.services.clone());
+        let mut all = vec![Self::System, Self::Process(services())];
+        all.extend(config.postgres.iter().cloned().map(Self::Postgres));
+        let mysql = config.mysql.iter().cloned();
+        all.extend(mysql.map(|server| Self::Mysql(server, interval)));
+        all.extend(config.redis.iter().cloned().map(Self::Redis));
+        if let Some(address) = config.statsd {
+            all.push(Self::Statsd(address, config.limits.statsd_series));
+        }
+        if !config.logs.is_empty() {
+            all.push(Self::Logs(config.logs.clone(), config.limits.clone()));
+        }
+        if !config.health.is_empty() {
+            all.push(Self::Health(config.health.clone(), interval.min(QUICK)));
+        }
+        if !config.checks.is_empty() {
+            all.push(Self::Checks(config.checks.clone(), interval));
+        }
+        if config.systemd.unwrap_or_else(hale_host::systemd::is_booted) {
+            let checked = config.health.iter().map(|h| h.service.clone());
+            all.push(Self::Units(services(), checked.collect(), interval));
+        }
+        if config.kernel {
+            all.push(Self::Kernel(services()));
+        }
+        if !config.directories.is_empty() {
+            all.push(Self::Directories(config.directories.clone()));
+        }
+        all
+    }
+
+    /// Creates the sensor.
+    pub(super) async fn build(
+        &self,
+        shared: &Shared,
+        log_positions: Option<&Path>,
+    ) -> Result<Source, Error> {
+        let evidence = Arc::clone(&shared.evidence);
+        Ok(match self {
+            Self::System => Source::System(Box::default()),
+            Self::Process(services) => {
+                Source::Process(process::Processes::new(services.clone(), evidence))
+            }
+            Self::Postgres(server) => {
+                Source::Postgres(Box::new(postgres::Postgres::new(server.clone(), evidence)))
+            }
+            Self::Mysql(server, interval) => {
+                Source::Mysql(mysql::Mysql::new(server.clone(), *interval))
+            }
+            Self::Redis(server) => Source::Redis(redis::Redis::new(server.clone())),
+            Self::Statsd(address, max_series) => {
+                let mut statsd = statsd::Statsd::new(*address, *max_series);
+                // Listen at once, so that the first interval is not lost. An address in use is
+                // reported in each cycle, and must not keep the node from starting.
+                if let Err(e) = statsd.listen().await {
+                    tracing::warn!(error = %e, "failed to start the StatsD listener; will retry");
+                }
+                Source::Statsd(statsd)
+            }
+            Self::Logs(configs, limits) => {
+                let positions = log_positions.map(Path::to_owned);
+                Source::Logs(logs::Logs::new(configs.clone(), limits.clone(), positions))
+            }
+            Self::Health(configs, interval) => {
+                Source::Health(health::Health::new(configs, *interval)?)
+            }
+            Self::Checks(configs, interval) => {
+                Source::Checks(checks::Checks::new(configs, *interval))
+            }
+            Self::Units(services, checked, interval) => Source::Units(units::Units::new(
+                services.clone(),
+                checked.clone(),
+                *interval,
+            )),
+            Self::Kernel(services) => Source::Kernel(kernel::Kernel::new(services.clone())),
+            Self::Directories(configs) => {
+                let configured = configs.iter().map(|d| (d.path.clone(), d.service.clone()));
+                lock(&evidence.directories).extend(configured);
+                Source::Directories(directories::Directories::new(configs))
+            }
+        })
+    }
+}

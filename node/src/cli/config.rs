@@ -1,0 +1,73 @@
+//! `hale config check`: validates a configuration file without a running node.
+
+use super::CliError;
+use super::args::Globals;
+use super::out::{Out, Style};
+use crate::config::{Config, PlaybooksConfig};
+use crate::daemon::{self, ConfigSource, NodeError, Overrides};
+use crate::library::Library;
+use clap::{Args, Subcommand};
+use hale_playbooks::Finding;
+use serde_json::json;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Validate a configuration file as a node would, without changing anything
+    Check(CheckArgs),
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  hale config check                      check /etc/hale/hale.toml
+  hale config check new.toml             check a file before you install it
+  hale config check && systemctl reload hale
+
+Environment variables that the file names, such as `webhook_url_env`, must be set. A problem in a
+playbook file is a warning, because a node skips that file.
+
+Exits with 1 if the configuration is invalid.")]
+pub(crate) struct CheckArgs {
+    /// Configuration file [default: $HALE_CONFIG, else /etc/hale/hale.toml]
+    #[arg(value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// Configuration file, as for `hale node`
+    #[arg(long, short, value_name = "FILE", env = "HALE_CONFIG")]
+    config: Option<PathBuf>,
+}
+
+/// The file that the shipped systemd unit uses.
+const DEFAULT_FILE: &str = "/etc/hale/hale.toml";
+
+pub(super) fn run(
+    ConfigCommand::Check(args): ConfigCommand,
+    globals: &Globals,
+    out: &Out,
+) -> Result<ExitCode, CliError> {
+    let file = args.file.or(args.config);
+    let file = file.unwrap_or_else(|| DEFAULT_FILE.into());
+    let mut source = ConfigSource::new(Overrides {
+        config: Some(file.clone()),
+        data_dir: globals.data_dir.clone(),
+        ..Overrides::default()
+    });
+    let checked = source
+        .load()
+        .map_err(NodeError::from)
+        .and_then(|c| check(&c));
+    let findings = checked.map_err(|e| CliError::offline(e, ""))?;
+    let warnings: Vec<String> = findings.iter().map(ToString::to_string).collect();
+    out.value(&json!({"file": file.to_string_lossy(), "valid": true, "warnings": warnings}))?;
+    if !out.json {
+        warnings.iter().for_each(|warning| out.warn(warning));
+    }
+    out.line(out.paint(Style::Good, &format!("{} is valid.", file.display())))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn check(config: &Config) -> Result<Vec<Finding>, NodeError> {
+    let (built_in, _) = Library::load(&PlaybooksConfig::default());
+    daemon::check(config, &built_in)
+}

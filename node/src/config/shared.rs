@@ -1,0 +1,66 @@
+//! The configuration in force, which a reload replaces.
+
+use super::Config;
+use crate::support::now;
+use hale_api::ConfigStatus;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::watch;
+
+/// The configuration in force and the result of the last reload, shared between clones.
+#[derive(Debug, Clone)]
+pub(crate) struct SharedConfig {
+    current: watch::Sender<Arc<Config>>,
+    status: Arc<Mutex<ConfigStatus>>,
+}
+
+impl SharedConfig {
+    pub(crate) fn new(config: Config, file: Option<&Path>) -> Self {
+        let status = ConfigStatus {
+            file: file.map(|path| path.display().to_string()),
+            loaded_at: Some(now()),
+            ..ConfigStatus::default()
+        };
+        Self {
+            current: watch::Sender::new(Arc::new(config)),
+            status: Arc::new(Mutex::new(status)),
+        }
+    }
+
+    /// Returns the configuration in force. A later reload does not change the returned value.
+    pub(crate) fn current(&self) -> Arc<Config> {
+        Arc::clone(&self.current.borrow())
+    }
+
+    /// Returns a receiver that wakes after every accepted reload, even if no value changed.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Arc<Config>> {
+        self.current.subscribe()
+    }
+
+    /// Puts a validated configuration in force.
+    pub(crate) fn replace(&self, config: Config) {
+        self.current.send_replace(Arc::new(config));
+    }
+
+    /// Records a completed reload.
+    pub(crate) fn record_success(&self, needs_restart: &[&str]) {
+        let mut status = self.lock();
+        status.loaded_at = Some(now());
+        status.reloads += 1;
+        status.error = None;
+        status.needs_restart = needs_restart.iter().map(|key| (*key).into()).collect();
+    }
+
+    /// Records a rejected reload.
+    pub(crate) fn record_failure(&self, error: String) {
+        self.lock().error = Some(error);
+    }
+
+    pub(crate) fn status(&self) -> ConfigStatus {
+        self.lock().clone()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, ConfigStatus> {
+        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

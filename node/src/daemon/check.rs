@@ -1,0 +1,31 @@
+//! Checks the parts of a configuration that depend on the environment, on files or on playbooks.
+//! `hale config check` and a reload share these checks, which change nothing and send no request.
+
+use super::NodeError;
+use crate::config::{Config, ConfigError};
+use crate::library::{Library, LoadReport};
+use hale_playbooks::Finding;
+
+/// Checks a configuration, and returns the problems in playbook files, which do not invalidate it.
+pub(crate) fn check(config: &Config, library: &Library) -> Result<Vec<Finding>, NodeError> {
+    crate::pipeline::check(config)?;
+    crate::audit::archives(&config.audit)?;
+    let (_, report) = library.reload(&config.playbooks);
+    check_playbook_settings(&report)?;
+    Ok(report.findings)
+}
+
+/// Fails if `[playbooks]` names an unknown playbook or has an invalid parameter.
+pub(super) fn check_playbook_settings(report: &LoadReport) -> Result<(), ConfigError> {
+    report
+        .config_errors
+        .first()
+        .map_or(Ok(()), |e| Err(invalid(e)))
+}
+
+fn invalid(finding: &Finding) -> ConfigError {
+    ConfigError::Field {
+        field: finding.file.clone(),
+        why: format!("{}; {}", finding.message, finding.instead),
+    }
+}
