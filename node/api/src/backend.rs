@@ -11,10 +11,11 @@ use crate::request::{
 };
 use crate::response::{
     BudgetView, CheckpointView, EntryPage, EntryView, Excluded, ExecutionView, FindingView,
-    FreezeState, Gathered, HostView, IncidentRow, IncidentView, LeaderView, MemberView, NewToken,
-    PlaybookRow, PlaybookView, Readiness, RunView, SeriesView, StartedWindow, States, Status,
-    TokenView, TrustView, Verification, VotersView, WaitView, Why,
+    FreezeState, Gathered, HostView, IncidentView, LeaderView, MemberView, NewToken, PlaybookRow,
+    PlaybookView, Readiness, RunView, SeriesView, StartedWindow, States, Status, TokenView,
+    TrustView, Verification, VotersView, WaitView, Why,
 };
+use crate::response::{ClusterSummary, Incidents};
 use hale_audit::log::Filter;
 use hale_model::ledger::{Approval, Lease, Note, SharedLease, Window};
 use hale_model::port::Later;
@@ -54,7 +55,16 @@ pub trait Backend: Send + Sync + 'static {
     fn exclude(&self, host: HostName, request: ExcludeRequest) -> Reply<Excluded>;
 
     /// Incidents, newest first.
-    fn incidents(&self, query: IncidentQuery) -> Reply<Gathered<IncidentRow>>;
+    fn incidents(&self, query: IncidentQuery) -> Reply<Incidents>;
+
+    /// Lists incidents as the audit log records them.
+    fn recorded_incidents(&self, query: IncidentQuery) -> Reply<Incidents>;
+
+    /// Returns an incident as the audit log records it.
+    fn recorded_incident(&self, id: IncidentId) -> Reply<IncidentView>;
+
+    /// Summarizes the status of every host.
+    fn cluster_summary(&self) -> Reply<ClusterSummary>;
 
     /// One incident with all that belongs to it.
     fn incident(&self, id: IncidentId, consistency: Consistency) -> Reply<IncidentView>;

@@ -2,20 +2,21 @@
 
 mod audit;
 mod cluster;
+mod fleet;
 mod maintenance;
 
 pub(crate) use audit::*;
 pub(crate) use cluster::*;
+pub(crate) use fleet::*;
 pub(crate) use maintenance::*;
 
 use crate::call::Call;
 use crate::problem::{Code, Problem};
 use crate::request::{
-    AnswerRequest, BaselineQuery, ExcludeRequest, FreezeRequest, IncidentFilter, IncidentQuery,
-    RunRequest, StatesRequest,
+    AnswerRequest, BaselineQuery, ExcludeRequest, FreezeRequest, RunRequest, StatesRequest,
 };
 use crate::response::envelopes::{
-    Approvals, Baselines, Executions, Findings, Health, Hosts, Incidents, Leases, Notes, Playbooks,
+    Approvals, Baselines, Executions, Findings, Health, Hosts, Leases, Notes, Playbooks,
 };
 use crate::response::{ApprovalView, LeaseView, SharedLeaseView};
 use crate::server::stopped;
@@ -85,26 +86,6 @@ pub(crate) async fn states(c: Call) -> Answered {
 pub(crate) async fn exclude(c: Call) -> Answered {
     let request: ExcludeRequest = c.body()?;
     c.json(&c.backend().exclude(c.part("host")?, request).await?)
-}
-
-pub(crate) async fn incidents(c: Call) -> Answered {
-    let query = IncidentQuery {
-        state: match c.text("state") {
-            Some("resolved") => IncidentFilter::Resolved,
-            Some("all") => IncidentFilter::All,
-            _ => IncidentFilter::Open,
-        },
-        service: c.parsed("service")?,
-        limit: size(&c, 50),
-        consistency: c.consistency(),
-    };
-    let limit = query.limit;
-    let mut found = c.backend().incidents(query).await?;
-    found.items.truncate(limit);
-    c.json(&Incidents {
-        incidents: found.items,
-        silent: found.silent,
-    })
 }
 
 pub(crate) async fn incident(c: Call) -> Answered {

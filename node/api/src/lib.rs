@@ -34,7 +34,6 @@ pub use request::{
     RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest, StatsQuery, TransferRequest,
     filter_query,
 };
-pub use response::ConfigStatus;
 pub use response::{
     ApprovalView, ArchiveView, AuditStatus, BudgetLimitView, BudgetView, ChainProblem,
     CheckpointView, EntryPage, EntryView, EpisodeView, ErrorBody, ErrorView, Excluded,
@@ -44,4 +43,5 @@ pub use response::{
     ServiceLevel, SharedLeaseView, StartedWindow, StateView, States, Status, TokenState, TokenView,
     TrustView, Verification, VoterView, VotersView, WaitView, Why,
 };
+pub use response::{ClusterSummary, ConfigStatus, Incidents, RecordedDetails, UnhealthyHost};
 pub use server::{ApiConfig, Server, ServerError, bind};

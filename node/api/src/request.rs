@@ -13,7 +13,8 @@ pub use cluster::{
 pub use maintenance::StartWindowRequest;
 
 use crate::problem::Problem;
-use hale_model::{Digest, HostName, IncidentId, ServiceName, Timestamp};
+use crate::response::IncidentRow;
+use hale_model::{Digest, HostName, Incident, IncidentId, IncidentState, ServiceName, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -59,10 +60,50 @@ pub struct IncidentQuery {
     pub state: IncidentFilter,
     /// The service to match.
     pub service: Option<ServiceName>,
+    /// The host to match.
+    pub host: Option<HostName>,
+    /// The earliest opening time.
+    pub since: Option<Timestamp>,
     /// The maximum number of results.
     pub limit: usize,
     /// The consistency level.
     pub consistency: Consistency,
+}
+
+impl IncidentQuery {
+    /// Returns whether an incident matches.
+    pub fn wants(&self, incident: &Incident) -> bool {
+        self.wants_row(&IncidentRow::of(incident, None, None))
+    }
+
+    /// Returns whether the summary of an incident matches.
+    pub fn wants_row(&self, row: &IncidentRow) -> bool {
+        let has_state = match self.state {
+            IncidentFilter::Open => row.state == IncidentState::Open,
+            IncidentFilter::Resolved => row.state == IncidentState::Resolved,
+            IncidentFilter::All => true,
+        };
+        has_state
+            && (self.service.is_none() || self.service == row.service)
+            && self.host.as_ref().is_none_or(|host| *host == row.host)
+            && self.since.is_none_or(|since| row.opened_at >= since)
+    }
+
+    /// Returns the query string, without the consistency. No value needs escaping.
+    pub fn to_query_string(&self) -> String {
+        let state = match self.state {
+            IncidentFilter::Open => "open",
+            IncidentFilter::Resolved => "resolved",
+            IncidentFilter::All => "all",
+        };
+        let filters = [
+            self.service.as_ref().map(|name| format!("&service={name}")),
+            self.host.as_ref().map(|name| format!("&host={name}")),
+            self.since.map(|time| format!("&since={time}")),
+        ];
+        let filters: String = filters.into_iter().flatten().collect();
+        format!("state={state}&limit={}{filters}", self.limit)
+    }
 }
 
 /// A query for baselines.

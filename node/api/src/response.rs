@@ -182,6 +182,7 @@ impl<T> From<Vec<T>> for Gathered<T> {
 
 /// A summary of an incident.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(transform = Optional(&["from_audit_log"]))]
 pub struct IncidentRow {
     /// The incident's ID.
     pub id: IncidentId,
@@ -209,6 +210,10 @@ pub struct IncidentRow {
     pub route: Option<Route>,
     /// The result, once there is one.
     pub outcome: Option<OutcomeStatus>,
+    /// Whether the row was read from the audit log instead of the host. The state `open` then means
+    /// that no recovery is recorded, and the severity is that of the worst anomaly, or `warning`.
+    #[serde(default)]
+    pub from_audit_log: bool,
 }
 
 impl IncidentRow {
@@ -234,12 +239,14 @@ impl IncidentRow {
             confidence: decision.map(|d| d.confidence.total),
             route: decision.map(|d| d.route),
             outcome,
+            from_audit_log: false,
         }
     }
 }
 
 /// An incident with its decision, execution and outcome.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(transform = Optional(&["recorded"]))]
 pub struct IncidentView {
     /// The incident.
     pub incident: Incident,
@@ -253,6 +260,10 @@ pub struct IncidentView {
     pub outcome: Option<Outcome>,
     /// The incident's record in the audit log.
     pub entry: Option<EntryRef>,
+    /// Set if the incident was read from the audit log. Its signals are then listed here as text,
+    /// and its signature is zero.
+    #[serde(default)]
+    pub recorded: Option<RecordedDetails>,
 }
 
 /// An explanation of how an incident was handled.

@@ -119,7 +119,7 @@ Run this once, on one host. Other hosts use `hale join`. The data directory stor
 /// The commands that query a node or work on files.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClientCommand {
-    /// Show the node's status
+    /// Show the status of the node and its cluster
     Status(status::StatusArgs),
     /// List incidents, or show one with its evidence
     Incidents(incidents::IncidentsArgs),

@@ -2,12 +2,12 @@
 
 use super::client::part;
 use super::out::{Out, Style, Table, age, ago, maybe, plain};
-use super::{CliError, Client, ok_unless, why};
+use super::{CliError, Client, cluster_summary, ok_unless, period, why};
 use crate::config::DecisionConfig;
 use clap::{Args, ValueEnum};
-use hale_api::{IncidentRow, IncidentView};
+use hale_api::{Code, IncidentRow, IncidentView, Incidents};
 use hale_model::ledger::ApprovalState;
-use hale_model::{IncidentState, OutcomeStatus, Route, Severity};
+use hale_model::{HostName, IncidentState, OutcomeStatus, Route, Severity, Timestamp};
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -15,24 +15,37 @@ use tokio::time::{Instant, timeout_at};
 /// Total time for fetching the decisions behind a list's escalated incidents.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Maximum width of the host column, unless `--verbose` is set.
+const MAX_HOST_WIDTH: usize = 20;
+
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   hale incidents                                open incidents
   hale incidents --state all --service nginx
+  hale incidents --state all --host db-2 --since 7d
   hale incidents inc_20260212_112600_a8f3b2c1   one incident with its evidence
   hale incidents --json | jq -r '.[].id'
 
 PLAYBOOK is - if no playbook ran or reached the confidence needed to request approval. With --json,
 `playbook` is always the top-ranked candidate.
 
+The incidents of a host that does not respond are read from the audit log. Their STATE is `unknown`
+unless a recovery is recorded; in JSON it is `open`, and `from_audit_log` is true.
+
 Exits with 1 if any incident shown is open.")]
 pub(crate) struct IncidentsArgs {
     /// Incident to show with its evidence
     id: Option<String>,
-    /// List incidents in this state
-    #[arg(long, value_enum, default_value_t = StateFilter::Open)]
-    state: StateFilter,
+    /// List incidents in this state [default: open, or all for a --host that does not respond]
+    #[arg(long, value_enum)]
+    state: Option<StateFilter>,
+    /// List only incidents of this host
+    #[arg(long, value_name = "NAME")]
+    host: Option<HostName>,
+    /// List only incidents that opened since an RFC 3339 time, a date in UTC, or a duration ago
+    #[arg(long, value_name = "TIME", value_parser = period::parse_start)]
+    since: Option<Timestamp>,
     /// List only incidents of this service
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
@@ -56,21 +69,22 @@ pub(super) async fn run(
     if let Some(id) = &args.id {
         return show(id, client, out).await;
     }
-    let state = match args.state {
-        StateFilter::Open => "open",
-        StateFilter::Resolved => "resolved",
-        StateFilter::All => "all",
+    let mut state = match args.state {
+        None | Some(StateFilter::Open) => "open",
+        Some(StateFilter::Resolved) => "resolved",
+        Some(StateFilter::All) => "all",
     };
-    let service = args
-        .service
-        .map(|s| format!("&service={}", part(&s)))
-        .unwrap_or_default();
-    let path = format!("/v1/incidents?state={state}&limit={}{service}", args.limit);
-    let rows: Vec<IncidentRow> = client.list(&path, "incidents").await?;
+    let mut found: Incidents = client.get(&args.path(state)).await?;
+    if args.state.is_none() && args.host.is_some() && !found.from_audit_log.is_empty() {
+        state = "all";
+        found = client.get(&args.path(state)).await?;
+    }
+    warn_of_missing_hosts(&found, out);
+    let rows = found.incidents;
     out.value(&rows)?;
     if rows.is_empty() {
-        out.line(match args.state {
-            StateFilter::All => "No incidents.".into(),
+        out.line(match state {
+            "all" => "No incidents.".into(),
             _ => format!("No {state} incidents."),
         })?;
     } else if !out.json {
@@ -79,12 +93,43 @@ pub(super) async fn run(
         for row in &rows {
             playbooks.push(playbook(row, client, deadline).await);
         }
-        table(&rows, &playbooks).print(out)?;
+        table(&rows, &playbooks, out).print(out)?;
         out.hint("Explain an incident with `hale why INCIDENT`.")?;
     }
     Ok(ok_unless(
         rows.iter().any(|r| r.state == IncidentState::Open),
     ))
+}
+
+impl IncidentsArgs {
+    fn path(&self, state: &str) -> String {
+        let filters = [
+            ("service", self.service.clone()),
+            ("host", self.host.as_ref().map(ToString::to_string)),
+            ("since", self.since.map(|time| time.to_string())),
+        ];
+        let filter =
+            |(name, value): (_, Option<String>)| Some(format!("&{name}={}", part(&value?)));
+        let filters: String = filters.into_iter().filter_map(filter).collect();
+        format!("/v1/incidents?state={state}&limit={}{filters}", self.limit)
+    }
+}
+
+fn warn_of_missing_hosts(found: &Incidents, out: &Out) {
+    if !found.from_audit_log.is_empty() {
+        let hosts = cluster_summary::names(&found.from_audit_log, out);
+        out.warn(&format!(
+            "{hosts} did not respond; showing only what the audit log records"
+        ));
+    }
+    let mut missing = found.silent.clone();
+    missing.retain(|host| !found.from_audit_log.contains(host));
+    if !missing.is_empty() {
+        let hosts = cluster_summary::names(&missing, out);
+        out.warn(&format!(
+            "{hosts} did not respond, and the audit log was not read for them; select one with --host"
+        ));
+    }
 }
 
 /// Returns the playbook to show for a row. The approval threshold is configurable and not part of
@@ -100,24 +145,26 @@ async fn playbook(row: &IncidentRow, client: &Client, deadline: Instant) -> Opti
 }
 
 fn playbook_by_default_threshold(row: &IncidentRow) -> Option<String> {
-    let is_match =
-        row.route? != Route::Escalate || row.confidence? >= DecisionConfig::default().ask_at;
+    let is_match = row.from_audit_log
+        || row.route? != Route::Escalate
+        || row.confidence? >= DecisionConfig::default().ask_at;
     row.playbook
         .as_ref()
         .filter(|_| is_match)
         .map(ToString::to_string)
 }
 
-fn table(rows: &[IncidentRow], playbooks: &[Option<String>]) -> Table {
+fn table(rows: &[IncidentRow], playbooks: &[Option<String>], out: &Out) -> Table {
     let head = [
-        "INCIDENT", "SEVERITY", "STATE", ">AGE", "OUTCOME", "PLAYBOOK",
+        "INCIDENT", "HOST", "SEVERITY", "STATE", ">AGE", "OUTCOME", "PLAYBOOK",
     ];
     let mut table = Table::new(head).with_flexible_end();
     for (row, playbook) in rows.iter().zip(playbooks) {
         table.row([
             plain(&row.id),
+            plain(out.shortened(row.host.as_str(), MAX_HOST_WIDTH)),
             (row.severity.as_str().into(), severity_style(row.severity)),
-            state_cell(row.state),
+            state_cell(row.state, row.from_audit_log),
             plain(age(row.opened_at)),
             row.outcome.map_or_else(
                 || maybe(None::<&str>),
@@ -130,23 +177,40 @@ fn table(rows: &[IncidentRow], playbooks: &[Option<String>]) -> Table {
     table
 }
 
-async fn show(id: &str, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
-    let view: IncidentView = client.get(&format!("/v1/incidents/{}", part(id))).await?;
-    out.value(&view)?;
-    let i = &view.incident;
-    let code = ok_unless(i.state == IncidentState::Open);
-    if out.json {
-        return Ok(code);
+/// Gets an incident. Without a quorum, its approval request is read from the local ledger.
+pub(super) async fn fetch(id: &str, client: &Client) -> Result<IncidentView, CliError> {
+    let path = format!("/v1/incidents/{}", part(id));
+    match client.get(&path).await {
+        Err(CliError::Api { status, .. }) if status == Code::Unavailable.status().as_u16() => {
+            client.get(&format!("{path}?consistency=stale")).await
+        }
+        response => response,
     }
+}
+
+async fn show(id: &str, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+    let view = fetch(id, client).await?;
+    out.value(&view)?;
+    if !out.json {
+        print(&view, client, out).await?;
+    }
+    Ok(ok_unless(view.incident.state == IncidentState::Open))
+}
+
+pub(super) async fn print(view: &IncidentView, client: &Client, out: &Out) -> Result<(), CliError> {
+    let i = &view.incident;
     out.wrapped("", &out.paint(Style::Bold, &i.title))?;
     out.fact("incident", i.id.as_str())?;
-    let (state, style) = state_cell(i.state);
+    let (state, style) = state_cell(i.state, view.recorded.is_some());
     out.fact("state", &out.paint(style, &state))?;
     out.fact(
         "severity",
         &out.paint(severity_style(i.severity), i.severity.as_str()),
     )?;
-    let host = format!("{} ({})", i.host, i.environment);
+    let host = match i.environment.as_str() {
+        "" => i.host.to_string(),
+        environment => format!("{} ({environment})", i.host),
+    };
     out.fact("host", &out.paint(Style::Plain, &host))?;
     if let Some(service) = &i.service {
         out.fact("service", service.as_str())?;
@@ -163,15 +227,27 @@ async fn show(id: &str, client: &Client, out: &Out) -> Result<ExitCode, CliError
         out.fact("evidence", &out.paint(Style::Plain, &item))?;
     }
     if view.decision.is_some() {
-        let why = why::fetch(id, client).await?;
+        let why = why::fetch(i.id.as_str(), client).await?;
         out.fact(
             "playbook",
             why::playbook(&why).unwrap_or("no playbook matches"),
         )?;
     }
-    show_progress(&view, out)?;
-    out.hint(&format!("Explain it with `hale why {}`.", i.id))?;
-    Ok(code)
+    let Some(recorded) = &view.recorded else {
+        show_progress(view, out)?;
+        return out.hint(&format!("Explain it with `hale why {}`.", i.id));
+    };
+    let evidence = recorded.evidence.iter().map(|item| ("evidence", item));
+    let playbook = recorded.playbook.iter().map(|name| ("playbook", name));
+    let rationale = recorded.rationale.iter().map(|text| ("decision", text));
+    for (label, text) in evidence.chain(playbook).chain(rationale) {
+        out.fact(label, &out.paint(Style::Plain, &out.readable(text)))?;
+    }
+    show_progress(view, out)?;
+    out.hint(&format!(
+        "Read from the audit log, because {} did not provide this incident.",
+        i.host
+    ))
 }
 
 fn show_progress(view: &IncidentView, out: &Out) -> Result<(), CliError> {
@@ -204,8 +280,9 @@ fn severity_style(severity: Severity) -> Style {
     }
 }
 
-fn state_cell(state: IncidentState) -> (String, Style) {
+fn state_cell(state: IncidentState, is_recorded: bool) -> (String, Style) {
     match state {
+        IncidentState::Open if is_recorded => ("unknown".into(), Style::Warn),
         IncidentState::Open => ("open".into(), Style::Warn),
         IncidentState::Resolved => ("resolved".into(), Style::Good),
     }
@@ -243,7 +320,7 @@ mod tests {
             row("ask", 0.4),
         ];
         let playbooks = rows.each_ref().map(playbook_by_default_threshold);
-        let lines = table(&rows, &playbooks).lines(&Out::plain());
+        let lines = table(&rows, &playbooks, &Out::plain()).lines(&Out::plain());
         assert!(lines.iter().all(|line| line.width() <= 100), "{lines:#?}");
         assert!(lines[1].ends_with("  -"), "{lines:#?}");
         assert!(lines[2].starts_with("  接続"), "{lines:#?}");

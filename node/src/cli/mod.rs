@@ -10,6 +10,7 @@ mod baseline;
 mod budget;
 mod chart;
 mod client;
+mod cluster_summary;
 mod config;
 pub(crate) mod entry;
 mod error;

@@ -13,11 +13,16 @@ const DAY: Duration = Duration::from_secs(86_400);
 #[derive(Debug, Args)]
 pub(super) struct PeriodArgs {
     /// Start: an RFC 3339 time, a date in UTC, or a duration ago such as 30d
-    #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = |text: &str| parse(text, Duration::ZERO, now()))]
+    #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = parse_start)]
     from: Option<Timestamp>,
     /// End, in the same forms; a date includes that day
     #[arg(long, value_name = "TIME", value_parser = |text: &str| parse(text, DAY, now()))]
     until: Option<Timestamp>,
+}
+
+/// Parses the start of a period.
+pub(super) fn parse_start(text: &str) -> Result<Timestamp, String> {
+    parse(text, Duration::ZERO, now())
 }
 
 /// Parses a time. A date stands for its start plus `into_day`.

@@ -1,10 +1,11 @@
-//! `hale status`: summarizes the node's state.
+//! `hale status`: summarizes the state of the node and of its cluster.
 
 use super::out::{Out, Style, ago, count, many, span};
-use super::{CliError, Client, maintenance, ok_unless};
+use super::{CliError, Client, cluster_summary, maintenance, ok_unless};
 use clap::Args;
-use hale_api::{Code, LedgerStatus, Seat, Status};
+use hale_api::{ClusterSummary, Code, LedgerStatus, Seat, Status};
 use hale_model::{NodeId, NodeMode};
+use serde::Serialize;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -13,15 +14,27 @@ use std::time::Duration;
 Examples:
   hale status
   hale status --json | jq .ledger.role
+  hale status --json | jq -r '.cluster.silent[]'    hosts that did not respond
 
 In JSON and messages, the ledger is the cluster state that Raft replicates: members, leases,
 approvals and budgets. It is distinct from the audit log.
 
-Exits with 1 if the node is not ready or an incident is open.")]
+Exits with 1 if this node is not ready, has a problem or has an open incident. The state of the
+other hosts does not change the exit code.")]
 pub(crate) struct StatusArgs {
-    /// Read this node's local state, which works without a Raft leader
+    /// Read only this node's local state, without contacting other nodes
     #[arg(long)]
     stale: bool,
+}
+
+const NO_QUORUM: &str = "no Raft quorum responded, so leases and audit records cannot be written";
+
+/// The JSON output.
+#[derive(Serialize)]
+struct Report<'a> {
+    #[serde(flatten)]
+    node: &'a Status,
+    cluster: Option<&'a ClusterSummary>,
 }
 
 pub(super) async fn run(
@@ -29,23 +42,36 @@ pub(super) async fn run(
     client: &Client,
     out: &Out,
 ) -> Result<ExitCode, CliError> {
-    let stale = "/v1/status?consistency=stale";
-    let unavailable = Code::Unavailable.status().as_u16();
-    let s: Status = match args.stale {
-        true => client.get(stale).await?,
-        // Without a leader, fall back to the local state, which reports that problem.
-        false => match client.get("/v1/status").await {
-            Err(CliError::Api { status, .. }) if status == unavailable => client.get(stale).await?,
-            response => response?,
-        },
+    let mut cluster = match args.stale {
+        true => None,
+        false => cluster_summary::fetch(client).await?,
     };
+    let is_local = args.stale || cluster.as_ref().is_some_and(|c| !c.quorum);
+    let (mut s, is_confirmed) = fetch(client, is_local).await?;
+    if !args.stale && !is_confirmed {
+        cluster.iter_mut().for_each(|c| c.quorum = false);
+        // The node itself notices only after several seconds without a leader.
+        if s.ready {
+            s.problems.push(NO_QUORUM.into());
+        }
+    }
     let wrong = !s.ready || !s.problems.is_empty() || s.incidents_open > 0;
-    out.value(&s)?;
+    out.value(&Report {
+        node: &s,
+        cluster: cluster.as_ref(),
+    })?;
+    let is_degraded = match &cluster {
+        Some(c) => !c.silent.is_empty() || !c.unhealthy.is_empty(),
+        None => s.ledger.members_alive < s.ledger.members_known,
+    };
+    let has_incidents_elsewhere = cluster.as_ref().is_some_and(|c| c.incidents_open > 0);
     let (style, word) = match () {
         () if !s.ready || !s.problems.is_empty() => (Style::Bad, "unhealthy"),
         () if s.freeze.frozen => (Style::Warn, "frozen"),
         () if s.maintenance.iter().any(|w| w.service.is_none()) => (Style::Warn, "in maintenance"),
         () if s.incidents_open > 0 => (Style::Warn, "incidents open"),
+        () if is_degraded => (Style::Warn, "cluster degraded"),
+        () if has_incidents_elsewhere => (Style::Warn, "incidents open on other hosts"),
         () => (Style::Good, "healthy"),
     };
     out.line(format!(
@@ -60,8 +86,23 @@ pub(super) async fn run(
             &out.paint(Style::Plain, problem),
         )?;
     }
+    if let Some(cluster) = cluster.filter(|c| c.hosts > 1) {
+        cluster_summary::print(&cluster, &s, out)?;
+    }
     facts(&s, out)?;
     Ok(ok_unless(wrong))
+}
+
+/// Returns the node's status, and whether a quorum confirmed it.
+async fn fetch(client: &Client, is_local: bool) -> Result<(Status, bool), CliError> {
+    let unavailable = Code::Unavailable.status().as_u16();
+    if !is_local {
+        match client.get("/v1/status").await {
+            Err(CliError::Api { status, .. }) if status == unavailable => {}
+            response => return Ok((response?, true)),
+        }
+    }
+    Ok((client.get("/v1/status?consistency=stale").await?, false))
 }
 
 fn facts(s: &Status, out: &Out) -> Result<(), CliError> {

@@ -12,7 +12,7 @@ use super::out::{Out, number};
 use super::{CliError, Client};
 use crate::support::display::is_match;
 use clap::Args;
-use hale_api::{ApprovalView, IncidentView, Why};
+use hale_api::{ApprovalView, Why};
 use hale_model::ledger::ApprovalState;
 use hale_model::{Decision, Incident, OutcomeStatus, Stage};
 use serde::Deserialize;
@@ -68,8 +68,10 @@ pub(super) async fn print(why: &Why, client: &Client, out: &Out) -> Result<(), C
     if out.json {
         return Ok(());
     }
-    let path = format!("/v1/incidents/{}", part(why.incident.id.as_str()));
-    let view: IncidentView = client.get(&path).await?;
+    let view = super::incidents::fetch(why.incident.id.as_str(), client).await?;
+    if view.recorded.is_some() {
+        return super::incidents::print(&view, client, out).await;
+    }
     let context = Context {
         evidence: evidence(&view.incident),
         approval: view.approval,

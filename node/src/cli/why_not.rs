@@ -123,7 +123,9 @@ async fn incident_at(
     let path = "/v1/incidents?state=all&limit=1000";
     let rows: Vec<IncidentRow> = client.list(path, "incidents").await?;
     let is_then = |row: &&IncidentRow| {
-        row.host.as_str() == args.host
+        // The audit log does not show how long an incident without a recovery stayed open.
+        !row.from_audit_log
+            && row.host.as_str() == args.host
             && row.opened_at <= at.plus(MAX_DETECTION_DELAY)
             && row.resolved_at.is_none_or(|r| r >= at)
     };

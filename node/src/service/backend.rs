@@ -10,12 +10,12 @@ use hale_api::{
     AnswerRequest, Backend, BaselineQuery, BudgetView, ByRequest, CheckpointView, CloseNoteRequest,
     Code, Consistency, CreateTokenRequest, EntryPage, EntryQuery, EntryView, ExcludeRequest,
     Excluded, ExecutionView, Feed, FindingView, FreezeRequest, FreezeState, Gathered, HostView,
-    IncidentQuery, IncidentRow, IncidentView, LeaderView, MemberName, MemberView, NewToken,
-    PlaybookRow, PlaybookView, Problem, Readiness, RemoveRequest, Reply, ReportQuery, RunRequest,
-    RunView, SetBudgetRequest, StartWindowRequest, StartedWindow, States, StatesRequest,
-    StatsQuery, Status, TokenView, TransferRequest, TrustView, Verification, VotersView, WaitView,
-    Why, filter_query,
+    IncidentQuery, IncidentView, LeaderView, MemberName, MemberView, NewToken, PlaybookRow,
+    PlaybookView, Problem, Readiness, RemoveRequest, Reply, ReportQuery, RunRequest, RunView,
+    SetBudgetRequest, StartWindowRequest, StartedWindow, States, StatesRequest, StatsQuery, Status,
+    TokenView, TransferRequest, TrustView, Verification, VotersView, WaitView, Why, filter_query,
 };
+use hale_api::{ClusterSummary, Incidents};
 use hale_audit::log::Filter;
 use hale_consensus::Ledger;
 use hale_model::ledger::{Approval, ApprovalState, Lease, Note, SharedLease, Window};
@@ -177,23 +177,46 @@ impl Backend for NodeBackend {
         })
     }
 
-    fn incidents(&self, query: IncidentQuery) -> Reply<Gathered<IncidentRow>> {
+    fn incidents(&self, query: IncidentQuery) -> Reply<Incidents> {
         let fans_out = self.may_forward && query.consistency == Consistency::Linearizable;
         boxed(&self.node, move |n| async move {
             match fans_out {
                 true => n.all_incidents(query).await,
-                false => Ok(n.incidents(query).await?.into()),
+                false => Ok(Incidents {
+                    incidents: n.incidents(query).await?,
+                    ..Incidents::default()
+                }),
             }
+        })
+    }
+
+    fn recorded_incidents(&self, query: IncidentQuery) -> Reply<Incidents> {
+        let path = format!("/v1/audit/incidents?{}", query.to_query_string());
+        self.with_audit_log(path, |n| async move { n.recorded_incidents(query).await })
+    }
+
+    fn recorded_incident(&self, id: IncidentId) -> Reply<IncidentView> {
+        let path = format!("/v1/audit/incidents/{id}");
+        self.with_audit_log(path, |n| async move { n.recorded_incident(id).await })
+    }
+
+    fn cluster_summary(&self) -> Reply<ClusterSummary> {
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
+            if !may_forward {
+                let why = "a cluster summary cannot be requested through another node";
+                return Err(Problem::refused(why, "send the request to a node's API"));
+            }
+            n.cluster_summary().await
         })
     }
 
     fn incident(&self, id: IncidentId, consistency: Consistency) -> Reply<IncidentView> {
         let may_forward = self.may_forward;
         boxed(&self.node, move |n| async move {
-            let path = format!("/v1/incidents/{id}");
-            match n.incident(id, consistency).await {
+            match n.incident(id.clone(), consistency).await {
                 Err(e) if e.code == Code::NotFound && may_forward => {
-                    n.find_on_any_host(Request::get(path), e).await
+                    n.remote_incident(id, consistency, e).await
                 }
                 result => result,
             }
@@ -203,11 +226,8 @@ impl Backend for NodeBackend {
     fn why(&self, id: IncidentId, _consistency: Consistency) -> Reply<Why> {
         let may_forward = self.may_forward;
         boxed(&self.node, move |n| async move {
-            let path = format!("/v1/incidents/{id}/why");
-            match n.why(id).await {
-                Err(e) if e.code == Code::NotFound && may_forward => {
-                    n.find_on_any_host(Request::get(path), e).await
-                }
+            match n.why(id.clone()).await {
+                Err(e) if e.code == Code::NotFound && may_forward => n.remote_why(id, e).await,
                 result => result,
             }
         })

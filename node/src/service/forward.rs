@@ -4,25 +4,17 @@
 use super::cluster::standalone_error;
 use super::{NodeState, timed_out};
 use crate::cluster::remote::{Request, Response};
-use hale_api::{
-    Code, ExecutionView, Gathered, HostView, IncidentFilter, IncidentQuery, IncidentRow, Problem,
-};
+use hale_api::{ExecutionView, Gathered, HostView, Problem};
 use hale_consensus::Ledger;
 use hale_model::{HostName, NodeId, Reading};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::future::Future;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
 
 /// Timeout for a request to one host.
 const HOST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout per host for a request to all hosts.
-const FAN_OUT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Maximum number of hosts queried concurrently.
-const MAX_FAN_OUT: usize = 32;
 
 impl NodeState {
     /// Returns the node of another host, or `None` for this host.
@@ -95,52 +87,6 @@ impl NodeState {
         Err(decoded.err().unwrap_or_else(|| timed_out("group")))
     }
 
-    /// Queries every other live host. Returns the responses and the hosts that did not respond.
-    async fn fan_out<T: DeserializeOwned + Send + 'static>(
-        &self,
-        request: Request,
-    ) -> (Vec<(HostName, T)>, Vec<HostName>) {
-        let Some(cluster) = &self.cluster else {
-            return (Vec::new(), Vec::new());
-        };
-        let me = self.key.node_id();
-        let roster: Vec<(NodeId, HostName)> = self
-            .consensus
-            .read_stale(|l| l.roster().map(|(n, h)| (*n, h.clone())).collect());
-        let alive: Vec<NodeId> = cluster.members.others(&me).iter().map(|c| c.node).collect();
-        let (mut responses, mut silent) = (Vec::new(), Vec::new());
-        let mut remaining = roster.into_iter().filter(|(n, _)| *n != me);
-        let mut requests = JoinSet::new();
-        loop {
-            while requests.len() < MAX_FAN_OUT
-                && let Some((node, host)) = remaining.next()
-            {
-                if !alive.contains(&node) {
-                    silent.push(host);
-                    continue;
-                }
-                let (cluster, request) = (Arc::clone(cluster), request.clone());
-                requests.spawn(async move {
-                    let response = cluster.call_node(node, &request, FAN_OUT_TIMEOUT).await;
-                    (host, response.and_then(|a| a.read::<T>()))
-                });
-            }
-            match requests.join_next().await {
-                None => break,
-                Some(Ok((host, Ok(value)))) => responses.push((host, value)),
-                // "Not found" is a valid response.
-                Some(Ok((_, Err(error)))) if error.code == Code::NotFound => {}
-                Some(Ok((host, Err(error)))) => {
-                    tracing::debug!(%host, %error, "host did not respond");
-                    silent.push(host);
-                }
-                Some(Err(_)) => {}
-            }
-        }
-        silent.sort();
-        (responses, silent)
-    }
-
     /// Queries all other hosts for an object that only one of them has.
     pub(crate) async fn find_on_any_host<T: DeserializeOwned + Send + 'static>(
         &self,
@@ -160,34 +106,6 @@ impl NodeState {
                 ))
             }
         }
-    }
-
-    pub(crate) async fn all_incidents(
-        &self,
-        query: IncidentQuery,
-    ) -> Result<Gathered<IncidentRow>, Problem> {
-        #[derive(Deserialize)]
-        struct Body {
-            incidents: Vec<IncidentRow>,
-        }
-        let state = match query.state {
-            IncidentFilter::Open => "open",
-            IncidentFilter::Resolved => "resolved",
-            IncidentFilter::All => "all",
-        };
-        let service = query.service.as_ref();
-        let service = service.map(|s| format!("&service={s}")).unwrap_or_default();
-        let limit = query.limit;
-        let path = format!("/v1/incidents?state={state}&limit={limit}{service}");
-        let (own, (responses, silent)) = tokio::join!(
-            self.incidents(query),
-            self.fan_out::<Body>(Request::get(path))
-        );
-        let mut items = own?;
-        items.extend(responses.into_iter().flat_map(|(_, t)| t.incidents));
-        items.sort_by_key(|i| std::cmp::Reverse(i.opened_at));
-        items.truncate(limit);
-        Ok(Gathered { items, silent })
     }
 
     pub(crate) async fn all_executions(&self) -> Result<Gathered<ExecutionView>, Problem> {

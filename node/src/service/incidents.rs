@@ -5,11 +5,11 @@ use crate::pipeline::CALL_TIMEOUT;
 use crate::pipeline::cache::CachedOutcome;
 use crate::support::now;
 use hale_api::{
-    AnswerRequest, Consistency, ExecutionView, IncidentFilter, IncidentQuery, IncidentRow,
-    IncidentView, Problem, Why,
+    AnswerRequest, Consistency, ExecutionView, IncidentQuery, IncidentRow, IncidentView, Problem,
+    Why,
 };
 use hale_model::ledger::{Approval, Command, EntryKind};
-use hale_model::{ApprovalId, Decision, Incident, IncidentId, IncidentState, redact};
+use hale_model::{ApprovalId, Decision, Incident, IncidentId, redact};
 use serde_json::json;
 
 impl NodeState {
@@ -19,15 +19,7 @@ impl NodeState {
     ) -> Result<Vec<IncidentRow>, Problem> {
         let mut rows = Vec::new();
         for incident in self.local_incidents().await? {
-            let matches = match query.state {
-                IncidentFilter::Open => incident.state == IncidentState::Open,
-                IncidentFilter::Resolved => incident.state == IncidentState::Resolved,
-                IncidentFilter::All => true,
-            } && query
-                .service
-                .as_ref()
-                .is_none_or(|s| incident.service.as_ref() == Some(s));
-            if matches && rows.len() < query.limit {
+            if query.wants(&incident) && rows.len() < query.limit {
                 let decisions = self
                     .incident_with_decisions(&incident.id)
                     .await
@@ -66,6 +58,7 @@ impl NodeState {
             approval,
             outcome: cached.as_ref().map(|e| e.outcome.clone()),
             entry: cached.map(|e| e.entry),
+            recorded: None,
         })
     }
 

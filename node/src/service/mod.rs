@@ -6,6 +6,8 @@ mod baselines;
 mod budgets;
 mod cluster;
 mod cluster_metrics;
+mod fan_out;
+mod fleet;
 mod forward;
 mod freeze;
 mod incidents;

@@ -1,8 +1,8 @@
 //! The top-level objects that handlers wrap around a backend's results.
 
 use super::{
-    ApprovalView, BudgetView, ExecutionView, FindingView, HostView, IncidentRow, LeaseView,
-    MemberView, PlaybookRow, SharedLeaseView, TokenView, WaitView,
+    ApprovalView, BudgetView, ExecutionView, FindingView, HostView, LeaseView, MemberView,
+    PlaybookRow, SharedLeaseView, TokenView, WaitView,
 };
 use hale_model::ledger::{Note, Window};
 use hale_model::schema::Optional;
@@ -45,16 +45,6 @@ pub(crate) struct Baselines {
     pub(crate) host: HostName,
     /// The latest reading of each series, with its baseline.
     pub(crate) baselines: Vec<Reading>,
-}
-
-/// The incidents of the cluster.
-#[derive(Serialize, JsonSchema)]
-#[schemars(transform = Optional(&["silent"]))]
-pub(crate) struct Incidents {
-    /// The incidents, newest first.
-    pub(crate) incidents: Vec<IncidentRow>,
-    /// The hosts that did not respond in time. Their incidents are missing.
-    pub(crate) silent: Vec<HostName>,
 }
 
 /// The running executions of the cluster.

@@ -32,6 +32,12 @@ pub(super) const INCIDENTS: &[Parameter] = &[
     parameter("service", ValueKind::Text, "Filters by service."),
     limit(1000, "The maximum number of results. Default: 50."),
     CONSISTENCY,
+    parameter("host", ValueKind::Text, "Filters by host."),
+    parameter(
+        "since",
+        ValueKind::Text,
+        "Selects incidents that opened at or after this RFC 3339 time.",
+    ),
 ];
 pub(super) const BASELINES: &[Parameter] = &[
     parameter(

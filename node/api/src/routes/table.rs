@@ -21,6 +21,14 @@ pub static ROUTES: &[Route] = &[
         |c| Box::pin(h::status(c)),
     ),
     get(
+        "/v1/cluster",
+        "cluster_summary",
+        "Summarizes the status of every host and names those that did not respond; needs no quorum",
+        NONE,
+        json::<ClusterSummary>(),
+        |c| Box::pin(h::cluster_summary(c)),
+    ),
+    get(
         "/v1/hosts",
         "hosts",
         "Lists the hosts in the cluster",
@@ -91,6 +99,22 @@ pub static ROUTES: &[Route] = &[
         READ,
         json::<Why>(),
         |c| Box::pin(h::why(c)),
+    ),
+    get(
+        "/v1/audit/incidents",
+        "recorded_incidents",
+        "Lists incidents as the audit log records them, newest first",
+        INCIDENTS,
+        json::<Incidents>(),
+        |c| Box::pin(h::recorded_incidents(c)),
+    ),
+    get(
+        "/v1/audit/incidents/{id}",
+        "recorded_incident",
+        "Returns an incident as the audit log records it",
+        NONE,
+        json::<IncidentView>(),
+        |c| Box::pin(h::recorded_incident(c)),
     ),
     get(
         "/v1/notes",

@@ -188,9 +188,21 @@ impl Backend for Fake {
         self.hear(format!("{request:?}"));
         now(Excluded { series: 2 })
     }
-    fn incidents(&self, query: IncidentQuery) -> Reply<Gathered<IncidentRow>> {
+    fn incidents(&self, query: IncidentQuery) -> Reply<hale_api::Incidents> {
         self.hear(format!("{query:?}"));
-        now(vec![IncidentRow::of(&incident(), Some(&decision()), None)].into())
+        now(hale_api::Incidents {
+            incidents: vec![IncidentRow::of(&incident(), Some(&decision()), None)],
+            ..Default::default()
+        })
+    }
+    fn recorded_incidents(&self, query: IncidentQuery) -> Reply<hale_api::Incidents> {
+        self.incidents(query)
+    }
+    fn recorded_incident(&self, id: IncidentId) -> Reply<IncidentView> {
+        self.incident(id, Consistency::Stale)
+    }
+    fn cluster_summary(&self) -> Reply<hale_api::ClusterSummary> {
+        now(hale_api::ClusterSummary::default())
     }
     fn incident(&self, id: IncidentId, _: Consistency) -> Reply<IncidentView> {
         if id != incident_id() {
@@ -201,6 +213,7 @@ impl Backend for Fake {
             ));
         }
         now(IncidentView {
+            recorded: None,
             incident: incident(),
             decision: Some(decision()),
             execution: Some(execution()),

@@ -4,9 +4,11 @@ mod checkpoints;
 mod download;
 mod entries;
 mod files;
+mod incidents;
 mod status;
 
 pub(super) use download::Pieces;
+pub(super) use incidents::recorded_row;
 pub(super) use status::families;
 
 use super::NodeState;
