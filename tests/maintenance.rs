@@ -95,7 +95,7 @@ fn a_fault_in_a_window_is_repaired_only_after_its_end() {
 
     let ended = run(node, "maintenance end --by bob");
     assert_repaired(&scene, &incident);
-    assert_eq!(ended["ended"]["by"], "bob");
+    assert_eq!(ended["ended"]["by"], "local:test-host");
     assert_eq!(logged(node, "maintenance"), [window, ended]);
     assert!(node.cli(&["audit", "tail"]).stdout.contains("ended mnt_"));
     let export = scene.scratch.text_path("audit.jsonl");
@@ -105,7 +105,7 @@ fn a_fault_in_a_window_is_repaired_only_after_its_end() {
     run(node, "freeze --reason password=hunter2 --by a@example.com");
     let freeze = &logged(node, "freeze")[0];
     assert!(!freeze.to_string().contains("hunter2"), "{freeze}");
-    assert_eq!(freeze["by"], "a@example.com");
+    assert_eq!(freeze["actor"]["claimed_name"], "a@example.com");
 }
 
 #[test]

@@ -75,7 +75,7 @@ fn a_minority_grants_nothing(fleet: &Fleet, network: &Network) {
         chain
             .entries
             .iter()
-            .filter(|e| e["body"]["by"] == text)
+            .filter(|e| e["body"]["actor"]["claimed_name"] == text)
             .count()
     };
     assert_eq!((by("the larger side"), by("the smaller side")), (1, 0));

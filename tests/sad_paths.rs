@@ -230,6 +230,13 @@ fn a_plan_that_a_person_agrees_to_is_run_once() {
     let mut events = scene.break_it();
     let approval = scene.waiting();
     let id = approval["id"].as_str().unwrap();
+    let broken = scene.scratch.text_path("hotel.broken");
+    assert_eq!(approval["steps"][1]["does"], format!("/bin/rm -f {broken}"));
+    assert!(
+        approval["title"].as_str().unwrap().contains("hotel"),
+        "{approval:#}"
+    );
+    assert_ne!(approval["evidence"], json!([]));
     let wrong = json!({ "by": "ana", "plan_digest": "0".repeat(64) });
     let wrong = scene
         .node
@@ -247,7 +254,7 @@ fn a_plan_that_a_person_agrees_to_is_run_once() {
         .post(&format!("/v1/approvals/{id}/approve"), &right);
     let record = scene.record(&mut events, "hotel");
     assert_eq!(status(&record), "success", "{record:#}");
-    assert_eq!(record["decision"]["approved_by"], "ana");
+    assert_eq!(record["decision"]["approved_by"], "local:test-host");
     assert_eq!(record["decision"]["execution_mode"], "approved");
     assert_eq!(record["decision"]["plan_digest"], approval["plan_digest"]);
     assert_eq!(scene.did(), ["healed"]);

@@ -58,11 +58,13 @@ const HOMES: &[(&str, &[&str])] = &[
         "rustls",
         &[
             "node/transport/",
+            "node/api/src/tls.rs",
             "node/gateway/src/listener.rs",
             "node/src/support/tls.rs",
             "chaos/src/commands/real.rs",
         ],
     ),
+    ("jsonwebtoken", &["node/src/service/oidc/"]),
     ("foca", &["node/membership/"]),
     ("ractor_cluster", &["node/gateway/"]),
     ("openraft", &["node/consensus/"]),

@@ -106,7 +106,7 @@ fn write(
 pub fn assert_written(chain: &Chain, acked: &[String]) {
     let mut found: BTreeMap<&str, usize> = BTreeMap::new();
     let budgets = chain.entries.iter().filter(|e| e["kind"] == "budget");
-    for by in budgets.filter_map(|e| e["body"]["by"].as_str()) {
+    for by in budgets.filter_map(|e| e["body"]["actor"]["claimed_name"].as_str()) {
         *found.entry(by).or_default() += 1;
     }
     let lost: Vec<&String> = acked

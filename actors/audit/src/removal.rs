@@ -5,10 +5,22 @@
 pub use crate::enrolment::node_of;
 use hale_model::ledger::{EntryKind, Signed};
 use hale_model::{HostName, Keypair, NodeId, Timestamp, canonical};
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// The version of the body's shape.
 pub const REMOVAL_SCHEMA: &str = "hale.removal.v1";
+
+/// Returns the body of a removal entry.
+pub fn body(node: NodeId, host: &HostName, by: &str, reason: &str, at: Timestamp) -> Value {
+    json!({
+        "schema": REMOVAL_SCHEMA,
+        "node": node,
+        "host": host,
+        "by": by,
+        "reason": reason,
+        "at": at,
+    })
+}
 
 /// Signs the removal of `node`: by itself where it leaves, by another member otherwise.
 pub fn sign(
@@ -19,14 +31,7 @@ pub fn sign(
     at: Timestamp,
     key: &Keypair,
 ) -> Signed {
-    let body = json!({
-        "schema": REMOVAL_SCHEMA,
-        "node": node,
-        "host": host,
-        "by": by,
-        "reason": reason,
-        "at": at,
-    });
+    let body = body(node, host, by, reason, at);
     // Only texts: nothing in it can fail to be written.
     let body = canonical::to_bytes(&body).unwrap_or_default();
     Signed::new(EntryKind::Removal, body, key)

@@ -161,6 +161,9 @@ impl Collector {
             self.requests.insert(id.to_owned(), groups);
             return;
         }
+        if body["approve"] == true && body["approvals_missing"].as_u64() > Some(0) {
+            return;
+        }
         // A response counts with its request, so that a group's figures add up.
         let Some(groups) = self.requests.remove(id) else {
             return;

@@ -21,7 +21,7 @@ use hale_model::{
     Keypair, PlaybookName, Reading,
 };
 use hale_playbooks::Playbook;
-pub use manual::{DryRun, DryStep, Manual, ManualAnswer};
+pub use manual::{DryRun, DryStep, Manual, ManualAnswer, Start};
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use recovery::Recovered;
 use shared::Shared;
@@ -121,7 +121,7 @@ pub enum Message {
     Approved(Box<Asked>, Result<Box<Setup>, String>),
     /// A run by hand is planned, or can't be: from the actor to itself.
     ManualPlanned(
-        Result<Box<Setup>, String>,
+        Result<Box<(Setup, Manual)>, String>,
         RpcReplyPort<Result<ManualAnswer, String>>,
     ),
     /// A decision is planned, or can't be: from the actor to itself.

@@ -49,6 +49,7 @@ fn intent() -> JournalRecord {
         idempotent: true,
     };
     JournalRecord::Intent(Box::new(journal::Intent {
+        actor: None,
         plan,
         incident,
         decision: None,

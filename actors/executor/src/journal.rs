@@ -88,6 +88,9 @@ pub struct Intent {
     pub mode: Mode,
     /// The approval it rests on.
     pub approval: Option<ApprovalId>,
+    /// The person who started a manual run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub actor: Option<hale_model::access::Actor>,
     /// When it began.
     pub started_at: Timestamp,
 }
@@ -117,10 +120,13 @@ pub struct Asked {
     pub approval: Approval,
     /// The incident as it was decided on.
     pub incident: Incident,
-    /// The decision.
-    pub decision: Decision,
+    /// The decision, unless a person requested the run.
+    pub decision: Option<Decision>,
     /// The parameters that were settled.
     pub plan: Plan,
+    /// The parameters that the requester gave.
+    #[serde(default)]
+    pub given: std::collections::BTreeMap<String, serde_json::Value>,
 }
 
 /// The key of a run's record.

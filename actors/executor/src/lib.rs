@@ -13,6 +13,7 @@ pub mod grants;
 pub mod guards;
 pub mod journal;
 pub mod plan;
+mod review;
 pub mod run;
 #[cfg(any(test, fuzzing))]
 mod tests;

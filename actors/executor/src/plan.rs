@@ -2,8 +2,10 @@
 //! anything runs.
 
 use crate::error::Error;
+use hale_model::access::Actor;
 use hale_model::execution::Mode;
 use hale_model::ledger::{MAX_BODY_BYTES, Scope};
+use hale_model::review::Review;
 use hale_model::{
     ApprovalId, Decision, Digest, ExecutionId, Incident, Plan, PlaybookName, Timestamp,
 };
@@ -78,6 +80,7 @@ pub fn intent(
     mode: &Mode,
     at: Timestamp,
     max_hosts_percent: Option<u8>,
+    actor: Option<&Actor>,
 ) -> Result<Vec<u8>, Error> {
     let mut body = json!({
         "schema": "hale.intent.v1",
@@ -92,24 +95,37 @@ pub fn intent(
     if let Some(percent) = max_hosts_percent {
         body["max_hosts_percent"] = percent.into();
     }
+    if let Some(actor) = actor {
+        body["actor"] = json!(actor);
+    }
     bytes(&plan.playbook, body, MAX_BODY_BYTES)
 }
 
-/// A plan as it is shown to a human: with every step it would take.
+/// Returns a plan as approvers see it. If it is too large, the unresolved copies of its steps are
+/// left out.
 ///
 /// # Errors
 /// As [`intent`].
-pub fn shown(plan: &Plan, playbook: &Playbook) -> Result<Vec<u8>, Error> {
-    let body = json!({
+pub fn shown(
+    plan: &Plan,
+    playbook: &Playbook,
+    review: &Review,
+    requester: Option<&Actor>,
+) -> Result<Vec<u8>, Error> {
+    let essential = json!({
         "plan": plan,
         "description": playbook.description,
-        "pre_execution_checks": steps(&playbook.pre_execution_checks),
-        "steps": steps(&playbook.steps),
-        "verification": steps(&playbook.verification),
-        "rollback": steps(&playbook.rollback),
         "no_rollback_reason": playbook.no_rollback_reason,
+        "review": review,
+        "requester": requester,
     });
-    bytes(&plan.playbook, body, MAX_PLAN_BYTES)
+    let mut whole = essential.clone();
+    whole["pre_execution_checks"] = steps(&playbook.pre_execution_checks);
+    whole["steps"] = steps(&playbook.steps);
+    whole["verification"] = steps(&playbook.verification);
+    whole["rollback"] = steps(&playbook.rollback);
+    bytes(&plan.playbook, whole, MAX_PLAN_BYTES)
+        .or_else(|_| bytes(&plan.playbook, essential, MAX_PLAN_BYTES))
 }
 
 /// The question to a human as an entry of the chain.
@@ -119,19 +135,23 @@ pub fn shown(plan: &Plan, playbook: &Playbook) -> Result<Vec<u8>, Error> {
 pub fn question(
     id: &ApprovalId,
     plan: &Plan,
-    decision: &Decision,
+    (rationale, confidence_ppm): (&str, u32),
+    requester: Option<&Actor>,
     at: Timestamp,
 ) -> Result<Vec<u8>, Error> {
-    let body = json!({
+    let mut body = json!({
         "schema": "hale.approval.v1",
         "event": "asked",
         "approval": id,
         "at": at,
         "plan": plan,
         "plan_digest": digest(plan)?,
-        "rationale": rationale(decision),
-        "confidence_ppm": confidence_ppm(decision),
+        "rationale": rationale,
+        "confidence_ppm": confidence_ppm,
     });
+    if let Some(requester) = requester {
+        body["actor"] = json!(requester);
+    }
     bytes(&plan.playbook, body, MAX_BODY_BYTES)
 }
 
@@ -314,7 +334,7 @@ mod tests {
         fn an_intent_is_canonical_for_whoever_reads_it(n in any::<f64>(), text in ".{0,40}") {
             let plan = plan_with([("n".to_owned(), json!(n)), ("t".to_owned(), json!(text))].into());
             let mode = Mode::Autonomous;
-            let body = intent(&plan, &samples::playbook(), None, &mode, Timestamp::from_secs(1), None).unwrap();
+            let body = intent(&plan, &samples::playbook(), None, &mode, Timestamp::from_secs(1), None, None).unwrap();
             let read: Value = serde_json::from_slice(&body).unwrap();
             prop_assert_eq!(canonical::to_bytes(&read).unwrap(), body);
         }

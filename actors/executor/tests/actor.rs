@@ -5,6 +5,7 @@
 mod support;
 mod world;
 
+use hale_executor::actor::Start;
 use hale_executor::actor::{Manual, ManualAnswer, Message};
 use hale_model::execution::Mode;
 use hale_model::ledger::{ApprovalState, Disposition};
@@ -256,8 +257,8 @@ async fn a_dry_run_tells_what_would_be_done_and_does_nothing() {
         incident: None,
         service: Some(ServiceName::new("shop").unwrap()),
         params: BTreeMap::new(),
-        dry_run,
-        by: "ana".into(),
+        start: if dry_run { Start::DryRun } else { Start::Now },
+        actor: hale_model::access::Actor::local(&"db-1".parse().unwrap()),
     };
     let run = async |m: Manual| {
         let answer = world.actor.call(
@@ -278,7 +279,12 @@ async fn a_dry_run_tells_what_would_be_done_and_does_nothing() {
         Ok(ManualAnswer::Started { .. })
     ));
     let finished = world.finished(1).await;
-    assert_eq!(finished[0].report.mode, Mode::Manual { by: "ana".into() });
+    assert_eq!(
+        finished[0].report.mode,
+        Mode::Manual {
+            by: "local:db-1".into()
+        }
+    );
     assert_eq!(finished[0].report.outcome.status, OutcomeStatus::Success);
     let unknown = Manual {
         playbook: PlaybookName::new("other").unwrap(),

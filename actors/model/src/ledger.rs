@@ -5,6 +5,7 @@
 mod archive;
 mod autonomy;
 mod command;
+mod delegation;
 mod maintenance;
 mod policy;
 mod refusal;
@@ -12,6 +13,7 @@ mod refusal;
 pub use archive::Receipt;
 pub use autonomy::{Closing, History, LEVEL_SCHEMA, Level, LevelChange, NOTE_SCHEMA, Note};
 pub use command::{Command, MAX_EDITIONS, MAX_SERVICES};
+pub use delegation::{Delegated, Proof};
 pub use maintenance::{MAINTENANCE_SCHEMA, MAX_WINDOW, Window, WindowEnd};
 pub use policy::{Budget, BudgetLimit, HOST_SHARE_BREAKER, Token, Waiting, WaitsFor};
 pub use refusal::{LedgerError, Refusal};
@@ -38,6 +40,14 @@ pub enum Scope {
 }
 
 impl Scope {
+    /// Returns the service, if the scope is limited to one.
+    pub fn service(&self) -> Option<&ServiceName> {
+        match self {
+            Self::Service(_, service) => Some(service),
+            Self::Host(_) | Self::Custom(_) => None,
+        }
+    }
+
     /// Returns whether leases on the two scopes exclude each other. A host includes its services.
     pub fn conflicts(&self, other: &Self) -> bool {
         match (self, other) {
@@ -91,6 +101,10 @@ pub enum EntryKind {
     Voters,
     /// The old and the new voters cosigned that proposal, and the new set took over.
     Handover,
+    /// A user, a session or an access policy changed.
+    User,
+    /// A write was refused, or the audit log was exported.
+    Access,
 }
 
 impl EntryKind {
@@ -111,6 +125,8 @@ impl EntryKind {
             Self::Maintenance => 11,
             Self::Voters => 12,
             Self::Handover => 13,
+            Self::User => 14,
+            Self::Access => 15,
         }
     }
 
@@ -131,6 +147,8 @@ impl EntryKind {
             11 => Self::Maintenance,
             12 => Self::Voters,
             13 => Self::Handover,
+            14 => Self::User,
+            15 => Self::Access,
             _ => return None,
         })
     }
@@ -152,6 +170,8 @@ impl EntryKind {
             Self::Maintenance => "maintenance",
             Self::Voters => "voters",
             Self::Handover => "handover",
+            Self::User => "user",
+            Self::Access => "access",
         }
     }
 

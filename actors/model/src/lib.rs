@@ -6,6 +6,7 @@
 //! ([`canonical`], [`wire`]), and the keys that sign them ([`crypto`]). It does no I/O, runs no
 //! task, reads no clock: time comes in as a [`Timestamp`].
 
+pub mod access;
 pub mod bytes;
 pub mod canonical;
 pub mod chain;
@@ -25,6 +26,7 @@ pub mod products;
 pub mod reading;
 pub mod record;
 pub mod redact;
+pub mod review;
 pub mod schema;
 pub mod series;
 pub mod stats;

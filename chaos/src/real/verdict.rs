@@ -92,7 +92,7 @@ pub(super) async fn of(
                 tell(What::Closed { fence, disposition });
             }
             (Some("budget"), _) => {
-                if let Some(by) = entry["body"]["by"].as_str() {
+                if let Some(by) = entry["body"]["actor"]["claimed_name"].as_str() {
                     *by_writer.entry(by).or_default() += 1;
                 }
             }

@@ -55,7 +55,15 @@ impl Workload {
     pub(super) fn acquire(&self, run: &Run<'_>) -> Result<Command, ScaleError> {
         let at = Timestamp::from_secs(AT_S);
         let wrong = |_| ScaleError::Input("a plan has no canonical form");
-        let body = plan::intent(&run.plan, &self.playbook, None, &Mode::Autonomous, at, None);
+        let body = plan::intent(
+            &run.plan,
+            &self.playbook,
+            None,
+            &Mode::Autonomous,
+            at,
+            None,
+            None,
+        );
         Ok(Command::Acquire(Acquire {
             scope: run.plan.scope.clone(),
             holder: run.key.node_id(),

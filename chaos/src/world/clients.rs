@@ -236,6 +236,7 @@ impl World {
             mode,
             *started_at,
             None,
+            None,
         )
         .ok()?;
         Some(Acquire {

@@ -26,6 +26,7 @@ impl World {
         self.look(host, &ExecutionId::at(wall, !entropy));
         let plan = plan::of(&incident, &playbook, BTreeMap::new(), execution.clone());
         let intent = Intent {
+            actor: None,
             plan,
             incident,
             decision: None,

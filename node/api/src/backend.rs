@@ -1,6 +1,7 @@
 //! What the node answers with. The API knows this trait and nothing of the actors behind it.
 
 use crate::events::Feed;
+use crate::identity::Identities;
 use crate::metrics::Family;
 use crate::problem::Problem;
 use crate::request::{
@@ -10,14 +11,14 @@ use crate::request::{
     TransferRequest,
 };
 use crate::response::{
-    BudgetView, CheckpointView, EntryPage, EntryView, Excluded, ExecutionView, FindingView,
-    FreezeState, Gathered, HostView, IncidentView, LeaderView, MemberView, NewToken, PlaybookRow,
-    PlaybookView, Readiness, RunView, SeriesView, StartedWindow, States, Status, TokenView,
-    TrustView, Verification, VotersView, WaitView, Why,
+    ApprovalView, BudgetView, CheckpointView, EntryPage, EntryView, Excluded, ExecutionView,
+    FindingView, FreezeState, Gathered, HostView, IncidentView, LeaderView, MemberView, NewToken,
+    PlaybookRow, PlaybookView, Readiness, RunView, SeriesView, StartedWindow, States, Status,
+    TokenView, TrustView, Verification, VotersView, WaitView, Why,
 };
 use crate::response::{ClusterSummary, Incidents};
 use hale_audit::log::Filter;
-use hale_model::ledger::{Approval, Lease, Note, SharedLease, Window};
+use hale_model::ledger::{Lease, Note, SharedLease, Window};
 use hale_model::port::Later;
 use hale_model::stats::Stats;
 use hale_model::{ApprovalId, HostName, IncidentId, PlaybookName, Reading, SeriesKey};
@@ -29,7 +30,7 @@ pub type Reply<T> = Later<Result<T, Problem>>;
 
 /// A node, as its API sees it. Every call is under a time limit; a call whose time ran out is
 /// dropped.
-pub trait Backend: Send + Sync + 'static {
+pub trait Backend: Identities + Send + Sync + 'static {
     /// Whether the node does its work, and if not, why.
     fn readiness(&self) -> Later<Readiness>;
 
@@ -73,10 +74,10 @@ pub trait Backend: Send + Sync + 'static {
     fn why(&self, id: IncidentId, consistency: Consistency) -> Reply<Why>;
 
     /// The approvals that wait, oldest first.
-    fn approvals(&self, consistency: Consistency) -> Reply<Vec<Approval>>;
+    fn approvals(&self, consistency: Consistency) -> Reply<Vec<ApprovalView>>;
 
     /// A human's answer to one of them. Returns the approval as it stands afterwards.
-    fn answer(&self, id: ApprovalId, approve: bool, request: AnswerRequest) -> Reply<Approval>;
+    fn answer(&self, id: ApprovalId, approve: bool, request: AnswerRequest) -> Reply<ApprovalView>;
 
     /// The playbooks, by name.
     fn playbooks(&self, consistency: Consistency) -> Reply<Vec<PlaybookRow>>;

@@ -1,29 +1,37 @@
 //! One request on its way through: admitted, limited, handed to its handler, answered.
 
+use crate::admission::authorize;
 use crate::backend::Backend;
-use crate::guard::Door;
+use crate::guard::{Door, Peer};
 use crate::meter::Meter;
 use crate::problem::{Code, Problem};
 use crate::request::{Consistency, Validate};
 use crate::response::{ErrorBody, ErrorView};
-use crate::routes::{Access, Pace, Route, ValueKind};
+use crate::routes::{Access, Pace, Route, ValueKind, Verb};
+use crate::throttle;
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, RawPathParamsRejection};
 use axum::extract::{FromRequest, Query, RawPathParams, Request};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use axum::response::{IntoResponse, Response};
+use hale_model::Timestamp;
+use hale_model::access::{AccessEvent, Caller, Method, Role};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::{Semaphore, watch};
 
 /// The largest body accepted.
 pub(crate) const MAX_BODY_BYTES: usize = 1 << 20;
 /// Requests worked on at once; more are told to come again.
 const MAX_IN_FLIGHT: usize = 64;
+/// Logins in progress. They have their own limit, because anyone can start one.
+const MAX_LOGINS: usize = 32;
+/// The longest request line in an audit log entry, in characters.
+const MAX_LOGGED_CHARS: usize = 500;
 /// Clients that follow a stream at once.
 const MAX_STREAMS: usize = 64;
 
@@ -33,6 +41,7 @@ pub(crate) struct Api {
     pub(crate) meter: Meter,
     pub(crate) door: Door,
     in_flight: Arc<Semaphore>,
+    logins: Arc<Semaphore>,
     pub(crate) streams: Arc<Semaphore>,
     /// Turns true when the node stops: streams end.
     pub(crate) stopping: watch::Receiver<bool>,
@@ -49,6 +58,7 @@ impl Api {
             meter: Meter::default(),
             door,
             in_flight: Arc::new(Semaphore::new(MAX_IN_FLIGHT)),
+            logins: Arc::new(Semaphore::new(MAX_LOGINS)),
             streams: Arc::new(Semaphore::new(MAX_STREAMS)),
             stopping,
         }
@@ -58,6 +68,12 @@ impl Api {
 /// A request that was admitted.
 pub(crate) struct Call {
     pub(crate) api: Arc<Api>,
+    /// The backend that acts for the caller.
+    backend: Arc<dyn Backend>,
+    /// `None` on an open route, and for a read that another member forwarded.
+    pub(crate) caller: Option<Caller>,
+    pub(crate) uri: Uri,
+    pub(crate) is_tls: bool,
     pub(crate) headers: HeaderMap,
     path: BTreeMap<String, String>,
     query: BTreeMap<String, String>,
@@ -72,38 +88,103 @@ pub(crate) async fn dispatch(
     request: Request,
 ) -> Response {
     let begun = Instant::now();
-    let answered = answer(route, &api, path, request).await;
+    let answered = admit(route, &api, path, request).await;
     let response = answered.unwrap_or_else(IntoResponse::into_response);
     api.meter
         .count(route.path, response.status().as_u16(), begun.elapsed());
     response
 }
 
-async fn answer(
+pub(crate) fn now() -> Timestamp {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    Timestamp::from_millis(0).plus(since.unwrap_or_default())
+}
+
+/// Authenticates a request and answers it. Counts a failed login, and logs a refused write.
+async fn admit(
     route: &'static Route,
     api: &Arc<Api>,
     path: Result<RawPathParams, RawPathParamsRejection>,
+    mut request: Request,
+) -> Result<Response, Problem> {
+    let peer = request.extensions().get::<Peer>().copied();
+    // A member holds the ledger anyway, and has checked the caller of a read that it forwards.
+    let is_read = route.verb == Verb::Get || route.permission().role <= Role::Viewer;
+    let caller = match (route.access, request.extensions_mut().remove::<Caller>()) {
+        (Access::Open, _) => None,
+        (Access::Login, _) => api.door.check_attempts(peer).map(|()| None)?,
+        (Access::Token, Some(forwarded)) => Some(forwarded),
+        (Access::Token, None) if peer.is_none() && is_read => None,
+        (Access::Token, None) => {
+            let headers = request.headers().clone();
+            Some(api.door.authenticate(&*api.backend, &headers, peer).await?)
+        }
+    };
+    let backend = match caller.clone() {
+        Some(caller) => api.backend.clone().acting(caller),
+        None => api.backend.clone(),
+    };
+    let request_line = request_line(&request);
+    let answered = answer(route, api, (backend.clone(), caller), path, request).await;
+    let problem = match answered {
+        Ok(response) => return Ok(response),
+        Err(problem) => problem,
+    };
+    match (route.access, problem.code) {
+        (Access::Login, Code::Unauthorized | Code::Forbidden) => {
+            api.door
+                .count_failure(peer, &now().as_millis().to_be_bytes());
+        }
+        (Access::Token, Code::Forbidden) if !is_read && peer.is_some() => {
+            let (request, reason) = (request_line, problem.message.clone());
+            backend
+                .log_access(AccessEvent::Refused { request, reason })
+                .await;
+        }
+        _ => {}
+    }
+    Err(problem)
+}
+
+fn request_line(request: &Request) -> String {
+    let target = request.uri().path_and_query().map_or("", |p| p.as_str());
+    let line = format!("{} {}", request.method(), target.trim_end_matches('?'));
+    line.chars().take(MAX_LOGGED_CHARS).collect()
+}
+
+async fn answer(
+    route: &'static Route,
+    api: &Arc<Api>,
+    (backend, caller): (Arc<dyn Backend>, Option<Caller>),
+    path: Result<RawPathParams, RawPathParamsRejection>,
     request: Request,
 ) -> Result<Response, Problem> {
-    if route.access == Access::Token {
-        api.door.check_token(request.headers())?;
-    }
-    let query = known_query(route, request.uri())?;
-    // The open routes are not counted: a busy node is still a healthy one.
-    let permit = match route.access {
-        Access::Open => None,
-        Access::Token => Some(api.in_flight.clone().try_acquire_owned().map_err(|_| {
-            Problem::unavailable("too many concurrent requests", "retry in 1 second")
-        })?),
-    };
     let path = path.map_err(|_| {
         let next = "use percent-encoded UTF-8";
         Problem::new(Code::BadRequest, "a path segment is not valid UTF-8", next)
     })?;
-    let path = path
+    let path: BTreeMap<_, _> = path
         .iter()
         .map(|(k, v)| (k.to_owned(), v.to_owned()))
         .collect();
+    if let Some(caller) = &caller {
+        authorize(&*backend, caller, route, path.get("host"))?;
+    }
+    let query = match route.is_redirect() {
+        true => BTreeMap::new(),
+        false => known_query(route, request.uri())?,
+    };
+    // The open routes are not counted: a busy node is still a healthy one.
+    let places = match route.access {
+        Access::Open => None,
+        Access::Login => Some(api.logins.clone()),
+        Access::Token => Some(api.in_flight.clone()),
+    };
+    let permit = places.map(Semaphore::try_acquire_owned).transpose();
+    let permit = permit
+        .map_err(|_| Problem::unavailable("too many concurrent requests", "retry in 1 second"))?;
+    let peer = request.extensions().get::<Peer>().copied();
+    let export = (route.is_export() && peer.is_some()).then(|| request_line(&request));
     let late = || {
         let limit = route.pace.limit().as_secs();
         Problem::new(
@@ -112,12 +193,16 @@ async fn answer(
             "check the node with `hale status`, then retry",
         )
     };
-    let headers = request.headers().clone();
+    let (headers, uri) = (request.headers().clone(), request.uri().clone());
     let begun = Instant::now();
     let body = tokio::time::timeout(route.pace.limit(), read_body(route, request));
     let body = body.await.map_err(|_| late())??;
     let call = Call {
         api: api.clone(),
+        backend: backend.clone(),
+        caller,
+        uri,
+        is_tls: peer.is_some_and(|peer| peer.is_tls),
         headers,
         path,
         query,
@@ -128,7 +213,13 @@ async fn answer(
     // hangs up does not cut a write in two.
     let task = tokio::spawn(async move {
         let _permit = permit;
-        tokio::time::timeout(left, (route.handler)(call)).await
+        let answered = tokio::time::timeout(left, (route.handler)(call)).await;
+        // The entry is written before the first byte is sent.
+        let is_answered = matches!(answered, Ok(Ok(_)));
+        if let Some(request) = export.filter(|_| is_answered) {
+            backend.log_access(AccessEvent::Exported { request }).await;
+        }
+        answered
     });
     match task.await {
         Ok(Ok(response)) => response,
@@ -237,7 +328,7 @@ impl ValueKind {
 
 impl Call {
     pub(crate) fn backend(&self) -> &dyn Backend {
-        &*self.api.backend
+        &*self.backend
     }
 
     /// A part of the path, parsed as `T`.
@@ -301,7 +392,7 @@ impl Call {
 
     /// The body as JSON: broken JSON is a 400, a field that is unknown, missing or wrong a 422.
     pub(crate) fn body<T: DeserializeOwned + Validate>(&self) -> Result<T, Problem> {
-        let value: T = serde_json::from_slice(&self.body).map_err(|e| {
+        let value: T = self.parse_body().map_err(|e| {
             let code = match e.classify() {
                 serde_json::error::Category::Data => Code::Invalid,
                 _ => Code::BadRequest,
@@ -311,6 +402,27 @@ impl Call {
         })?;
         value.validate()?;
         Ok(value)
+    }
+
+    /// Parses the body. A caller who is authenticated as a person may omit `by`, and then the body.
+    fn parse_body<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
+        let actor = self.caller.as_ref().map(|caller| &caller.actor);
+        if actor.is_some_and(|actor| actor.method == Method::Local) {
+            return serde_json::from_slice(&self.body);
+        }
+        let body: &[u8] = if self.body.is_empty() {
+            b"{}"
+        } else {
+            &self.body
+        };
+        match (serde_json::from_slice(body), actor) {
+            (Err(e), Some(actor)) if e.to_string().starts_with("missing field `by`") => {
+                let mut fields: serde_json::Map<_, _> = serde_json::from_slice(body)?;
+                fields.insert("by".into(), actor.name.clone().into());
+                serde_json::from_value(fields.into())
+            }
+            (parsed, _) => parsed,
+        }
     }
 
     /// Answers with JSON; a stale answer says how old it is.
@@ -353,6 +465,9 @@ impl IntoResponse for Problem {
                     header::WWW_AUTHENTICATE,
                     HeaderValue::from_static("Bearer realm=\"hale\""),
                 );
+            }
+            Code::TooManyAttempts => {
+                headers.insert(header::RETRY_AFTER, throttle::WINDOW.as_secs().into());
             }
             Code::Unavailable => {
                 headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));

@@ -1,43 +1,152 @@
-//! Who may come in: the bearer token, and which names a loopback listener answers to.
+//! Authentication: bearer tokens, the limit on failed logins, and the connections and host names
+//! that a listener serves.
 
+use crate::backend::Backend;
+use crate::call::now;
 use crate::problem::{Code, Problem};
+use crate::throttle::Throttle;
+use axum::extract::Request;
 use axum::http::{HeaderMap, Uri, header};
 use hale_model::Digest;
+use hale_model::access::{Caller, UserToken};
 use std::net::IpAddr;
+use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
 
-/// Where a request comes in, and what it has to show there.
+/// Where a request arrives.
 pub(crate) enum Door {
-    /// From a listener.
+    /// At a listener.
     Listener {
-        /// What opens it.
+        /// The node's local token.
         token: Token,
-        /// Whether the listener is on loopback, and answers to loopback's names alone.
+        /// Whether the listener is on loopback, and serves only loopback names over plain HTTP.
         only_loopback_names: bool,
+        /// Whether other hosts must use HTTPS.
+        has_tls: bool,
+        throttle: Mutex<Throttle>,
     },
-    /// From another member, which has asked for both already.
+    /// From another member. The cluster's transport has established the caller.
     Member,
 }
 
+/// The other end of a connection to a listener.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Peer {
+    pub(crate) address: IpAddr,
+    /// Whether it is on this host.
+    pub(crate) is_local: bool,
+    pub(crate) is_tls: bool,
+}
+
+fn too_many_attempts() -> Problem {
+    Problem::new(
+        Code::TooManyAttempts,
+        "too many failed logins from this address",
+        "correct the token, or retry in 1 minute",
+    )
+}
+
 impl Door {
-    pub(crate) fn check_token(&self, headers: &HeaderMap) -> Result<(), Problem> {
-        match self {
-            Self::Listener { token, .. } => token.check(headers),
-            Self::Member => Ok(()),
+    pub(crate) fn check_connection(&self, request: &Request) -> Result<(), Problem> {
+        let (
+            Self::Listener {
+                only_loopback_names,
+                has_tls,
+                ..
+            },
+            Some(peer),
+        ) = (self, request.extensions().get::<Peer>())
+        else {
+            return Ok(());
+        };
+        match peer.is_tls {
+            false if *has_tls && !peer.is_local => Err(Problem::new(
+                Code::BadRequest,
+                "this node serves other hosts only over HTTPS",
+                "use https:// in the address, and rotate any token that was just sent in clear text",
+            )),
+            false if *only_loopback_names => check_host(request.headers(), request.uri()),
+            _ => Ok(()),
         }
     }
 
-    pub(crate) fn check_host(&self, headers: &HeaderMap, uri: &Uri) -> Result<(), Problem> {
-        match self {
-            Self::Listener {
-                only_loopback_names: true,
-                ..
-            } => check_host(headers, uri),
-            Self::Listener { .. } | Self::Member => Ok(()),
+    /// Returns the holder of a request's bearer token. A valid token works even from an address that
+    /// is limited, so that nobody can lock others out.
+    pub(crate) async fn authenticate(
+        &self,
+        backend: &dyn Backend,
+        headers: &HeaderMap,
+        peer: Option<Peer>,
+    ) -> Result<Caller, Problem> {
+        let Self::Listener { token: local, .. } = self else {
+            return Err(Problem::forbidden("a forwarded write must name its caller"));
+        };
+        let text = local.bearer(headers)?;
+        if local.is(text) {
+            return Ok(backend.local_caller());
         }
+        let limit = self.check_attempts(peer);
+        let problem = match UserToken::parse(text) {
+            None => local.refusal("invalid bearer token for this node"),
+            Some(token) => {
+                let refusal = |why: String| {
+                    Problem::new(
+                        Code::Unauthorized,
+                        why,
+                        "run `hale login`, or ask an admin for a new token",
+                    )
+                };
+                match backend.find_user(&token, limit.is_ok()).await? {
+                    Some(user) if user.is_expired(now()) => {
+                        refusal(format!("the token of {} has expired", user.name))
+                    }
+                    Some(user) => return Ok(Caller::user(&user, Some(token.key().clone()))),
+                    None => refusal("the token is unknown or was revoked".into()),
+                }
+            }
+        };
+        limit?;
+        self.count_failure(peer, text.as_bytes());
+        Err(problem)
+    }
+
+    /// Fails if too many logins from a peer's address have failed.
+    pub(crate) fn check_attempts(&self, peer: Option<Peer>) -> Result<(), Problem> {
+        match self.with_throttle(peer, |throttle, address| {
+            throttle.is_limited(address, Instant::now())
+        }) {
+            true => Err(too_many_attempts()),
+            false => Ok(()),
+        }
+    }
+
+    pub(crate) fn count_failure(&self, peer: Option<Peer>, credential: &[u8]) {
+        let fail = |throttle: &mut Throttle, address| {
+            throttle.fail(address, Digest::of(credential), Instant::now())
+        };
+        if self.with_throttle(peer, fail)
+            && let Some(Peer { address, .. }) = peer
+        {
+            tracing::warn!(%address, "too many failed logins; refusing more for up to 1 minute");
+        }
+    }
+
+    fn with_throttle(
+        &self,
+        peer: Option<Peer>,
+        use_it: impl FnOnce(&mut Throttle, IpAddr) -> bool,
+    ) -> bool {
+        let (Self::Listener { throttle, .. }, Some(peer)) = (self, peer) else {
+            return false;
+        };
+        use_it(
+            &mut throttle.lock().unwrap_or_else(PoisonError::into_inner),
+            peer.address,
+        )
     }
 }
 
-/// The token that opens the API. It holds only the SHA-256 of it.
+/// The SHA-256 of the node's local token.
 #[derive(Clone)]
 pub struct Token {
     digest: Digest,
@@ -60,35 +169,27 @@ impl Token {
         }
     }
 
-    /// Whether a request carries it as `Authorization: Bearer …`.
-    ///
-    /// # Errors
-    /// If it carries none or another.
-    fn check(&self, headers: &HeaderMap) -> Result<(), Problem> {
-        let refused = |what: &str| {
-            let file = &self.found_in;
-            Err(Problem::new(
-                Code::Unauthorized,
-                format!("{what}; the token is in {file}, readable by the node's user"),
-                format!(
-                    "use the hale command on this host, or run \
-                     curl -H \"Authorization: Bearer $(cat {file})\" …"
-                ),
-            ))
-        };
-        let Some(value) = headers.get(header::AUTHORIZATION) else {
-            return refused("missing bearer token");
-        };
+    fn refusal(&self, what: &str) -> Problem {
+        let file = &self.found_in;
+        Problem::new(
+            Code::Unauthorized,
+            format!("{what}; the node's local token is in {file}, readable by the node's user"),
+            format!(
+                "use a token from `hale user add` or `hale login`, or on this host run \
+                 curl -H \"Authorization: Bearer $(cat {file})\" …"
+            ),
+        )
+    }
+
+    /// Returns the token in `Authorization: Bearer TOKEN`.
+    fn bearer<'a>(&self, headers: &'a HeaderMap) -> Result<&'a str, Problem> {
+        let value = headers.get(header::AUTHORIZATION);
+        let value = value.ok_or_else(|| self.refusal("missing bearer token"))?;
+        let parts = value.to_str().ok().and_then(|v| v.split_once(' '));
         // RFC 9110 section 11.1: the scheme's name is case-insensitive.
-        let given = value
-            .to_str()
-            .ok()
-            .and_then(|v| v.split_once(' '))
-            .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-        match given {
-            None => refused("the Authorization header is not `Bearer TOKEN`"),
-            Some((_, token)) if self.is(token.trim()) => Ok(()),
-            Some(_) => refused("invalid bearer token for this node"),
+        match parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")) {
+            Some((_, token)) => Ok(token.trim()),
+            None => Err(self.refusal("the Authorization header is not `Bearer TOKEN`")),
         }
     }
 
@@ -165,10 +266,9 @@ mod tests {
         let with = |v: &str| {
             let mut h = HeaderMap::new();
             h.insert(header::AUTHORIZATION, v.parse().unwrap());
-            token.check(&h)
+            token.bearer(&h).is_ok_and(|given| token.is(given))
         };
-        assert!(with("Bearer s3cret").is_ok());
-        assert!(with("bearer  s3cret ").is_ok());
+        assert!(with("Bearer s3cret") && with("bearer  s3cret "));
         for bad in [
             "Bearer s3cre",
             "Bearer s3crets",
@@ -176,9 +276,7 @@ mod tests {
             "s3cret",
             "Bearer",
         ] {
-            let problem = with(bad).unwrap_err();
-            assert_eq!(problem.code, Code::Unauthorized);
-            assert!(problem.message.contains("/var/lib/hale/api.token"));
+            assert!(!with(bad), "{bad}");
         }
         assert!(!format!("{token:?}").contains("s3cret"));
     }

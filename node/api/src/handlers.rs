@@ -3,12 +3,16 @@
 mod audit;
 mod cluster;
 mod fleet;
+mod login;
 mod maintenance;
+mod users;
 
 pub(crate) use audit::*;
 pub(crate) use cluster::*;
 pub(crate) use fleet::*;
+pub(crate) use login::*;
 pub(crate) use maintenance::*;
+pub(crate) use users::*;
 
 use crate::call::Call;
 use crate::problem::{Code, Problem};
@@ -18,7 +22,7 @@ use crate::request::{
 use crate::response::envelopes::{
     Approvals, Baselines, Executions, Findings, Health, Hosts, Leases, Notes, Playbooks,
 };
-use crate::response::{ApprovalView, LeaseView, SharedLeaseView};
+use crate::response::{LeaseView, SharedLeaseView};
 use crate::server::stopped;
 use crate::{metrics as prometheus, openapi as document, page as html, stream};
 use axum::body::Body;
@@ -42,7 +46,8 @@ pub(crate) async fn status(c: Call) -> Answered {
 }
 
 pub(crate) async fn hosts(c: Call) -> Answered {
-    let hosts = c.backend().hosts(c.consistency()).await?;
+    let mut hosts = c.backend().hosts(c.consistency()).await?;
+    hosts.retain(|view| c.check_host(&view.host).is_ok());
     c.json(&Hosts { hosts })
 }
 
@@ -89,16 +94,20 @@ pub(crate) async fn exclude(c: Call) -> Answered {
 }
 
 pub(crate) async fn incident(c: Call) -> Answered {
-    c.json(&c.backend().incident(c.part("id")?, c.consistency()).await?)
+    let view = c.backend().incident(c.part("id")?, c.consistency()).await?;
+    c.check_scope(&view.incident.host, view.incident.service.as_ref())?;
+    c.json(&view)
 }
 
 pub(crate) async fn why(c: Call) -> Answered {
-    c.json(&c.backend().why(c.part("id")?, c.consistency()).await?)
+    let why = c.backend().why(c.part("id")?, c.consistency()).await?;
+    c.check_scope(&why.incident.host, why.incident.service.as_ref())?;
+    c.json(&why)
 }
 
 pub(crate) async fn approvals(c: Call) -> Answered {
-    let waiting = c.backend().approvals(c.consistency()).await?;
-    let approvals = waiting.iter().map(Into::into).collect();
+    let mut approvals = c.backend().approvals(c.consistency()).await?;
+    approvals.retain(|view| c.sees(&view.host, view.review.service.as_ref()));
     c.json(&Approvals { approvals })
 }
 
@@ -113,7 +122,7 @@ pub(crate) async fn deny(c: Call) -> Answered {
 async fn answer(c: Call, approve: bool) -> Answered {
     let request: AnswerRequest = c.body()?;
     let approval = c.backend().answer(c.part("id")?, approve, request).await?;
-    c.json(&ApprovalView::from(&approval))
+    c.json(&approval)
 }
 
 pub(crate) async fn playbooks(c: Call) -> Answered {
@@ -131,6 +140,8 @@ pub(crate) async fn playbook(c: Call) -> Answered {
 
 pub(crate) async fn run(c: Call) -> Answered {
     let request: RunRequest = c.body()?;
+    // The target host checks the service, once it has the plan.
+    c.check_host(&request.host.clone().unwrap_or_else(|| c.backend().host()))?;
     c.json(&c.backend().run(c.part("name")?, request).await?)
 }
 
@@ -154,7 +165,11 @@ pub(crate) async fn leases(c: Call) -> Answered {
 }
 
 pub(crate) async fn executions(c: Call) -> Answered {
-    let found = c.backend().executions(c.consistency()).await?;
+    let mut found = c.backend().executions(c.consistency()).await?;
+    found
+        .items
+        .retain(|run| c.sees(&run.host, run.service.as_ref()));
+    found.silent.retain(|host| c.check_host(host).is_ok());
     c.json(&Executions {
         executions: found.items,
         silent: found.silent,
@@ -190,7 +205,8 @@ fn fed(
 }
 
 pub(crate) async fn notes(c: Call) -> Answered {
-    let notes = c.backend().notes(c.consistency()).await?;
+    let mut notes = c.backend().notes(c.consistency()).await?;
+    notes.retain(|note| c.sees(&note.host, note.service.as_ref()));
     c.json(&Notes { notes })
 }
 
@@ -236,6 +252,7 @@ pub(crate) async fn events(c: Call) -> Answered {
         .unwrap_or(if follow { feed.last() } else { 0 });
     let (pieces, body) = stream::channel();
     let (api, mut stopping) = (c.api.clone(), c.api.stopping.clone());
+    let mut revoked = Box::pin(c.revoked());
     tokio::spawn(async move {
         let _permit = permit;
         api.meter.followers.fetch_add(1, Ordering::Relaxed);
@@ -246,6 +263,7 @@ pub(crate) async fn events(c: Call) -> Answered {
                     () = tokio::time::sleep(KEEP_ALIVE_INTERVAL) => Vec::new(),
                     () = stopped(&mut stopping) => break,
                     () = pieces.closed() => break,
+                    () = &mut revoked => break,
                 }
             } else {
                 feed.after(seen, MAX_BATCH_EVENTS)

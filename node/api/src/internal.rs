@@ -1,6 +1,5 @@
-//! One request answered in-process: how a node answers what another member forwarded to it. The
-//! same routes, limits and checks as at the listener; token and host were checked where the request
-//! came in, and between members the connection itself says who asks.
+//! Serves the requests that other members forward, with the same routes, limits and role checks as
+//! the listener.
 
 use crate::backend::Backend;
 use crate::call::{Api, MAX_BODY_BYTES};
@@ -13,6 +12,7 @@ use axum::body::{Body, Bytes};
 use axum::http::uri::PathAndQuery;
 use axum::http::{Method, Request, Uri, header};
 use axum::response::{IntoResponse, Response};
+use hale_model::access::Caller;
 use hyper::body::Body as _;
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
@@ -29,7 +29,7 @@ const QUEUE: usize = 16;
 /// The API without a listener. Cloning shares it, its places for requests at once too; they are
 /// not those of the listener, so members that forward to each other can't use up one another's.
 #[derive(Clone)]
-pub struct Internal(TowerToHyperService<Router>);
+pub struct Internal(TowerToHyperService<Router>, Option<Caller>);
 
 /// A whole answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +57,12 @@ impl Internal {
     /// Over a backend that answers by itself. Streams end when `stopping` turns true.
     pub fn new(backend: Arc<dyn Backend>, stopping: watch::Receiver<bool>) -> Self {
         let api = Arc::new(Api::new(backend, Door::Member, stopping));
-        Self(TowerToHyperService::new(routes::router(api)))
+        Self(TowerToHyperService::new(routes::router(api)), None)
+    }
+
+    /// Returns a handle that serves requests on behalf of a caller. Without one, only reads are served.
+    pub fn acting(&self, caller: Option<Caller>) -> Self {
+        Self(self.0.clone(), caller)
     }
 
     /// Answers one request, `path_and_query` as it stands in a request's line. What goes wrong is
@@ -101,10 +106,13 @@ impl Internal {
 
     async fn answer(&self, method: &str, path_and_query: &str, body: Vec<u8>) -> Response {
         match request(method, path_and_query, body) {
-            Ok(request) => match self.0.call(request).await {
-                Ok(answer) => answer,
-                Err(never) => match never {},
-            },
+            Ok(mut request) => {
+                if let Some(caller) = &self.1 {
+                    request.extensions_mut().insert(caller.clone());
+                }
+                let Ok(answer) = self.0.call(request).await;
+                answer
+            }
             Err(problem) => problem.into_response(),
         }
     }

@@ -4,11 +4,13 @@
 //! [`routes`] has the route table. The router, query validation and the OpenAPI document are all
 //! built from it, so they cannot disagree.
 
+mod admission;
 mod backend;
 mod call;
 mod events;
 mod guard;
 mod handlers;
+pub mod identity;
 mod internal;
 mod meter;
 pub mod metrics;
@@ -20,6 +22,8 @@ mod response;
 pub mod routes;
 mod server;
 mod stream;
+mod throttle;
+mod tls;
 
 pub use backend::{Backend, Reply};
 pub use events::Feed;
@@ -45,3 +49,4 @@ pub use response::{
 };
 pub use response::{ClusterSummary, ConfigStatus, Incidents, RecordedDetails, UnhealthyHost};
 pub use server::{ApiConfig, Server, ServerError, bind};
+pub use tls::{Certificate, TlsError};

@@ -35,7 +35,7 @@ pub fn document() -> Value {
                 "token": {
                     "type": "http",
                     "scheme": "bearer",
-                    "description": "The content of the file `api.token` in the node's data directory.",
+                    "description": "A token from `hale user add` or `hale login`, or the content of the file `api.token` in the node's data directory.",
                 },
             },
         },
@@ -61,7 +61,13 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
         })
     };
     let mut responses = Map::new();
-    responses.insert("200".into(), response(&route.response, "Success."));
+    match route.is_redirect() {
+        true => responses.insert(
+            "303".into(),
+            json!({ "description": "Continues at `Location`." }),
+        ),
+        false => responses.insert("200".into(), response(&route.response, "Success.")),
+    };
     if route.name == "readyz" {
         let not_ready = response(&route.response, "The node is not ready.");
         responses.insert("503".into(), not_ready);
@@ -76,10 +82,15 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
         "parameters": parameters,
         "responses": responses,
         "security": match route.access {
-            Access::Open => json!([]),
+            Access::Open | Access::Login => json!([]),
             Access::Token => json!([{ "token": [] }]),
         },
     });
+    if route.access == Access::Token {
+        let role = route.permission().role;
+        operation["description"] = format!("Requires the role `{role}` or a higher one.").into();
+        operation["x-hale-role"] = json!(role);
+    }
     if let Some(body) = &route.body {
         operation["requestBody"] = json!({
             "required": true,
@@ -122,8 +133,16 @@ fn problems(route: &Route) -> Vec<Code> {
         Code::Internal,
         Code::TimedOut,
     ];
-    if route.access == Access::Token {
-        codes.extend([Code::Unauthorized, Code::Unavailable]);
+    if route.access != Access::Open {
+        codes.extend([
+            Code::Unauthorized,
+            Code::Forbidden,
+            Code::TooManyAttempts,
+            Code::Unavailable,
+        ]);
+    }
+    if route.access == Access::Login {
+        codes.push(Code::Refused);
     }
     if path_parts(route.path).next().is_some() {
         codes.push(Code::NotFound);
@@ -143,6 +162,10 @@ fn meaning(code: Code) -> &'static str {
     match code {
         Code::BadRequest => "The request is malformed or has an unknown query parameter.",
         Code::Unauthorized => "The bearer token is missing or invalid.",
+        Code::Forbidden => "The caller lacks the role or scope.",
+        Code::TooManyAttempts => {
+            "Too many logins from this address have failed; retry after the delay in Retry-After."
+        }
         Code::NotFound => "The resource does not exist.",
         Code::MethodNotAllowed => "The path does not support this method.",
         Code::Refused => "The request conflicts with the cluster's state.",

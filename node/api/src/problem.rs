@@ -3,6 +3,9 @@
 use axum::http::StatusCode;
 use hale_model::ledger::{LedgerError, Refusal};
 
+const FORBIDDEN_NEXT: &str =
+    "`hale whoami` shows your role; use another token, or ask someone who has the right";
+
 /// An error code. Each maps to one HTTP status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Code {
@@ -10,6 +13,10 @@ pub enum Code {
     BadRequest,
     /// The bearer token is missing or invalid.
     Unauthorized,
+    /// The caller lacks the role or scope.
+    Forbidden,
+    /// Too many logins from the client's address have failed.
+    TooManyAttempts,
     /// The resource does not exist.
     NotFound,
     /// The path does not support the method.
@@ -34,9 +41,11 @@ pub enum Code {
 
 impl Code {
     /// All codes.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 14] = [
         Self::BadRequest,
         Self::Unauthorized,
+        Self::Forbidden,
+        Self::TooManyAttempts,
         Self::NotFound,
         Self::MethodNotAllowed,
         Self::Refused,
@@ -54,6 +63,8 @@ impl Code {
         match self {
             Self::BadRequest => "bad_request",
             Self::Unauthorized => "unauthorized",
+            Self::Forbidden => "forbidden",
+            Self::TooManyAttempts => "too_many_attempts",
             Self::NotFound => "not_found",
             Self::MethodNotAllowed => "method_not_allowed",
             Self::Refused => "refused",
@@ -72,6 +83,8 @@ impl Code {
         match self {
             Self::BadRequest => StatusCode::BAD_REQUEST,
             Self::Unauthorized => StatusCode::UNAUTHORIZED,
+            Self::Forbidden => StatusCode::FORBIDDEN,
+            Self::TooManyAttempts => StatusCode::TOO_MANY_REQUESTS,
             Self::NotFound => StatusCode::NOT_FOUND,
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
             Self::Refused => StatusCode::CONFLICT,
@@ -113,6 +126,11 @@ impl Problem {
         Self::new(Code::NotFound, format!("{what} {name} not found"), next)
     }
 
+    /// Reports that the caller lacks a right.
+    pub fn forbidden(message: impl Into<String>) -> Self {
+        Self::new(Code::Forbidden, message, FORBIDDEN_NEXT)
+    }
+
     /// Reports a conflict with the cluster's state.
     pub fn refused(message: impl Into<String>, next: impl Into<String>) -> Self {
         Self::new(Code::Refused, message, next)
@@ -138,6 +156,8 @@ impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Self {
         let message = refusal.to_string();
         let (code, next) = match &refusal {
+            Refusal::Forbidden(_) => (Code::Forbidden, FORBIDDEN_NEXT),
+            Refusal::Conflict(_) => (Code::Refused, "see `hale user ls` and `hale policy ls`"),
             Refusal::Held { .. } => (Code::Refused, "hale leases"),
             Refusal::Frozen { .. } => (Code::Refused, "hale thaw"),
             Refusal::UnknownApproval(_) => (Code::NotFound, "hale approve"),

@@ -156,8 +156,8 @@ pub struct AnswerRequest {
     /// The digest of the plan that the operator reviewed. Defaults to the current plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan_digest: Option<Digest>,
-    /// The reason, for the audit log.
-    #[serde(default)]
+    /// A comment, for the audit log. `comment` is an alias.
+    #[serde(default, alias = "comment")]
     #[schemars(length(max = MAX_REASON_BYTES))]
     pub reason: String,
 }
@@ -268,7 +268,7 @@ fn validate_line(field: &str, text: &str, max: usize) -> Result<(), Problem> {
     ))
 }
 
-fn validate_operator(by: &str) -> Result<(), Problem> {
+pub(crate) fn validate_operator(by: &str) -> Result<(), Problem> {
     if by.trim().is_empty() {
         return Err(Problem::invalid(
             "`by` is empty; the audit log records the operator's name",

@@ -13,11 +13,13 @@ pub use cluster::*;
 pub use fleet::*;
 pub use series::*;
 
+use hale_model::access::Actor;
 use hale_model::chain::Entry;
 use hale_model::decision::{Decision, Route};
 use hale_model::execution::{Mode, Outcome, OutcomeStatus, Plan};
 use hale_model::ledger::{Approval, ApprovalState, EntryKind, EntryRef, History, Level, Window};
 use hale_model::record::Record;
+use hale_model::review::Review;
 use hale_model::schema::Optional;
 use hale_model::{
     ApprovalId, Digest, ExecutionId, Fence, HostName, Incident, IncidentId, IncidentState, NodeId,
@@ -312,12 +314,26 @@ pub struct ApprovalView {
     pub expires_at: Timestamp,
     /// The request's state.
     pub state: ApprovalState,
-    /// The operator who responded.
+    /// The person who denied the plan, or the people who approved it, separated by commas.
     pub answered_by: Option<String>,
+    /// The people who have approved so far.
+    #[serde(default)]
+    pub approvals: Vec<Actor>,
+    /// The number of different people who must approve.
+    #[serde(default)]
+    pub approvals_needed: u8,
+    /// What the plan will do, and why.
+    #[serde(flatten)]
+    pub review: Review,
 }
 
-impl From<&Approval> for ApprovalView {
-    fn from(a: &Approval) -> Self {
+impl ApprovalView {
+    /// Describes a request, given those who have approved it and the number who must.
+    pub fn new(a: &Approval, approvals: &[Actor], approvals_needed: u8) -> Self {
+        let mut plan: Value = serde_json::from_slice(&a.plan).unwrap_or_default();
+        if let Some(fields) = plan.as_object_mut() {
+            fields.remove("review");
+        }
         let asked_at = Timestamp::from_millis(a.asked_at_ms);
         Self {
             id: a.id.clone(),
@@ -327,13 +343,16 @@ impl From<&Approval> for ApprovalView {
             playbook: a.playbook.clone(),
             version: a.version.clone(),
             plan_digest: a.plan_digest,
-            plan: serde_json::from_slice(&a.plan).unwrap_or(Value::Null),
+            plan,
             rationale: a.rationale.clone(),
             confidence: f64::from(a.confidence_ppm) / 1e6,
             asked_at,
             expires_at: asked_at.plus(Duration::from_millis(a.ttl_ms)),
             state: a.state,
             answered_by: a.answered_by.clone(),
+            approvals: approvals.to_vec(),
+            approvals_needed,
+            review: Review::of(a),
         }
     }
 }

@@ -1,10 +1,12 @@
 //! The definition of a route, and the router built from the route table. Query validation and the
 //! OpenAPI document use the same table.
 
+mod access;
+mod identity;
 mod parts;
 mod table;
 
-pub use table::ROUTES;
+pub use access::{Permission, Reach};
 
 use crate::call::{Api, Call, dispatch};
 use crate::problem::{Code, Problem};
@@ -20,6 +22,16 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// Every method of every path.
+pub static ROUTES: &[Route] = &{
+    let (first, second) = (table::ROUTES, identity::ROUTES);
+    let mut all = [first[0]; table::ROUTES.len() + identity::ROUTES.len()];
+    let (start, end) = all.split_at_mut(first.len());
+    start.copy_from_slice(first);
+    end.copy_from_slice(second);
+    all
+};
 
 /// An HTTP method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,7 +49,9 @@ pub enum Verb {
 pub enum Access {
     /// None.
     Open,
-    /// The bearer token.
+    /// None, because it is a step of a login. Failures count against the client's address.
+    Login,
+    /// A bearer token with the route's [`Permission`].
     Token,
 }
 
@@ -112,6 +126,7 @@ impl Content {
 pub(crate) type Handler = fn(Call) -> Later<Result<Response, Problem>>;
 
 /// One method of one path.
+#[derive(Clone, Copy)]
 pub struct Route {
     /// The method.
     pub verb: Verb,
@@ -132,6 +147,13 @@ pub struct Route {
     /// The body of a successful response.
     pub response: Content,
     pub(crate) handler: Handler,
+}
+
+impl Route {
+    /// Returns whether the route is a step of a browser's login, which responds with a redirect.
+    pub fn is_redirect(&self) -> bool {
+        self.path.starts_with("/auth/")
+    }
 }
 
 impl Verb {
@@ -176,9 +198,9 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
         .with_state(api)
 }
 
-/// Checks the Host header of every request and adds the headers that keep responses private.
+/// Checks the connection and Host header of every request and adds the headers that keep responses private.
 async fn around(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
-    let mut response = match api.door.check_host(request.headers(), request.uri()) {
+    let mut response = match api.door.check_connection(&request) {
         Ok(()) => next.run(request).await,
         Err(problem) => problem.into_response(),
     };

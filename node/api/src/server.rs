@@ -3,16 +3,19 @@
 
 use crate::backend::Backend;
 use crate::call::Api;
-use crate::guard::{Door, Token};
+use crate::guard::{Door, Peer, Token};
 use crate::routes;
+use crate::tls::Certificate;
 use axum::Router;
 use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
@@ -28,6 +31,9 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long requests under way may take once the node stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The first byte of a TLS handshake.
+const TLS_HANDSHAKE: u8 = 0x16;
+
 /// Where the API listens and who may use it.
 #[derive(Debug, Clone)]
 pub struct ApiConfig {
@@ -35,6 +41,8 @@ pub struct ApiConfig {
     pub listen: SocketAddr,
     /// What opens it.
     pub token: Token,
+    /// The certificate for HTTPS. With one, plain HTTP is served only to this host.
+    pub certificate: Option<Arc<Certificate>>,
 }
 
 /// Why the API can't be served.
@@ -60,6 +68,7 @@ pub struct Server {
     listener: TcpListener,
     addr: SocketAddr,
     token: Token,
+    certificate: Option<Arc<Certificate>>,
 }
 
 /// Binds the address.
@@ -67,17 +76,22 @@ pub struct Server {
 /// # Errors
 /// If it can't be bound.
 pub async fn bind(config: ApiConfig) -> Result<Server, ServerError> {
-    let ApiConfig { listen, token } = config;
+    let ApiConfig {
+        listen,
+        token,
+        certificate,
+    } = config;
     let failed = |source| ServerError::Bind { listen, source };
     let listener = TcpListener::bind(listen).await.map_err(failed)?;
     let addr = listener.local_addr().map_err(failed)?;
-    if !addr.ip().is_loopback() {
-        tracing::warn!(%addr, "the API listens on a non-loopback address without TLS; use a proxy or a trusted network");
+    if !addr.ip().is_loopback() && certificate.is_none() {
+        tracing::warn!(%addr, "the API listens on a non-loopback address without TLS; set tls_certificate and tls_key in [api]");
     }
     Ok(Server {
         listener,
         addr,
         token,
+        certificate,
     })
 }
 
@@ -93,6 +107,8 @@ impl Server {
         let door = Door::Listener {
             token: self.token,
             only_loopback_names: self.addr.ip().is_loopback(),
+            has_tls: self.certificate.is_some(),
+            throttle: Default::default(),
         };
         let api = Arc::new(Api::new(backend, door, stop.clone()));
         let router = routes::router(api.clone());
@@ -108,10 +124,13 @@ impl Server {
                 continue;
             };
             let (api, router, stop) = (api.clone(), router.clone(), stop.clone());
+            let certificate = self.certificate.clone();
             open.spawn(async move {
                 let _place = place;
                 api.meter.connections.fetch_add(1, Ordering::Relaxed);
-                connection(stream, router, stop).await;
+                if let Err(error) = connection(stream, certificate, router, stop).await {
+                    tracing::debug!(%error, "failed to set up a connection");
+                }
                 api.meter.connections.fetch_sub(1, Ordering::Relaxed);
             });
         }
@@ -147,13 +166,55 @@ async fn accept(
     }
 }
 
-async fn connection(stream: TcpStream, router: Router, mut stop: watch::Receiver<bool>) {
+/// Serves HTTPS or plain HTTP, according to the client's first byte.
+async fn connection(
+    stream: TcpStream,
+    certificate: Option<Arc<Certificate>>,
+    router: Router,
+    mut stop: watch::Receiver<bool>,
+) -> std::io::Result<()> {
+    let address = stream.peer_addr()?.ip().to_canonical();
+    let is_local = address.is_loopback() || address == stream.local_addr()?.ip().to_canonical();
+    let peer = |is_tls| Peer {
+        address,
+        is_local,
+        is_tls,
+    };
+    let mut first = [0];
+    if certificate.is_some() {
+        tokio::select! {
+            peeked = tokio::time::timeout(HEAD_TIMEOUT, stream.peek(&mut first)) => peeked??,
+            () = stopped(&mut stop) => return Ok(()),
+        };
+    }
+    match certificate.filter(|_| first == [TLS_HANDSHAKE]) {
+        Some(certificate) => {
+            let acceptor = tokio::task::spawn_blocking(move || certificate.acceptor()).await?;
+            let stream = tokio::time::timeout(HEAD_TIMEOUT, acceptor.accept(stream)).await??;
+            Box::pin(serve_http(stream, peer(true), router, stop)).await;
+        }
+        None => serve_http(stream, peer(false), router, stop).await,
+    }
+    Ok(())
+}
+
+async fn serve_http(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    peer: Peer,
+    router: Router,
+    mut stop: watch::Receiver<bool>,
+) {
+    let router = TowerToHyperService::new(router);
+    let service = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
+        request.extensions_mut().insert(peer);
+        router.call(request)
+    });
     let serving = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIMEOUT)
         .max_buf_size(MAX_HEAD_BYTES)
         .max_headers(MAX_HEADERS)
-        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router));
+        .serve_connection(TokioIo::new(stream), service);
     let mut serving = std::pin::pin!(serving);
     let ended = tokio::select! {
         ended = serving.as_mut() => ended,

@@ -137,7 +137,7 @@ fn frame(bytes: &[u8]) {
         let again = network::parse_request(CLUSTER, &again).unwrap();
         assert_eq!(format!("{request:?}"), format!("{again:?}"));
         if let Request::Propose(pack) = request {
-            let _ = pack.sorted(&peer().node);
+            let _ = pack.sorted(|c| crate::ledger::may_forward(&peer().node, c));
         }
     }
     let _ = network::parse_reply(CLUSTER, bytes);

@@ -5,6 +5,14 @@
 //! A command flows from [`Consensus::propose`] through `proposer` (batching), openraft,
 //! `store::log` (on a quorum's disks), `store::machine` and [`ledger::Ledger::apply`] to the audit
 //! log. No command is acknowledged before it is durable in the Raft log.
+//!
+//! - Pre-vote keeps a node that returns from a partition from disrupting the leader.
+//! - The write-ahead log preallocates space and writes a frame only after the previous one is synced,
+//!   so that start-up can distinguish a torn tail from corruption.
+//! - The leader verifies signatures in batches while the disks sync, and a node skips those that it has
+//!   just made. A commit notice travels with the next entry if there is one within 2 ms.
+//! - `recovery/` works on a stopped node's files. It raises the term by a large step, which lets
+//!   followers distinguish a recovery from an election, and logs it before any other node gets a vote.
 
 mod bulk_reads;
 pub mod campaign;

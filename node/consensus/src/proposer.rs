@@ -98,7 +98,8 @@ impl Queue {
 pub(crate) fn bytes_of(command: &Command) -> usize {
     let entry = command.entry().map_or(0, |s| s.body.len() + 128);
     512 + entry
-        + match command {
+        + match command.inner() {
+            Command::Tags { tags, .. } => tags.iter().map(|(k, v)| k.len() + v.len() + 8).sum(),
             Command::AskApproval(a) => a.plan.len() + a.rationale.len(),
             Command::Answer { by, .. }
             | Command::CreateToken { by, .. }
@@ -302,7 +303,9 @@ async fn forward(shell: &Shell, pack: &Pack, by: Instant) -> Forwarded {
         return Forwarded::NotTaken;
     };
     // What a leader's clock said before it lost the lead is not for the next one.
-    let (allowed, refused) = pack.clone().sorted(&shell.me.node);
+    let (allowed, refused) = pack
+        .clone()
+        .sorted(|c| crate::ledger::may_forward(&shell.me.node, c));
     if allowed.0.is_empty() {
         return Forwarded::Answered(Pack::joined(vec![], &refused));
     }

@@ -55,7 +55,7 @@ fn judge(
     let mut refused = BTreeMap::new();
     let mut allowed = vec![];
     for (place, command) in pack.0.into_iter().enumerate() {
-        if let Command::Remove { node, .. } = &command
+        if let Command::Remove { node, .. } = command.inner()
             && votes.has(node)
         {
             let mut then = gone.clone();
@@ -101,7 +101,7 @@ pub(crate) async fn write(
 }
 
 fn removal_of(command: &Command) -> Option<NodeId> {
-    match command {
+    match command.inner() {
         Command::Remove { node, .. } => Some(*node),
         _ => None,
     }

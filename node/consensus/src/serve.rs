@@ -1,7 +1,7 @@
 //! What this node answers its peers: Raft's requests, stretches of the chain, forwarded commands.
 
 use crate::bulk_reads::MAX_ENTRIES;
-use crate::ledger::Ledger;
+use crate::ledger::{Ledger, may_forward};
 use crate::network::{self, AskError, Lane, Reply, Request};
 use crate::proposer::write_here;
 use crate::shell::{Running, Shell};
@@ -11,7 +11,7 @@ use crate::{strict_signatures, voter_filter};
 use hale_audit::log::Summary;
 use hale_model::NodeId;
 use hale_model::chain::Entry;
-use hale_model::ledger::{Answer, Refusal};
+use hale_model::ledger::{Answer, Command, Refusal};
 use openraft::SnapshotSegmentId;
 use openraft::error::{InstallSnapshotError, SnapshotMismatch};
 use openraft::raft::{AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse};
@@ -145,7 +145,14 @@ impl Shell {
             self.counters.refused.fetch_add(1, Ordering::Relaxed);
             return Reply::Proposed(vec![Answer::Refused(Refusal::BadSignature); pack.0.len()]);
         }
-        let (allowed, refused) = pack.sorted(&from);
+        let has_expired = |c: &Command| {
+            matches!(c, Command::As(_))
+                && self
+                    .ledger
+                    .read()
+                    .has_expired_proof(c, crate::shell::wall_clock())
+        };
+        let (allowed, refused) = pack.sorted(|c| may_forward(&from, c) && !has_expired(c));
         if refused.is_empty() {
             return write_here(self, &running.raft, allowed).await;
         }

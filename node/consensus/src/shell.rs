@@ -371,7 +371,7 @@ fn free_bytes(dir: &Path) -> Result<u64, StoreError> {
     Ok(found.f_bavail.saturating_mul(found.f_frsize))
 }
 
-/// For what is shown to people; it decides nothing.
+/// Returns the wall-clock time, for display and for the expiry of tokens.
 pub(crate) fn wall_clock() -> Timestamp {
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)

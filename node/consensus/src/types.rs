@@ -1,6 +1,5 @@
 //! What openraft is told of Hale: what a log entry carries, what applying it answers, who a node is.
 
-use crate::ledger::may_forward;
 use hale_model::NodeId;
 use hale_model::ledger::{Answer, Command, Refusal};
 use serde::{Deserialize, Serialize};
@@ -30,11 +29,11 @@ pub(crate) type RaftMetrics = openraft::RaftMetrics<u64, Peer>;
 pub(crate) struct Pack(pub(crate) Vec<Command>);
 
 impl Pack {
-    /// What a node may have another write for it, and the places of what it may not.
-    pub(crate) fn sorted(self, from: &NodeId) -> (Self, Vec<usize>) {
+    /// Returns the commands that are allowed, and the positions of the others.
+    pub(crate) fn sorted(self, is_allowed: impl Fn(&Command) -> bool) -> (Self, Vec<usize>) {
         let (mut allowed, mut refused) = (vec![], vec![]);
         for (place, command) in self.0.into_iter().enumerate() {
-            if may_forward(from, &command) {
+            if is_allowed(&command) {
                 allowed.push(command);
             } else {
                 refused.push(place);

@@ -2,11 +2,12 @@
 //! the plan that was shown.
 
 use super::client::part;
-use super::out::{FACT_WIDTH, Out, Style, ago, until};
+use super::out::{Out, Style, ago, until};
 use super::{CliError, Client, operator};
 use clap::Args;
 use hale_api::{AnswerRequest, ApprovalView};
 use hale_model::Digest;
+use hale_model::ledger::ApprovalState;
 use std::process::ExitCode;
 
 #[derive(Debug, Args)]
@@ -14,10 +15,10 @@ use std::process::ExitCode;
 Examples:
   hale approve                                      list pending approvals
   hale approve apr_20260212_112604_77c0a1ee
-  hale approve apr_... --by ana --reason 'checked the replica first'
+  hale approve apr_... --comment 'checked the replica first'
   hale approve apr_... --plan sha256:...            only if the plan has not changed
 
-Exits with 4 if the plan changed, or the request is no longer pending.")]
+Exits with 4 if you lack the role, the plan changed, or the request is no longer pending.")]
 pub(crate) struct ApproveArgs {
     /// Approval ID; omit it to list pending approvals
     #[arg(value_name = "APPROVAL")]
@@ -40,11 +41,16 @@ pub(crate) struct DenyArgs {
 
 #[derive(Debug, Args)]
 struct ResponseArgs {
-    /// Operator name to record [default: your user name]
+    /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
-    /// Reason, recorded in the audit log
-    #[arg(long, value_name = "TEXT", default_value = "")]
+    /// Comment, recorded in the audit log
+    #[arg(
+        long,
+        visible_alias = "comment",
+        value_name = "TEXT",
+        default_value = ""
+    )]
     reason: String,
     /// Digest of the plan that you reviewed [default: the current plan's digest]
     #[arg(long, value_name = "DIGEST")]
@@ -87,26 +93,52 @@ async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
 }
 
 fn show(a: &ApprovalView, out: &Out) -> Result<(), CliError> {
+    let review = &a.review;
+    let fact = |label: &str, text: &str| out.fact(label, &out.paint(Style::Plain, text));
     let title = format!("{} {} on {}", a.playbook, a.version, a.host);
     out.wrapped("", &out.paint(Style::Bold, &title))?;
-    out.fact("approval", a.id.as_str())?;
-    out.fact("incident", a.incident.as_str())?;
-    out.fact(
-        "reason",
-        &out.paint(Style::Plain, &out.readable(&a.rationale)),
+    fact("approval", a.id.as_str())?;
+    fact(
+        "incident",
+        format!("{} {}", a.incident, review.title).trim_end(),
     )?;
-    out.fact("confidence", &format!("{:.2}", a.confidence))?;
-    if let Some(params) = a.plan.get("params").and_then(|p| p.as_object()) {
-        for (name, value) in params {
-            let text = out.shortened(&format!("{name} = {value}"), FACT_WIDTH);
-            out.fact("parameter", &text)?;
-        }
+    fact("reason", &out.readable(&a.rationale))?;
+    match &review.requested_by {
+        Some(requester) => fact("requester", requester)?,
+        None => fact("confidence", &format!("{:.2}", a.confidence))?,
+    }
+    if !review.impact.is_empty() {
+        fact("impact", &review.impact)?;
+    }
+    // Nothing is shortened: an approver must be able to read all that will run.
+    for (heading, lines) in review.sections() {
+        let labels =
+            std::iter::once(heading.to_lowercase()).chain(std::iter::repeat(String::new()));
+        labels
+            .zip(lines)
+            .try_for_each(|(label, line)| fact(&label, &line))?;
+    }
+    if a.approvals_needed > 1 {
+        fact("approvals", &progress(a))?;
     }
     out.fact("plan", &a.plan_digest.to_string())?;
     out.fact(
         "requested",
         &format!("{}, expires {}", ago(a.asked_at), until(a.expires_at)),
     )
+}
+
+fn progress(a: &ApprovalView) -> String {
+    let names: Vec<&str> = a
+        .approvals
+        .iter()
+        .map(|actor| actor.name.as_str())
+        .collect();
+    let count = format!("{} of {}", names.len(), a.approvals_needed);
+    match names.is_empty() {
+        true => count,
+        false => format!("{count} ({})", names.join(", ")),
+    }
 }
 
 async fn answer(
@@ -134,6 +166,14 @@ async fn answer(
     let path = format!("/v1/approvals/{}/{word}", part(id));
     let answered: ApprovalView = client.send(reqwest::Method::POST, &path, &request).await?;
     out.value(&answered)?;
+    if answered.state == ApprovalState::Waiting {
+        let text = format!(
+            "Recorded approval {}; the plan waits for another approver",
+            progress(&answered)
+        );
+        out.wrapped("", &out.paint(Style::Warn, &text))?;
+        return Ok(ExitCode::SUCCESS);
+    }
     let (style, done) = if word == "approve" {
         (Style::Good, "Approved")
     } else {
@@ -142,7 +182,10 @@ async fn answer(
     out.line(format!(
         "{} by {}",
         out.paint(style, done),
-        out.paint(Style::Plain, &request.by)
+        out.paint(
+            Style::Plain,
+            answered.answered_by.as_deref().unwrap_or_default()
+        )
     ))?;
     out.line(out.paint(
         Style::Dim,

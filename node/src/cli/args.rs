@@ -67,6 +67,15 @@ pub(crate) struct Globals {
         help_heading = "Node"
     )]
     pub(crate) token: Option<String>,
+    /// Certificate authority to trust for an https address, instead of the system's
+    #[arg(
+        long,
+        global = true,
+        env = "HALE_CA_FILE",
+        value_name = "FILE",
+        help_heading = "Node"
+    )]
+    pub(crate) ca_file: Option<PathBuf>,
     /// Data directory of the node [default: /var/lib/hale for root, else ~/.local/share/hale]
     #[arg(
         long,
@@ -161,6 +170,18 @@ pub(crate) enum ClientCommand {
     /// Create, list and revoke join tokens
     #[command(subcommand)]
     Token(token::TokenCommand),
+    /// Add, list and remove users and their tokens
+    #[command(subcommand)]
+    User(super::user::UserCommand),
+    /// Require several approvers, or confine local tokens
+    #[command(subcommand)]
+    Policy(super::policy::PolicyCommand),
+    /// Log in through your organization's identity provider
+    Login(super::login::LoginArgs),
+    /// End the session that `hale login` saved
+    Logout(super::login::LogoutArgs),
+    /// Show your name, role and scope
+    Whoami(super::login::WhoamiArgs),
     /// Remove this node from the cluster
     Leave(members::LeaveArgs),
     /// Remove a failed node from the cluster

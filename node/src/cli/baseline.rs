@@ -154,7 +154,7 @@ pub(crate) struct ExcludeArgs {
     /// Reason, written to the node's log
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
-    /// Operator name to record [default: your user name]
+    /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }

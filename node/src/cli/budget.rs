@@ -44,7 +44,7 @@ pub(crate) struct SetArgs {
     service: Option<ServiceName>,
     #[command(flatten)]
     limit: Limit,
-    /// Operator name to record [default: your user name]
+    /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -71,7 +71,7 @@ pub(crate) struct RmArgs {
     /// Budget name
     #[arg(value_name = "NAME")]
     name: String,
-    /// Operator name to record [default: your user name]
+    /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }

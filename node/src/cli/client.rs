@@ -1,7 +1,10 @@
 //! The client for a node's HTTP API: finds the address and token, and converts error responses.
 
+use super::saved_login::SavedLogin;
 use super::{CliError, Globals};
+use crate::support::tls::read_certificates;
 use hale_api::{ErrorBody, ErrorView, Status};
+use hale_model::access::UserToken;
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -32,35 +35,73 @@ struct Announced {
 }
 
 impl Client {
-    /// Finds the node in the arguments, the environment or the data directory, in that order.
+    /// Finds the node and the token in the arguments, the environment, the saved login or the data
+    /// directory, in that order.
     pub(crate) fn new(globals: &Globals) -> Result<Self, CliError> {
-        let (addr, token) = match (&globals.addr, &globals.token) {
-            (Some(addr), Some(token)) => (addr.clone(), token.clone()),
-            (Some(addr), None) if !is_this_host(addr) => {
-                let what =
-                    format!("cannot authenticate to {addr}: a remote node needs an API token");
-                return Err(CliError::Usage {
-                    what,
-                    next: "set HALE_TOKEN to that node's token".into(),
-                });
-            }
-            (addr, token) => {
-                let dir = globals
-                    .data_dir
-                    .clone()
-                    .unwrap_or_else(crate::storage::data_dir::default_data_dir);
-                let known = announced(&dir)?;
-                (
-                    addr.clone().unwrap_or(known.addr),
-                    token.clone().unwrap_or(known.token),
-                )
+        let mut found = Self::target(globals)?;
+        if let Some(token) = &globals.token {
+            found.token.clone_from(token);
+        } else if found.token.is_empty() && is_this_host(&found.addr) {
+            found.token = announced(&data_dir(globals))?.token;
+        } else if found.token.is_empty() {
+            return Err(CliError::Usage {
+                what: format!("cannot authenticate to {}: a remote node needs an API token", found.addr),
+                next: "set HALE_TOKEN to a token from `hale user add`, or run `hale login` with this address".into(),
+            });
+        }
+        Self::of(&found)
+    }
+
+    /// Returns a client without a token, and the login to save once it has one.
+    pub(super) fn anonymous(globals: &Globals) -> Result<(Self, SavedLogin), CliError> {
+        let mut found = Self::target(globals)?;
+        found.token.clear();
+        found.ca_file = found
+            .ca_file
+            .map(|path| std::path::absolute(&path).unwrap_or(path));
+        Ok((Self::of(&found)?, found))
+    }
+
+    /// Finds the node, and a token if one is stored with its address.
+    fn target(globals: &Globals) -> Result<SavedLogin, CliError> {
+        let (addr, ca_file) = (
+            globals.addr.as_deref().map(base_url),
+            globals.ca_file.clone(),
+        );
+        if globals.data_dir.is_none()
+            && globals.token.is_none()
+            && let Some(saved) = SavedLogin::load()?
+            && addr.as_ref().is_none_or(|addr| *addr == saved.addr)
+        {
+            let ca_file = ca_file.or(saved.ca_file);
+            return Ok(SavedLogin { ca_file, ..saved });
+        }
+        let (addr, token) = match addr {
+            Some(addr) => (addr, String::new()),
+            None => {
+                announced(&data_dir(globals)).map(|known| (base_url(&known.addr), known.token))?
             }
         };
-        let base = base_url(&addr);
+        Ok(SavedLogin {
+            addr,
+            token,
+            ca_file,
+        })
+    }
+
+    pub(super) fn of(login: &SavedLogin) -> Result<Self, CliError> {
+        let base = login.addr.clone();
         let mut builder = reqwest::Client::builder();
         if base.starts_with("http://") {
             // Plain HTTP must work without system certificates, as in a minimal container.
             builder = builder.tls_certs_only([]);
+        } else if let Some(path) = &login.ca_file {
+            let trusted = read_certificates(path).map_err(|source| CliError::File {
+                action: "read",
+                path: path.clone(),
+                source,
+            })?;
+            builder = builder.tls_certs_only(trusted);
         }
         let http = builder
             // Requests to the local node must not go through a proxy.
@@ -72,7 +113,7 @@ impl Client {
         Ok(Self {
             http,
             base,
-            token: token.trim().to_owned(),
+            token: login.token.trim().to_owned(),
         })
     }
 
@@ -110,7 +151,15 @@ impl Client {
         path: &str,
         body: &impl Serialize,
     ) -> Result<T, CliError> {
-        self.parse(path, self.request(method, path).json(body))
+        let mut body = serde_json::to_value(body).map_err(|e| malformed(path, &e))?;
+        // A user's token says who they are, so the account's name would add nothing.
+        if UserToken::parse(&self.token).is_some()
+            && body["by"] == super::operator(None)
+            && let Some(fields) = body.as_object_mut()
+        {
+            fields.remove("by");
+        }
+        self.parse(path, self.request(method, path).json(&body))
             .await
     }
 
@@ -145,6 +194,11 @@ impl Client {
             .map_err(|e| broken(path, e.without_url()))?;
         serde_json::from_slice(&body).map_err(|e| malformed(path, &e))
     }
+}
+
+fn data_dir(globals: &Globals) -> std::path::PathBuf {
+    let given = globals.data_dir.clone();
+    given.unwrap_or_else(crate::storage::data_dir::default_data_dir)
 }
 
 fn announced(dir: &Path) -> Result<Announced, CliError> {
@@ -216,7 +270,7 @@ async fn accepted(response: Response) -> Result<Response, CliError> {
     };
     // The node's own hint names the token file, which this client reads unless given a token.
     let error = match status {
-        StatusCode::UNAUTHORIZED => ErrorView {
+        StatusCode::UNAUTHORIZED if error.next.contains("Authorization") => ErrorView {
             next: "correct the token, or unset --token and HALE_TOKEN to use the data directory's token".into(),
             ..error
         },

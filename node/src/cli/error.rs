@@ -110,6 +110,7 @@ impl CliError {
     pub(super) fn next(&self) -> String {
         match self {
             Self::NoNode(_) => "start one with `hale node`, or select one with --data-dir, or with --addr and --token".into(),
+            Self::Unreachable { source, .. } if source.to_string().contains("certificate") => "use a name that the node's certificate has, and pass its authority's certificate with --ca-file".into(),
             Self::Unreachable { .. } => "start one with `hale node`, or select another with --addr".into(),
             Self::BadResponse { .. } => "retry, or check the node with `hale status`".into(),
             Self::Api { error, .. } => error.next.clone(),

@@ -19,7 +19,7 @@ pub(crate) struct FreezeArgs {
     /// Reason, recorded in the audit log and shown in every refusal
     #[arg(long, value_name = "TEXT")]
     reason: String,
-    /// Operator name to record [default: your user name]
+    /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -33,7 +33,7 @@ pub(crate) struct ThawArgs {
     /// Reason, recorded in the audit log
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
-    /// Operator name to record [default: your user name]
+    /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }

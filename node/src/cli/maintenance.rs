@@ -54,7 +54,7 @@ pub(crate) struct StartArgs {
     /// Reason, recorded in the audit log
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     reason: String,
-    /// Operator name to record [default: your user name]
+    /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -77,7 +77,7 @@ pub(crate) struct EndArgs {
     /// Select the window that was started for this service
     #[arg(long, value_name = "NAME")]
     service: Option<ServiceName>,
-    /// Operator name to record [default: your user name]
+    /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }

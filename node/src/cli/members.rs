@@ -50,7 +50,7 @@ pub(crate) struct RemoveArgs {
     /// Skip the confirmation prompt
     #[arg(long, short)]
     yes: bool,
-    /// Operator name to record [default: your user name]
+    /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -68,7 +68,7 @@ pub(crate) struct LeaveArgs {
     /// Reason, recorded in the audit log
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
-    /// Operator name to record [default: your user name]
+    /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }

@@ -17,6 +17,7 @@ mod error;
 mod freeze;
 mod incidents;
 mod leases;
+mod login;
 mod maintenance;
 mod manual;
 mod members;
@@ -26,11 +27,15 @@ mod out;
 mod period;
 mod plan;
 mod playbook;
+mod policy;
 mod recover;
 mod restore;
+mod saved_login;
+mod scope;
 mod stats;
 mod status;
 mod token;
+mod user;
 mod voters;
 mod why;
 mod why_not;
@@ -105,6 +110,8 @@ async fn dispatch(
         ClientCommand::Config(command) => return config::run(command, globals, out),
         ClientCommand::Completions(args) => return manual::completions(&args, out),
         ClientCommand::Man(args) => return manual::man(&args, out),
+        ClientCommand::Login(_) => return login::login(globals, out).await,
+        ClientCommand::Logout(_) => return login::logout(out).await,
         command => command,
     };
     let client = Client::new(globals)?;
@@ -129,6 +136,11 @@ async fn dispatch(
         ClientCommand::Leader(args) => voters::leader(args, &client, out).await,
         ClientCommand::TransferLeadership(args) => voters::transfer(args, &client, out).await,
         ClientCommand::Token(command) => token::run(command, &client, out).await,
+        ClientCommand::User(command) => user::run(command, &client, out).await,
+        ClientCommand::Policy(command) => policy::run(command, &client, out).await,
+        ClientCommand::Login(_) => login::login(globals, out).await,
+        ClientCommand::Logout(_) => login::logout(out).await,
+        ClientCommand::Whoami(_) => login::whoami(&client, out).await,
         ClientCommand::Leave(args) => members::leave(args, &client, out).await,
         ClientCommand::Remove(args) => members::remove(args, &client, out).await,
         ClientCommand::Note(command) => note::run(command, &client, out).await,
@@ -152,7 +164,7 @@ fn ok_unless(wrong: bool) -> ExitCode {
     }
 }
 
-/// Returns the name for the audit log: `--by`, or else the user's name.
+/// Returns the claimed name for the audit log: `--by`, or else the user's name.
 fn operator(by: Option<String>) -> String {
     let known = |name: &str| std::env::var(name).ok().filter(|v| !v.trim().is_empty());
     let named = by

@@ -40,7 +40,7 @@ pub(crate) struct CloseArgs {
     /// Root cause, recorded in the audit log
     #[arg(long, value_name = "TEXT")]
     cause: String,
-    /// Operator name to record [default: your user name]
+    /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }

@@ -11,8 +11,6 @@ use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
-/// The columns that `Out::fact` leaves for a value.
-pub(super) const FACT_WIDTH: usize = MAX_WIDTH - 14;
 /// The minimum width of a shortened table column.
 const MIN_FLEXIBLE_WIDTH: usize = 16;
 

@@ -43,7 +43,7 @@ pub(crate) struct CreateArgs {
     /// Number of hosts that can join with the token
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=MAX_TOKEN_USES))]
     uses: u64,
-    /// Operator name to record [default: your user name]
+    /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }
@@ -56,7 +56,7 @@ pub(crate) struct RevokeArgs {
     /// Token ID, from `hale token ls`
     #[arg(value_name = "ID")]
     id: String,
-    /// Operator name to record [default: your user name]
+    /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }

@@ -49,7 +49,7 @@ pub(crate) struct TransferArgs {
     /// Host name or node ID of the new leader [default: the most up-to-date voter]
     #[arg(value_name = "NODE|HOST")]
     to: Option<String>,
-    /// Operator name to record [default: your user name]
+    /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
 }

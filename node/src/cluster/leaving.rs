@@ -1,12 +1,13 @@
 //! Leaving a cluster and removing a member. Every other node enforces a removal immediately.
 
-use super::Shared;
+use super::{Shared, acting};
 use crate::support::now;
 use hale_api::Problem;
 use hale_audit::removal;
 use hale_consensus::Consensus;
 use hale_membership::Event;
-use hale_model::ledger::{Answer, Command, LedgerError, Refusal};
+use hale_model::access::Caller;
+use hale_model::ledger::{Answer, Command, EntryKind, LedgerError, Refusal};
 use hale_model::{HostName, NodeId};
 use std::time::{Duration, Instant};
 
@@ -26,6 +27,8 @@ pub(crate) enum LeaveError {
     Refused(#[from] Refusal),
     #[error(transparent)]
     Handover(#[from] hale_consensus::HandoverError),
+    #[error(transparent)]
+    Invalid(#[from] Problem),
 }
 
 impl From<LeaveError> for Problem {
@@ -33,6 +36,7 @@ impl From<LeaveError> for Problem {
         match error {
             LeaveError::Ledger(e) => e.into(),
             LeaveError::Refused(e) => e.into(),
+            LeaveError::Invalid(problem) => problem,
             LeaveError::Handover(e) => Self::refused(e.to_string(), "hale voters"),
         }
     }
@@ -69,18 +73,20 @@ impl Shared {
         &self,
         node: NodeId,
         host: &HostName,
-        by: String,
+        caller: &Caller,
         mut reason: String,
     ) -> Result<(), LeaveError> {
         hale_model::redact::in_place(&mut reason);
-        let entry = removal::sign(node, host, &by, &reason, now(), &self.key);
+        let by = caller.name();
+        let body = removal::body(node, host, &by, &reason, now());
+        let entry = acting::sign(&self.consensus, &self.key, caller, EntryKind::Removal, body)?;
         let command = Command::Remove {
             node,
             by,
             reason,
             entry,
         };
-        match self.consensus.propose(command).await? {
+        match acting::propose(&self.consensus, caller, command).await? {
             Answer::Refused(refusal) => Err(refusal.into()),
             _ => Ok(()),
         }
@@ -88,7 +94,7 @@ impl Shared {
 
     /// Transfers leadership, removes this node and announces its departure by gossip. The process
     /// must then stop.
-    pub(crate) async fn leave(&self, by: String, reason: String) -> Result<(), LeaveError> {
+    pub(crate) async fn leave(&self, caller: &Caller, reason: String) -> Result<(), LeaveError> {
         let me = self.key.node_id();
         let others = self
             .consensus
@@ -100,9 +106,7 @@ impl Shared {
         let mut guard = NoCampaignGuard::new(&self.consensus);
         let started = Instant::now();
         let removed = loop {
-            let removed = self
-                .remove(me, &self.host, by.clone(), reason.clone())
-                .await;
+            let removed = self.remove(me, &self.host, caller, reason.clone()).await;
             let lacks_quorum = matches!(
                 removed,
                 Err(LeaveError::Refused(Refusal::NoMajority { .. }))

@@ -1,9 +1,11 @@
 //! Cluster networking: one QUIC port that carries gossip, joins and Raft. It runs on dedicated
 //! threads together with Raft, so that a busy node still responds to heartbeats.
 
+pub(crate) mod acting;
 pub(crate) mod address_book;
 pub(crate) mod backup;
-pub(crate) mod gossip;
+pub(crate) mod delegation;
+mod gossip;
 pub(crate) mod join;
 mod leaving;
 mod maintenance;

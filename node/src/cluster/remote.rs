@@ -2,7 +2,10 @@
 //! audit log. A request is forwarded at most once.
 
 use super::Shared;
+use super::delegation::Delegation;
 use hale_api::{Code, ErrorBody, ErrorView, Internal, Problem};
+use hale_model::Keypair;
+use hale_model::access::Caller;
 use hale_model::{NodeId, wire};
 use hale_transport::{Lane, Stream};
 use serde::de::DeserializeOwned;
@@ -12,6 +15,8 @@ use tokio::sync::mpsc;
 
 /// The frame kind of a forwarded API request.
 pub(super) const API: u8 = 0x31;
+/// The frame kind of a request that a user's token signed.
+pub(super) const API_DELEGATED: u8 = 0x35;
 const HEAD: u8 = 0x32;
 const CHUNK: u8 = 0x33;
 const ERROR: u8 = 0x34;
@@ -23,12 +28,15 @@ const MAX_RESPONSE_BYTES: usize = 8 << 20;
 const CHUNK_QUEUE: usize = 16;
 
 /// A forwarded request.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Request {
     pub(crate) method: String,
     /// The path and query string.
     pub(crate) path: String,
     pub(crate) body: Vec<u8>,
+    /// The key that signs the request. Without one, a write is by the sender's local token.
+    #[serde(skip)]
+    key: Option<Keypair>,
 }
 
 /// The response to a forwarded request.
@@ -44,7 +52,14 @@ impl Request {
             method: "GET".into(),
             path: path.into(),
             body: Vec::new(),
+            key: None,
         }
+    }
+
+    /// Makes the receiver check and record a write as the caller's.
+    pub(crate) fn on_behalf_of(self, caller: &Caller) -> Self {
+        let key = caller.key.clone();
+        Self { key, ..self }
     }
 
     pub(crate) fn post(path: impl Into<String>, body: &impl Serialize) -> Result<Self, Problem> {
@@ -53,6 +68,7 @@ impl Request {
             method: "POST".into(),
             path: path.into(),
             body,
+            key: None,
         })
     }
 }
@@ -108,8 +124,14 @@ impl Shared {
         let opened = async {
             let link = self.network.endpoint.link(peer, Lane::Bulk).await?;
             let mut stream = link.open().await?;
-            let bytes = wire::encode(request)?;
-            stream.send(API, &bytes).await?;
+            let (kind, bytes) = match &request.key {
+                None => (API, wire::encode(request)?),
+                Some(key) => {
+                    let delegation = Delegation::new(request, key, self.key.node_id(), node)?;
+                    (API_DELEGATED, wire::encode(&delegation)?)
+                }
+            };
+            stream.send(kind, &bytes).await?;
             stream.finish();
             Ok::<_, hale_transport::TransportError>(stream)
         };
@@ -235,16 +257,41 @@ fn is_forwardable(request: &Request) -> bool {
     };
     match request.method.as_str() {
         "GET" => true,
-        "POST" => path == "/v1/leader/transfer" || is_run().is_some() || is_baselines().is_some(),
+        "POST" => {
+            matches!(path, "/v1/leader/transfer" | "/v1/login/token")
+                || is_run().is_some()
+                || is_baselines().is_some()
+        }
         _ => false,
     }
 }
 
-fn not_forwardable() -> Response {
-    let problem = Problem::refused(
+fn not_forwardable() -> Problem {
+    Problem::refused(
         "this request cannot be forwarded by another node",
         "send it to that node directly",
-    );
+    )
+}
+
+/// Returns the caller of a forwarded request. A member needs none to read.
+async fn caller_of(
+    shared: &Shared,
+    from: NodeId,
+    request: &Request,
+    delegation: Option<&Delegation>,
+) -> Result<Option<Caller>, Problem> {
+    if !is_forwardable(request) {
+        shared.counters.count_stream();
+        return Err(not_forwardable());
+    }
+    match delegation {
+        Some(delegation) => delegation.caller(shared, from).await.map(Some),
+        None if request.method == "GET" || request.path.ends_with("/baselines/states") => Ok(None),
+        None => Ok(shared.consensus.read_stale(|l| l.local_caller(&from))),
+    }
+}
+
+fn refusal(problem: Problem) -> Response {
     let body = ErrorBody {
         error: ErrorView {
             code: problem.code.as_str().into(),
@@ -263,22 +310,29 @@ pub(super) async fn serve(
     shared: &Shared,
     internal: &Internal,
     mut stream: Stream,
+    kind: u8,
     payload: &[u8],
 ) {
-    let Ok(request) = wire::decode::<Request>(payload) else {
+    let decoded = match kind {
+        API_DELEGATED => wire::decode::<Delegation>(payload).map(|d| (d.request.clone(), Some(d))),
+        _ => wire::decode::<Request>(payload).map(|request| (request, None)),
+    };
+    let Ok((request, delegation)) = decoded else {
         return shared.counters.count_stream();
     };
-    if !is_forwardable(&request) {
-        shared.counters.count_stream();
-        let response = not_forwardable();
-        if let Ok(head) = wire::encode(&response.status)
-            && stream.send(HEAD, &head).await.is_ok()
-            && stream.send(CHUNK, &response.body).await.is_ok()
-        {
-            stream.finish();
+    let internal = match caller_of(shared, stream.peer(), &request, delegation.as_ref()).await {
+        Ok(caller) => internal.acting(caller),
+        Err(problem) => {
+            let response = refusal(problem);
+            if let Ok(head) = wire::encode(&response.status)
+                && stream.send(HEAD, &head).await.is_ok()
+                && stream.send(CHUNK, &response.body).await.is_ok()
+            {
+                stream.finish();
+            }
+            return;
         }
-        return;
-    }
+    };
     let reply = internal.call_streaming(&request.method, &request.path, request.body);
     let (status, _, mut chunks) = reply.await;
     let Ok(head) = wire::encode(&status) else {
@@ -302,7 +356,7 @@ pub(super) async fn serve(
 /// Serves a request that arrived through the gateway.
 pub(super) async fn serve_rpc(internal: &Internal, payload: &[u8]) -> Vec<u8> {
     let response = match wire::decode::<Request>(payload) {
-        Ok(r) if !is_forwardable(&r) => not_forwardable(),
+        Ok(r) if !is_forwardable(&r) => refusal(not_forwardable()),
         Ok(r) => {
             let reply = internal
                 .call(&r.method, &r.path, r.body, MAX_RESPONSE_BYTES - 1024)
@@ -331,6 +385,7 @@ mod tests {
                 method: method.into(),
                 path: path.into(),
                 body: vec![],
+                key: None,
             })
         };
         assert!(may("GET", "/v1/status") && may("GET", "/v1/hosts/a/telemetry?x=1"));

@@ -46,11 +46,11 @@ async fn serve(shared: Arc<Shared>, mut stream: Stream) {
                 respond(&mut stream, &framed).await;
             }
         }
-        remote::API => {
+        remote::API | remote::API_DELEGATED => {
             let runtime = shared.api_runtime.clone();
             runtime.spawn(async move {
                 if let Some(internal) = shared.internal.get() {
-                    remote::serve(&shared, internal, stream, frame.payload()).await;
+                    remote::serve(&shared, internal, stream, frame.kind(), frame.payload()).await;
                 }
             });
         }

@@ -1,6 +1,7 @@
 //! The node's configuration: one TOML file in which every field has a default and unknown fields
 //! are rejected.
 
+pub(crate) mod access;
 pub(crate) mod audit;
 mod discovery;
 pub(crate) mod embeddings;
@@ -35,6 +36,10 @@ type Facts = BTreeMap<String, Value>;
 pub(crate) struct Config {
     /// The node's identity, state directory, API address and logging.
     pub(crate) node: NodeConfig,
+    /// HTTPS for the API.
+    pub(crate) api: access::ApiConfig,
+    /// Login through an OpenID Connect provider.
+    pub(crate) oidc: Option<access::OidcConfig>,
     /// Cluster membership.
     pub(crate) cluster: ClusterConfig,
     /// Sensors.

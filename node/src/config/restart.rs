@@ -21,6 +21,8 @@ impl Config {
             node.data_dir,
             node.listen,
             node.log_format,
+            api.tls_certificate,
+            api.tls_key,
             cluster.bind,
             cluster.advertise,
             cluster.seeds,

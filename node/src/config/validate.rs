@@ -18,6 +18,7 @@ impl Config {
         self.decision.check()?;
         self.breakers.check()?;
         self.audit.check()?;
+        self.oidc.iter().try_for_each(|oidc| oidc.check())?;
         self.redaction.compile()?;
         if !LOG_LEVELS.contains(&self.node.log_level.as_str()) {
             let why = "must be error, warn, info, debug or trace";

@@ -9,6 +9,7 @@ use hale_playbooks::Finding;
 /// Checks a configuration, and returns the problems in playbook files, which do not invalidate it.
 pub(crate) fn check(config: &Config, library: &Library) -> Result<Vec<Finding>, NodeError> {
     crate::pipeline::check(config)?;
+    config.check_credentials()?;
     crate::audit::archives(&config.audit)?;
     let (_, report) = library.reload(&config.playbooks);
     check_playbook_settings(&report)?;

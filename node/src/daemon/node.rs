@@ -61,7 +61,9 @@ impl Node {
         }
         // Bind first, so that an address conflict fails before anything else is opened.
         let token_path = data.join("api.token").to_string_lossy().into_owned();
+        config.check_credentials()?;
         let api = ApiConfig {
+            certificate: config.api.certificate()?.map(Arc::new),
             listen: config.node.listen,
             token: Token::new(&api_token, token_path),
         };
@@ -178,6 +180,8 @@ impl Node {
             library: library.clone(),
             cache,
             feed,
+            oidc: Default::default(),
+            access_log: Default::default(),
             started_at: now(),
             started: Instant::now(),
             store_bytes: Box::new(move || store.size()),

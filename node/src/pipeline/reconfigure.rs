@@ -17,6 +17,8 @@ impl Pipeline {
     pub(crate) async fn reconfigure(&self, previous: &Config) {
         let (context, slots) = (&self.context, &self.slots);
         let config = context.deps.config.current();
+        // Reports changed tags to the ledger.
+        context.pending.wake();
         let executor = Box::new(context.executor_config());
         let baseline = Box::new(config.baseline.clone());
         slots

@@ -2,10 +2,11 @@
 
 use super::audit::Pieces;
 use super::{NodeState, forward, manual_run, node_metrics, peer_baselines, timed_out};
-use crate::cluster::backup;
 use crate::cluster::remote::Request;
+use crate::cluster::{acting, backup};
 use crate::pipeline::CALL_TIMEOUT;
 use crate::support::now;
+use hale_api::ApprovalView;
 use hale_api::{
     AnswerRequest, Backend, BaselineQuery, BudgetView, ByRequest, CheckpointView, CloseNoteRequest,
     Code, Consistency, CreateTokenRequest, EntryPage, EntryQuery, EntryView, ExcludeRequest,
@@ -18,7 +19,8 @@ use hale_api::{
 use hale_api::{ClusterSummary, Incidents};
 use hale_audit::log::Filter;
 use hale_consensus::Ledger;
-use hale_model::ledger::{Approval, ApprovalState, Lease, Note, SharedLease, Window};
+use hale_model::access::Caller;
+use hale_model::ledger::{ApprovalState, Lease, Note, SharedLease, Window};
 use hale_model::port::Later;
 use hale_model::stats::Stats;
 use hale_model::{ApprovalId, HostName, IncidentId, PlaybookName, Reading, SeriesKey};
@@ -32,9 +34,12 @@ use tokio::sync::mpsc;
 const BACKUP_QUEUE: usize = 4;
 
 /// The API backend of this node.
+#[derive(Clone)]
 pub(crate) struct NodeBackend {
-    node: Arc<NodeState>,
-    may_forward: bool,
+    pub(super) node: Arc<NodeState>,
+    pub(super) may_forward: bool,
+    /// The sender of the request, which every write has.
+    pub(super) caller: Option<Caller>,
 }
 
 impl NodeBackend {
@@ -43,6 +48,7 @@ impl NodeBackend {
         Self {
             node: Arc::clone(node),
             may_forward: true,
+            caller: None,
         }
     }
 
@@ -51,6 +57,22 @@ impl NodeBackend {
         Self {
             node: Arc::clone(node),
             may_forward: false,
+            caller: None,
+        }
+    }
+
+    /// Runs a handler on behalf of the caller.
+    pub(super) fn on_behalf<T, F>(
+        &self,
+        handler: impl FnOnce(Arc<NodeState>, Caller) -> F,
+    ) -> Reply<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Problem>> + Send + 'static,
+    {
+        match self.caller.clone() {
+            Some(caller) => boxed(&self.node, |n| handler(n, caller)),
+            None => Box::pin(async { Err(Problem::forbidden("a write must name its caller")) }),
         }
     }
 
@@ -167,13 +189,16 @@ impl Backend for NodeBackend {
 
     fn exclude(&self, host: HostName, request: ExcludeRequest) -> Reply<Excluded> {
         let may_forward = self.may_forward;
-        boxed(&self.node, move |n| async move {
+        self.on_behalf(move |n, caller| async move {
             if let Some(node) = n.node_of(&host)? {
                 n.check_forwarding(may_forward, &host)?;
                 let path = format!("/v1/hosts/{host}/baselines/exclude");
-                return n.call_node(node, Request::post(path, &request)?).await;
+                return n
+                    .call_node(node, Request::post(path, &request)?.on_behalf_of(&caller))
+                    .await;
             }
-            n.exclude(request).await
+            let by = caller.claiming(&request.by).actor.to_string();
+            n.exclude(ExcludeRequest { by, ..request }).await
         })
     }
 
@@ -233,21 +258,31 @@ impl Backend for NodeBackend {
         })
     }
 
-    fn approvals(&self, consistency: Consistency) -> Reply<Vec<Approval>> {
+    fn approvals(&self, consistency: Consistency) -> Reply<Vec<ApprovalView>> {
         boxed(&self.node, |n| async move {
             let waiting = |l: &Ledger| {
                 l.approvals()
                     .filter(|a| a.state == ApprovalState::Waiting)
-                    .cloned()
+                    .map(|a| acting::approval_view(l, a))
                     .collect()
             };
             n.ledger(consistency, waiting).await
         })
     }
 
-    fn answer(&self, id: ApprovalId, approve: bool, request: AnswerRequest) -> Reply<Approval> {
-        boxed(&self.node, |n| async move {
-            n.answer(id, approve, request).await
+    fn answer(&self, id: ApprovalId, approve: bool, request: AnswerRequest) -> Reply<ApprovalView> {
+        self.on_behalf(|n, caller| async move {
+            let (caller, plan) = (caller.claiming(&request.by), request.plan_digest);
+            acting::answer(
+                &n.consensus,
+                &n.key,
+                &caller,
+                id,
+                approve,
+                plan,
+                &request.reason,
+            )
+            .await
         })
     }
 
@@ -266,15 +301,17 @@ impl Backend for NodeBackend {
 
     fn run(&self, name: PlaybookName, request: RunRequest) -> Reply<RunView> {
         let may_forward = self.may_forward;
-        boxed(&self.node, move |n| async move {
+        self.on_behalf(move |n, caller| async move {
             if let Some(host) = &request.host
                 && let Some(node) = n.node_of(host)?
             {
                 n.check_forwarding(may_forward, host)?;
                 let path = format!("/v1/playbooks/{name}/run");
-                return n.call_node(node, Request::post(path, &request)?).await;
+                return n
+                    .call_node(node, Request::post(path, &request)?.on_behalf_of(&caller))
+                    .await;
             }
-            manual_run::run(&n, name, request).await
+            manual_run::run(&n, &caller.claiming(&request.by), name, request).await
         })
     }
 
@@ -376,10 +413,10 @@ impl Backend for NodeBackend {
     }
 
     fn freeze(&self, frozen: bool, request: FreezeRequest) -> Reply<FreezeState> {
-        boxed(
-            &self.node,
-            |n| async move { n.freeze(frozen, request).await },
-        )
+        self.on_behalf(|n, caller| async move {
+            n.freeze(&caller.claiming(&request.by), frozen, request)
+                .await
+        })
     }
 
     fn windows(&self, consistency: Consistency) -> Reply<Vec<Window>> {
@@ -387,13 +424,14 @@ impl Backend for NodeBackend {
     }
 
     fn start_window(&self, request: StartWindowRequest) -> Reply<StartedWindow> {
-        boxed(&self.node, |n| async move { n.start_window(request).await })
+        self.on_behalf(|n, caller| async move {
+            n.start_window(&caller.claiming(&request.by), request).await
+        })
     }
 
     fn end_window(&self, id: String, request: ByRequest) -> Reply<Window> {
-        boxed(
-            &self.node,
-            |n| async move { n.end_window(id, request).await },
+        self.on_behalf(
+            |n, caller| async move { n.end_window(&caller.claiming(&request.by), id).await },
         )
     }
 
@@ -402,14 +440,16 @@ impl Backend for NodeBackend {
     }
 
     fn remove_member(&self, member: MemberName, request: RemoveRequest) -> Reply<MemberView> {
-        boxed(
-            &self.node,
-            |n| async move { n.remove(member, request).await },
-        )
+        self.on_behalf(|n, caller| async move {
+            n.remove(&caller.claiming(&request.by), member, request)
+                .await
+        })
     }
 
     fn leave(&self, request: RemoveRequest) -> Reply<MemberView> {
-        boxed(&self.node, |n| async move { n.leave(request).await })
+        self.on_behalf(
+            |n, caller| async move { n.leave(&caller.claiming(&request.by), request).await },
+        )
     }
 
     fn voters(&self) -> Reply<VotersView> {
@@ -437,9 +477,9 @@ impl Backend for NodeBackend {
 
     fn transfer_leadership(&self, request: TransferRequest) -> Reply<LeaderView> {
         let may_forward = self.may_forward;
-        boxed(&self.node, move |n| async move {
-            n.transfer(request, may_forward).await
-        })
+        self.on_behalf(
+            move |n, caller| async move { n.transfer(&caller, request, may_forward).await },
+        )
     }
 
     fn tokens(&self, consistency: Consistency) -> Reply<Vec<TokenView>> {
@@ -447,14 +487,15 @@ impl Backend for NodeBackend {
     }
 
     fn create_token(&self, request: CreateTokenRequest) -> Reply<NewToken> {
-        boxed(&self.node, |n| async move { n.create_token(request).await })
+        self.on_behalf(|n, caller| async move {
+            n.create_token(&caller.claiming(&request.by), request).await
+        })
     }
 
     fn revoke_token(&self, id: String, request: ByRequest) -> Reply<TokenView> {
-        boxed(
-            &self.node,
-            |n| async move { n.revoke_token(id, request).await },
-        )
+        self.on_behalf(|n, caller| async move {
+            n.revoke_token(&caller.claiming(&request.by), id).await
+        })
     }
 
     fn notes(&self, consistency: Consistency) -> Reply<Vec<Note>> {
@@ -462,10 +503,10 @@ impl Backend for NodeBackend {
     }
 
     fn close_note(&self, id: IncidentId, request: CloseNoteRequest) -> Reply<Note> {
-        boxed(
-            &self.node,
-            |n| async move { n.close_note(id, request).await },
-        )
+        self.on_behalf(|n, caller| async move {
+            n.close_note(&caller.claiming(&request.by), id, request)
+                .await
+        })
     }
 
     fn budgets(&self, consistency: Consistency) -> Reply<Vec<BudgetView>> {
@@ -473,12 +514,14 @@ impl Backend for NodeBackend {
     }
 
     fn set_budget(&self, request: SetBudgetRequest) -> Reply<BudgetView> {
-        boxed(&self.node, |n| async move { n.set_budget(request).await })
+        self.on_behalf(|n, caller| async move {
+            n.set_budget(&caller.claiming(&request.by), request).await
+        })
     }
 
     fn remove_budget(&self, name: String, request: ByRequest) -> Reply<BudgetView> {
-        boxed(&self.node, |n| async move {
-            n.remove_budget(name, request).await
+        self.on_behalf(|n, caller| async move {
+            n.remove_budget(&caller.claiming(&request.by), name).await
         })
     }
 

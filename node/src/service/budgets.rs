@@ -2,10 +2,9 @@
 
 use super::NodeState;
 use crate::support::now;
-use hale_api::{
-    BudgetLimitView, BudgetView, ByRequest, Consistency, Problem, SetBudgetRequest, WaitView,
-};
+use hale_api::{BudgetLimitView, BudgetView, Consistency, Problem, SetBudgetRequest, WaitView};
 use hale_consensus::Ledger;
+use hale_model::access::Caller;
 use hale_model::ledger::{Budget, BudgetLimit, Command, EntryKind, Waiting, WaitsFor};
 use serde_json::json;
 
@@ -22,6 +21,7 @@ impl NodeState {
 
     pub(crate) async fn set_budget(
         &self,
+        caller: &Caller,
         request: SetBudgetRequest,
     ) -> Result<BudgetView, Problem> {
         let to_u32 = |n: u64| u32::try_from(n).unwrap_or(u32::MAX);
@@ -39,31 +39,31 @@ impl NodeState {
         let body = json!({
             "schema": "hale.budget.v1",
             "budget": budget,
-            "by": request.by,
+            "by": caller.name(),
             "at": now(),
         });
-        let entry = self.signed(EntryKind::Budget, &body)?;
-        let by = request.by;
-        self.propose(Command::SetBudget { budget, by, entry })
+        let entry = self.signed_as(caller, EntryKind::Budget, body)?;
+        let by = caller.name();
+        self.propose_as(caller, Command::SetBudget { budget, by, entry })
             .await?;
         self.budget(&request.name).await
     }
 
     pub(crate) async fn remove_budget(
         &self,
+        caller: &Caller,
         name: String,
-        request: ByRequest,
     ) -> Result<BudgetView, Problem> {
         let previous = self.budget(&name).await?;
         let body = json!({
             "schema": "hale.budget-dropped.v1",
             "name": name,
-            "by": request.by,
+            "by": caller.name(),
             "at": now(),
         });
-        let entry = self.signed(EntryKind::Budget, &body)?;
-        let by = request.by;
-        self.propose(Command::DropBudget { name, by, entry })
+        let entry = self.signed_as(caller, EntryKind::Budget, body)?;
+        let by = caller.name();
+        self.propose_as(caller, Command::DropBudget { name, by, entry })
             .await?;
         Ok(previous)
     }

@@ -9,6 +9,7 @@ use hale_api::{
 };
 use hale_consensus::{Ledger, Metrics};
 use hale_membership::{Member, State};
+use hale_model::access::Caller;
 use hale_model::{HostName, NodeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -122,6 +123,7 @@ impl NodeState {
 
     pub(crate) async fn remove(
         &self,
+        caller: &Caller,
         name: MemberName,
         request: RemoveRequest,
     ) -> Result<MemberView, Problem> {
@@ -134,18 +136,22 @@ impl NodeState {
             ));
         }
         cluster
-            .remove(member.node, &member.host, request.by, request.reason)
+            .remove(member.node, &member.host, caller, request.reason)
             .await?;
         member.removed = true;
         Ok(member)
     }
 
-    pub(crate) async fn leave(&self, request: RemoveRequest) -> Result<MemberView, Problem> {
+    pub(crate) async fn leave(
+        &self,
+        caller: &Caller,
+        request: RemoveRequest,
+    ) -> Result<MemberView, Problem> {
         let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
         let members = self.members(Consistency::Stale).await?;
         let own = members.into_iter().find(|m| m.is_self);
         let mut own = own.ok_or_else(standalone_error)?;
-        cluster.leave(request.by, request.reason).await?;
+        cluster.leave(caller, request.reason).await?;
         own.removed = true;
         Ok(own)
     }
@@ -235,6 +241,7 @@ impl NodeState {
     /// Transfers leadership, forwarding the request to the leader if needed.
     pub(crate) async fn transfer(
         &self,
+        caller: &Caller,
         request: TransferRequest,
         may_forward: bool,
     ) -> Result<LeaderView, Problem> {
@@ -250,7 +257,7 @@ impl NodeState {
                     to: to.map(|n| n.to_string()),
                     ..request
                 };
-                let request = Request::post("/v1/leader/transfer", &request)?;
+                let request = Request::post("/v1/leader/transfer", &request)?.on_behalf_of(caller);
                 return cluster.forward(leader, &request).await?.read();
             }
             _ => {}

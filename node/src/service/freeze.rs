@@ -5,6 +5,7 @@ use crate::support::now;
 use hale_api::{Consistency, FreezeRequest, FreezeState, Problem};
 use hale_audit::log::Segments;
 use hale_consensus::Ledger;
+use hale_model::access::Caller;
 use hale_model::ledger::{Command, EntryKind};
 use hale_model::{Timestamp, redact};
 use serde_json::{Value, json};
@@ -18,6 +19,7 @@ const MAX_SCAN_ENTRIES: u64 = 2048;
 impl NodeState {
     pub(crate) async fn freeze(
         &self,
+        caller: &Caller,
         frozen: bool,
         mut request: FreezeRequest,
     ) -> Result<FreezeState, Problem> {
@@ -25,18 +27,21 @@ impl NodeState {
         let body = json!({
             "schema": "hale.freeze.v1",
             "frozen": frozen,
-            "by": request.by,
+            "by": caller.name(),
             "reason": request.reason,
             "at": now(),
         });
-        let entry = self.signed(EntryKind::Freeze, &body)?;
-        let FreezeRequest { by, reason } = request;
-        self.propose(Command::Freeze {
-            frozen,
-            by,
-            reason,
-            entry,
-        })
+        let entry = self.signed_as(caller, EntryKind::Freeze, body)?;
+        let (by, reason) = (caller.name(), request.reason);
+        self.propose_as(
+            caller,
+            Command::Freeze {
+                frozen,
+                by,
+                reason,
+                entry,
+            },
+        )
         .await?;
         let state = self
             .ledger(Consistency::Linearizable, Self::freeze_state)

@@ -3,14 +3,10 @@
 use super::{NodeState, timed_out, views};
 use crate::pipeline::CALL_TIMEOUT;
 use crate::pipeline::cache::CachedOutcome;
-use crate::support::now;
 use hale_api::{
-    AnswerRequest, Consistency, ExecutionView, IncidentQuery, IncidentRow, IncidentView, Problem,
-    Why,
+    Consistency, ExecutionView, IncidentQuery, IncidentRow, IncidentView, Problem, Why,
 };
-use hale_model::ledger::{Approval, Command, EntryKind};
-use hale_model::{ApprovalId, Decision, Incident, IncidentId, redact};
-use serde_json::json;
+use hale_model::{Decision, Incident, IncidentId};
 
 impl NodeState {
     pub(crate) async fn incidents(
@@ -42,7 +38,7 @@ impl NodeState {
                 l.approvals()
                     .filter(|a| a.incident == id)
                     .last()
-                    .map(Into::into)
+                    .map(|a| crate::cluster::acting::approval_view(l, a))
             })
             .await?;
         let execution = self
@@ -83,45 +79,6 @@ impl NodeState {
         views::executions(self)
             .await
             .ok_or_else(|| timed_out("executor"))
-    }
-
-    /// Approves or denies a pending approval request.
-    pub(crate) async fn answer(
-        &self,
-        id: ApprovalId,
-        approve: bool,
-        request: AnswerRequest,
-    ) -> Result<Approval, Problem> {
-        let unknown =
-            || Problem::not_found("approval", &id, "`hale approve` lists the pending requests");
-        let found = self
-            .ledger(Consistency::Linearizable, |l| l.approval(&id).cloned())
-            .await?;
-        let waiting = found.ok_or_else(unknown)?;
-        let plan_digest = request.plan_digest.unwrap_or(waiting.plan_digest);
-        let body = json!({
-            "schema": "hale.approval-answer.v1",
-            "approval": id,
-            "incident_id": waiting.incident,
-            "plan_digest": plan_digest,
-            "approve": approve,
-            "by": request.by,
-            "reason": redact::text(&request.reason),
-            "at": now(),
-        });
-        let entry = self.signed(EntryKind::Approval, &body)?;
-        let command = Command::Answer {
-            approval: id.clone(),
-            plan_digest,
-            approve,
-            by: request.by,
-            entry,
-        };
-        self.propose(command).await?;
-        let found = self
-            .ledger(Consistency::Linearizable, |l| l.approval(&id).cloned())
-            .await?;
-        found.ok_or_else(unknown)
     }
 
     pub(crate) async fn local_incidents(&self) -> Result<Vec<Incident>, Problem> {

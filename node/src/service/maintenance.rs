@@ -2,9 +2,10 @@
 
 use super::NodeState;
 use crate::support::now;
-use hale_api::{ByRequest, Consistency, Problem, StartWindowRequest, StartedWindow};
+use hale_api::{Consistency, Problem, StartWindowRequest, StartedWindow};
 use hale_consensus::Ledger;
 use hale_consensus::ledger::RULES_WITH_SAFETY;
+use hale_model::access::Caller;
 use hale_model::ledger::{Answer, Command, EntryKind, MAINTENANCE_SCHEMA, Window, WindowEnd};
 use hale_model::redact;
 use serde_json::json;
@@ -25,6 +26,7 @@ impl NodeState {
 
     pub(crate) async fn start_window(
         &self,
+        caller: &Caller,
         request: StartWindowRequest,
     ) -> Result<StartedWindow, Problem> {
         let checked = self.ledger(Consistency::Linearizable, |l| check(l, &request));
@@ -37,36 +39,33 @@ impl NodeState {
             id: format!("mnt_{random:08x}"),
             host: request.host,
             service: request.service,
-            by: request.by,
+            by: caller.name(),
             reason: redact::text(&request.reason).into_owned(),
             started_at,
             until: started_at.plus(Duration::from_secs(request.duration_seconds)),
             ended: None,
         };
-        self.write_window(&window).await?;
+        self.write_window(caller, &window).await?;
         Ok(StartedWindow { window, warnings })
     }
 
-    pub(crate) async fn end_window(
-        &self,
-        id: String,
-        request: ByRequest,
-    ) -> Result<Window, Problem> {
+    pub(crate) async fn end_window(&self, caller: &Caller, id: String) -> Result<Window, Problem> {
         let active = self.windows(Consistency::Linearizable).await?;
         let mut window = active.into_iter().find(|w| w.id == id).ok_or_else(|| {
             Problem::not_found("active maintenance window", &id, "hale maintenance ls")
         })?;
         window.ended = Some(WindowEnd {
-            by: request.by,
+            by: caller.name(),
             at: now(),
         });
-        self.write_window(&window).await?;
+        self.write_window(caller, &window).await?;
         Ok(window)
     }
 
-    async fn write_window(&self, window: &Window) -> Result<Answer, Problem> {
-        let entry = self.signed(EntryKind::Maintenance, &json!(window))?;
-        self.propose(Command::Maintenance { entry }).await
+    async fn write_window(&self, caller: &Caller, window: &Window) -> Result<Answer, Problem> {
+        let entry = self.signed_as(caller, EntryKind::Maintenance, json!(window))?;
+        self.propose_as(caller, Command::Maintenance { entry })
+            .await
     }
 }
 

@@ -2,42 +2,69 @@
 
 use super::NodeState;
 use hale_api::{PlannedStep, Problem, RunRequest, RunView};
-use hale_executor::actor::{DryRun, Manual, ManualAnswer, Message};
+use hale_executor::actor::{DryRun, Manual, ManualAnswer, Message, Start};
 use hale_executor::journal::Phase;
-use hale_model::{PlaybookName, StepStatus};
+use hale_model::access::{Caller, scope_refusal};
+use hale_model::{ApprovalId, PlaybookName, StepStatus};
 use std::time::Duration;
+use tokio::sync::broadcast::error::RecvError;
 
 /// Timeout for the executor's response. A dry run performs the read-only checks.
 const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(25);
+/// How long the response waits for an approval request to reach the ledger.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Plans a playbook and returns the plan. Starts the run unless it is a dry run.
+/// Plans a playbook and returns the plan. Unless it is a dry run, starts it, or requests approval
+/// where a policy applies.
 pub(crate) async fn run(
     n: &NodeState,
+    caller: &Caller,
     name: PlaybookName,
     request: RunRequest,
 ) -> Result<RunView, Problem> {
     if n.library.snapshot().get(&name).is_none() {
         return Err(Problem::not_found("playbook", &name, "hale playbook ls"));
     }
-    let manual = |dry_run| Manual {
+    let manual = |start| Manual {
         playbook: name.clone(),
         incident: request.incident.clone(),
         service: request.service.clone(),
         params: request.params.clone(),
-        dry_run,
-        by: request.by.clone(),
+        start,
+        actor: caller.actor.clone(),
     };
-    let planned_run = match call_executor(n, manual(true)).await? {
+    let check_scope = |service| match n
+        .consensus
+        .read_stale(|l| l.covers(&caller.scope, Some(&n.host), service))
+    {
+        true => Ok(()),
+        false => Err(Problem::forbidden(scope_refusal(
+            &caller.actor,
+            &caller.scope,
+            Some(&n.host),
+            service,
+        ))),
+    };
+    // Planning already runs the read-only checks.
+    check_scope(request.service.as_ref().or(caller.scope.services.first()))?;
+    let planned_run = match call_executor(n, manual(Start::DryRun)).await? {
         ManualAnswer::DryRun(planned_run) => *planned_run,
-        ManualAnswer::Started { .. } => return Err(unexpected()),
+        _ => return Err(unexpected()),
     };
+    let service = planned_run.plan.scope.service().cloned();
+    check_scope(service.as_ref())?;
     let mut view = view(planned_run, &name);
     if request.dry_run {
         return Ok(view);
     }
-    let frozen = n
+    let (frozen, rule) = n
         .consensus
-        .read(|l| l.frozen().cloned())
+        .read(|l| {
+            (
+                l.frozen().cloned(),
+                l.approval_rule(&n.host, service.as_ref()),
+            )
+        })
         .await
         .map_err(Problem::from)?;
     if let Some(freeze) = frozen {
@@ -47,7 +74,19 @@ pub(crate) async fn run(
         );
         return Err(Problem::refused(why, "hale thaw"));
     }
-    match call_executor(n, manual(false)).await? {
+    let start = rule.map_or(Start::Now, |_| Start::AfterApproval);
+    match call_executor(n, manual(start)).await? {
+        ManualAnswer::Requested { approval, plan } => {
+            wait_for_request(n, &approval).await?;
+            view.plan_digest = plan
+                .digest()
+                .map_err(|e| Problem::internal(e.to_string()))?;
+            view.plan = *plan;
+            view.dry_run = false;
+            view.next = format!("an approver runs `hale approve {approval}`");
+            view.approval = Some(approval);
+            Ok(view)
+        }
         ManualAnswer::Started {
             execution,
             incident,
@@ -63,6 +102,26 @@ pub(crate) async fn run(
         }
         ManualAnswer::DryRun(_) => Err(unexpected()),
     }
+}
+
+/// Waits until the ledger has a request that the executor submits.
+async fn wait_for_request(n: &NodeState, id: &ApprovalId) -> Result<(), Problem> {
+    let mut events = n.consensus.subscribe();
+    let arrived = async {
+        while n.consensus.read_stale(|l| l.approval(id).is_none()) {
+            if matches!(events.recv().await, Err(RecvError::Closed)) {
+                return;
+            }
+        }
+    };
+    tokio::time::timeout(REQUEST_TIMEOUT, arrived)
+        .await
+        .map_err(|_| {
+            Problem::unavailable(
+                format!("the ledger has not accepted approval request {id}"),
+                "`hale approve` lists it if it arrives; `hale audit tail` shows a refusal",
+            )
+        })
 }
 
 async fn call_executor(n: &NodeState, manual: Manual) -> Result<ManualAnswer, Problem> {

@@ -1,5 +1,6 @@
 //! The API's backend: serves requests from the node's actors and its ledger.
 
+mod access_log;
 mod audit;
 pub(crate) mod backend;
 mod baselines;
@@ -10,11 +11,13 @@ mod fan_out;
 mod fleet;
 mod forward;
 mod freeze;
+mod identities;
 mod incidents;
 mod maintenance;
 mod manual_run;
 mod node_metrics;
 mod notes;
+mod oidc;
 pub(crate) mod peer_baselines;
 mod playbooks;
 mod status;
@@ -24,15 +27,16 @@ mod views;
 pub(crate) use status::INHERITED_MODE;
 
 use crate::audit::{AuditLog, Witnesses};
-use crate::cluster::Shared;
+use crate::cluster::{Shared, acting};
 use crate::config::SharedConfig;
 use crate::library::SharedLibrary;
 use crate::pipeline::Slots;
 use crate::pipeline::cache::Cache;
 use hale_api::{Consistency, Feed, Problem};
 use hale_consensus::{Consensus, Ledger, SegmentChain};
+use hale_model::access::Caller;
 use hale_model::ledger::{Answer, Command, EntryKind, Signed};
-use hale_model::{HostName, Keypair, Timestamp, canonical};
+use hale_model::{HostName, Keypair, Timestamp};
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -57,6 +61,8 @@ pub(crate) struct NodeState {
     pub(crate) library: SharedLibrary,
     pub(crate) cache: Arc<Cache>,
     pub(crate) feed: Feed,
+    pub(crate) oidc: oidc::Discovery,
+    pub(crate) access_log: access_log::Limits,
     pub(crate) started_at: Timestamp,
     pub(crate) started: Instant,
     pub(crate) store_bytes: Box<dyn Fn() -> u64 + Send + Sync>,
@@ -94,20 +100,22 @@ impl NodeState {
         Err(Problem::not_found("host", host, "hale members"))
     }
 
-    pub(crate) fn signed(&self, kind: EntryKind, body: &Value) -> Result<Signed, Problem> {
-        let bytes = canonical::to_bytes(body).map_err(|e| {
-            Problem::invalid(
-                e.to_string(),
-                "remove the values that JSON cannot represent",
-            )
-        })?;
-        Ok(Signed::new(kind, bytes, &self.key))
+    /// Signs an entry that names its actor.
+    pub(crate) fn signed_as(
+        &self,
+        caller: &Caller,
+        kind: EntryKind,
+        body: Value,
+    ) -> Result<Signed, Problem> {
+        acting::sign(&self.consensus, &self.key, caller, kind, body)
     }
 
-    pub(crate) async fn propose(&self, command: Command) -> Result<Answer, Problem> {
-        match self.consensus.propose(command).await? {
-            Answer::Refused(refusal) => Err(refusal.into()),
-            answer => Ok(answer),
-        }
+    /// Proposes a command on behalf of a caller.
+    pub(crate) async fn propose_as(
+        &self,
+        caller: &Caller,
+        command: Command,
+    ) -> Result<Answer, Problem> {
+        acting::write(&self.consensus, caller, command).await
     }
 }

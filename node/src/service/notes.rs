@@ -3,6 +3,7 @@
 use super::NodeState;
 use crate::support::now;
 use hale_api::{CloseNoteRequest, Consistency, Problem};
+use hale_model::access::Caller;
 use hale_model::ledger::{Closing, Command, EntryKind, Note};
 use hale_model::{IncidentId, redact};
 use serde_json::json;
@@ -21,10 +22,11 @@ impl NodeState {
     /// receive that result.
     pub(crate) async fn close_note(
         &self,
+        caller: &Caller,
         id: IncidentId,
         request: CloseNoteRequest,
     ) -> Result<Note, Problem> {
-        let CloseNoteRequest { by, mut cause } = request;
+        let (by, mut cause) = (caller.name(), request.cause);
         redact::in_place(&mut cause);
         let mut note = self.note(&id).await?;
         note.closed = Some(Closing {
@@ -32,8 +34,8 @@ impl NodeState {
             cause,
             at: now(),
         });
-        let entry = self.signed(EntryKind::Note, &json!(note))?;
-        self.propose(Command::Note { entry }).await?;
+        let entry = self.signed_as(caller, EntryKind::Note, json!(note))?;
+        self.propose_as(caller, Command::Note { entry }).await?;
         self.note(&id).await
     }
 

@@ -4,10 +4,9 @@ use super::NodeState;
 use super::cluster::standalone_error;
 use crate::storage::data_dir::fill_random;
 use crate::support::now;
-use hale_api::{
-    ByRequest, Consistency, CreateTokenRequest, NewToken, Problem, TokenState, TokenView,
-};
+use hale_api::{Consistency, CreateTokenRequest, NewToken, Problem, TokenState, TokenView};
 use hale_membership::join::JoinToken;
+use hale_model::access::Caller;
 use hale_model::ledger::{Command, EntryKind, Token};
 use hale_model::{Timestamp, TokenId};
 use serde_json::json;
@@ -24,6 +23,7 @@ impl NodeState {
 
     pub(crate) async fn create_token(
         &self,
+        caller: &Caller,
         request: CreateTokenRequest,
     ) -> Result<NewToken, Problem> {
         let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
@@ -39,20 +39,23 @@ impl NodeState {
             "schema": "hale.token.v1",
             "token": id,
             "uses": uses,
-            "by": request.by,
+            "by": caller.name(),
             "expires_at": expires_at,
             "at": now(),
         });
-        let entry = self.signed(EntryKind::Token, &body)?;
-        self.propose(Command::CreateToken {
-            id: id.clone(),
-            verifier: token.verifier(),
-            uses,
-            ttl_ms: request.ttl_seconds.saturating_mul(1000),
-            by: request.by,
-            expires_at_ms: expires_at.as_millis(),
-            entry,
-        })
+        let entry = self.signed_as(caller, EntryKind::Token, body)?;
+        self.propose_as(
+            caller,
+            Command::CreateToken {
+                id: id.clone(),
+                verifier: token.verifier(),
+                uses,
+                ttl_ms: request.ttl_seconds.saturating_mul(1000),
+                by: caller.name(),
+                expires_at_ms: expires_at.as_millis(),
+                entry,
+            },
+        )
         .await?;
         let created = self
             .ledger(Consistency::Linearizable, |l| l.token(&id).map(token_view))
@@ -68,8 +71,8 @@ impl NodeState {
 
     pub(crate) async fn revoke_token(
         &self,
+        caller: &Caller,
         id: String,
-        request: ByRequest,
     ) -> Result<TokenView, Problem> {
         let id = TokenId::new(id.clone()).map_err(|_| no_token(&id))?;
         let previous = self
@@ -79,12 +82,13 @@ impl NodeState {
         let body = json!({
             "schema": "hale.token-revoked.v1",
             "token": id,
-            "by": request.by,
+            "by": caller.name(),
             "at": now(),
         });
-        let entry = self.signed(EntryKind::Token, &body)?;
-        let by = request.by;
-        self.propose(Command::RevokeToken { id, by, entry }).await?;
+        let entry = self.signed_as(caller, EntryKind::Token, body)?;
+        let by = caller.name();
+        self.propose_as(caller, Command::RevokeToken { id, by, entry })
+            .await?;
         Ok(previous)
     }
 }

@@ -50,7 +50,7 @@ pub struct Collector {
     framework: Framework,
     period: (Option<Timestamp>, Option<Timestamp>),
     samples: BTreeMap<Topic, Sample>,
-    /// For each topic, its entries that state an operator's name.
+    /// For each topic, its entries whose operator is not an authenticated person.
     named: BTreeMap<Topic, Sample>,
     stats: stats::Collector,
 }
@@ -63,7 +63,7 @@ fn topics(entry: &Entry, has_operator: bool) -> Vec<Topic> {
         K::Intent | K::Approval | K::Level | K::Budget | K::Freeze | K::Maintenance => {
             topics.push(Topic::Changes)
         }
-        K::Enrolment | K::Removal | K::Token => topics.push(Topic::Access),
+        K::Enrolment | K::Removal | K::Token | K::User | K::Access => topics.push(Topic::Access),
         K::Voters | K::Handover | K::Recovery => topics.push(Topic::Custody),
         K::Note => topics.push(Topic::Responses),
         K::Record => {
@@ -119,8 +119,9 @@ impl Collector {
     pub fn add(&mut self, entry: &Entry) {
         let body: Value = serde_json::from_slice(&entry.body).unwrap_or_default();
         let has_operator = summary::operator(&body).is_some();
+        let is_unverified = summary::has_unverified_name(entry.kind, &body);
         for topic in topics(entry, has_operator) {
-            let named = has_operator.then(|| self.named.entry(topic).or_default());
+            let named = is_unverified.then(|| self.named.entry(topic).or_default());
             for sample in [self.samples.entry(topic).or_default()]
                 .into_iter()
                 .chain(named)

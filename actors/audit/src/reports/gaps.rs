@@ -73,7 +73,7 @@ impl Collector {
                 let named = self.named(topic);
                 let entries = counted(named.count, "entry has", "entries have");
                 let text = format!(
-                    "{entries} an approver's or operator's name that the caller supplied and Hale did not authenticate."
+                    "{entries} an approver or operator whom Hale did not authenticate as a person: a node's local token was used."
                 );
                 gap_of(&named, "unverified_approvers", text)
             }

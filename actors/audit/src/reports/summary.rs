@@ -23,6 +23,16 @@ pub(super) fn operator(body: &Value) -> Option<&str> {
     named.or_else(started)?.as_str()
 }
 
+/// Returns whether an entry names a person whom Hale did not authenticate.
+pub(super) fn has_unverified_name(kind: EntryKind, body: &Value) -> bool {
+    let method = match kind {
+        // The answers that approved a run have entries of their own.
+        EntryKind::Intent if body["mode"].get("approved").is_some() => return false,
+        _ => body["actor"]["method"].as_str(),
+    };
+    operator(body).is_some() && method.is_none_or(|method| method == "local")
+}
+
 pub(super) fn reference(entry: &Entry) -> Reference {
     let body: Value = serde_json::from_slice(&entry.body).unwrap_or_default();
     let hosts = ["/incident_context/host", "/plan/host", "/host"];
@@ -30,6 +40,9 @@ pub(super) fn reference(entry: &Entry) -> Reference {
     let mut summary = action(entry.kind, &body);
     if let Some(name) = operator(&body) {
         summary.push_str(&format!(", by {name}"));
+    }
+    if let Some(name) = body["actor"]["claimed_name"].as_str() {
+        summary.push_str(&format!(" (claimed name: {name})"));
     }
     let printable = |text: &str| {
         let shown = text.chars().map(|c| if c.is_control() { ' ' } else { c });
@@ -121,5 +134,26 @@ fn action(kind: EntryKind, body: &Value) -> String {
             format!("Voters proposed: {}", hosts.join(", "))
         }
         EntryKind::Handover => "The proposed voters took over".into(),
+        EntryKind::User | EntryKind::Access => {
+            let details = [
+                "/user/name",
+                "/user/role",
+                "/name",
+                "/role",
+                "/policy/name",
+                "/scope",
+                "/request",
+            ];
+            let details: Vec<_> = details
+                .map(text)
+                .into_iter()
+                .filter(|t| !t.is_empty())
+                .collect();
+            format!(
+                "Access: {} {}",
+                text("/event").replace('_', " "),
+                details.join(" ")
+            )
+        }
     }
 }

@@ -3,13 +3,13 @@
 use super::shared::{Shared, entropy, wall};
 use super::{Message, State};
 use crate::journal::{Asked, JournalRecord, JournalWrite, question_key, without_run};
-use crate::plan;
 use crate::run::Setup;
+use crate::{plan, review};
 use hale_model::execution::Mode;
 use hale_model::ledger::{Answer, Approval, ApprovalState, Command, EntryKind, Refusal};
 use hale_model::{ApprovalId, Decision, OutcomeStatus, Stage};
 use ractor::ActorRef;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,10 +27,15 @@ impl State {
         decision: Decision,
     ) {
         let incident = setup.intent.incident.clone();
-        let asked = match build_request(&self.shared, setup, decision.clone()) {
-            Ok(asked) => asked,
-            Err(e) => return self.escalate(incident, decision, e.to_string()),
-        };
+        let asked =
+            match build_request(&self.shared, setup, Some(decision.clone()), BTreeMap::new()) {
+                Ok(asked) => asked,
+                Err(e) => return self.escalate(incident, decision, e.to_string()),
+            };
+        self.submit_request(myself, asked);
+    }
+
+    pub(super) fn submit_request(&mut self, myself: &ActorRef<Message>, asked: Asked) {
         self.pending_approvals
             .insert(asked.approval.id.clone(), asked.clone());
         submit(Arc::clone(&self.shared), myself.clone(), asked);
@@ -138,7 +143,7 @@ impl State {
     /// Reports the outcome of a request that did not lead to a run, and removes it from the
     /// journal.
     pub(super) fn close(&self, asked: &Asked, status: OutcomeStatus, why: String, mode: Mode) {
-        let (incident, decision) = (asked.incident.clone(), Some(asked.decision.clone()));
+        let (incident, decision) = (asked.incident.clone(), asked.decision.clone());
         let plan = Some(asked.plan.clone());
         let finished = without_run(incident, decision, plan, mode, status, why, wall());
         self.shared
@@ -192,11 +197,26 @@ async fn forget(shared: &Shared, id: &ApprovalId) {
     }
 }
 
-fn build_request(shared: &Shared, setup: Setup, decision: Decision) -> Result<Asked, crate::Error> {
+/// Builds a request for a plan that Hale proposes or, without a decision, that a person started.
+pub(super) fn build_request(
+    shared: &Shared,
+    setup: Setup,
+    decision: Option<Decision>,
+    given: BTreeMap<String, Value>,
+) -> Result<Asked, crate::Error> {
     let at = wall();
     let id = ApprovalId::at(at, entropy());
+    let review = review::of(&setup);
     let plan = setup.intent.plan;
-    let entry = plan::question(&id, &plan, &decision, at)?;
+    let (rationale, confidence_ppm) = match &decision {
+        Some(decision) => (plan::rationale(decision), plan::confidence_ppm(decision)),
+        None => (
+            "An approval policy applies to manual runs here.".to_owned(),
+            0,
+        ),
+    };
+    let requester = setup.intent.actor.as_ref();
+    let entry = plan::question(&id, &plan, (&rationale, confidence_ppm), requester, at)?;
     let approval = Approval {
         incident: plan.incident.clone(),
         host: plan.host.clone(),
@@ -204,9 +224,9 @@ fn build_request(shared: &Shared, setup: Setup, decision: Decision) -> Result<As
         playbook: plan.playbook.clone(),
         version: plan.version.clone(),
         plan_digest: plan::digest(&plan)?,
-        plan: plan::shown(&plan, &setup.playbook)?,
-        rationale: plan::rationale(&decision),
-        confidence_ppm: plan::confidence_ppm(&decision),
+        plan: plan::shown(&plan, &setup.playbook, &review, requester)?,
+        rationale,
+        confidence_ppm,
         ttl_ms: shared.config.approval_ttl.as_millis() as u64,
         asked_at_ms: at.as_millis(),
         state: ApprovalState::Waiting,
@@ -219,6 +239,7 @@ fn build_request(shared: &Shared, setup: Setup, decision: Decision) -> Result<As
         incident: setup.intent.incident,
         decision,
         plan,
+        given,
     })
 }
 
@@ -263,11 +284,10 @@ async fn replanned_setup(
     let now = (shared.ports.incident)(asked.plan.incident.clone()).await;
     let incident = now.unwrap_or_else(|| asked.incident.clone());
     let approval = Some(asked.approval.id.clone());
-    let decision = Some(asked.decision.clone());
+    let decision = asked.decision.clone();
     let mode = Mode::Approved { by };
-    let none = BTreeMap::new();
     let mut setup = shared
-        .setup(incident, decision, &playbook, &none, mode, approval)
+        .setup(incident, decision, &playbook, &asked.given, mode, approval)
         .await
         .map_err(|e| e.to_string())?;
     let digest = plan::digest(&setup.intent.plan).map_err(|e| e.to_string())?;

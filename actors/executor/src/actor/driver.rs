@@ -296,6 +296,7 @@ impl Driver {
                 &intent.mode,
                 intent.started_at,
                 limit,
+                intent.actor.as_ref(),
             );
             let command = body.and_then(|body| {
                 Ok(Command::Acquire(Acquire {

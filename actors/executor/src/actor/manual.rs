@@ -1,5 +1,6 @@
 //! Playbooks that a human starts, and what they would do.
 
+use super::approvals::build_request;
 use super::shared::{Shared, entropy, wall};
 use super::{Message, State};
 use crate::actions::{Context, Stop, only_looks, templates};
@@ -7,10 +8,11 @@ use crate::env;
 use crate::error::Error;
 use crate::journal::Phase;
 use crate::run::{ActionResult, Perform, Setup};
+use hale_model::access::Actor;
 use hale_model::execution::Mode;
 use hale_model::{
-    Digest, ExecutionId, Incident, IncidentId, IncidentState, LogLine, Plan, PlaybookName,
-    ServiceName, Severity, StepStatus,
+    ApprovalId, Digest, ExecutionId, Incident, IncidentId, IncidentState, LogLine, Plan,
+    PlaybookName, ServiceName, Severity, StepStatus,
 };
 use hale_playbooks::Playbook;
 use hale_playbooks::language::{Action, Step};
@@ -36,10 +38,21 @@ pub struct Manual {
     pub service: Option<ServiceName>,
     /// Parameters that are given.
     pub params: BTreeMap<String, Value>,
-    /// Only tell what would be done.
-    pub dry_run: bool,
-    /// Who.
-    pub by: String,
+    /// What to do with the plan.
+    pub start: Start,
+    /// The person who requests it.
+    pub actor: Actor,
+}
+
+/// What becomes of a manual plan.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Start {
+    /// It is only described.
+    DryRun,
+    /// It runs.
+    Now,
+    /// It runs once it is approved.
+    AfterApproval,
 }
 
 /// What came of it.
@@ -52,6 +65,13 @@ pub enum ManualAnswer {
         execution: ExecutionId,
         /// The incident it is recorded under.
         incident: IncidentId,
+    },
+    /// It waits for approval.
+    Requested {
+        /// The approval request.
+        approval: ApprovalId,
+        /// The plan that awaits approval.
+        plan: Box<Plan>,
     },
     /// What it would do.
     DryRun(Box<DryRun>),
@@ -102,8 +122,10 @@ impl State {
         let (shared, myself) = (Arc::clone(&self.shared), myself.clone());
         tokio::spawn(async move {
             let setup = plan(&shared, &manual, &playbook).await;
-            if !manual.dry_run {
-                let planned = setup.map(Box::new).map_err(|e| e.to_string());
+            if manual.start != Start::DryRun {
+                let planned = setup
+                    .map(|s| Box::new((s, manual)))
+                    .map_err(|e| e.to_string());
                 let _ = myself.cast(Message::ManualPlanned(planned, reply));
                 return;
             }
@@ -119,16 +141,24 @@ impl State {
     pub(super) fn manual_planned(
         &mut self,
         myself: &ActorRef<Message>,
-        planned: Result<Setup, String>,
+        planned: Result<(Setup, Manual), String>,
         reply: RpcReplyPort<Result<ManualAnswer, String>>,
     ) {
-        let answer = planned.and_then(|setup| {
+        let answer = planned.and_then(|(setup, manual)| {
             let plan = setup.intent.plan.clone();
             if self.early.is_some() {
                 return Err("the node is still recovering its interrupted runs; try again".into());
             }
             if self.is_underway(&plan.incident) {
                 return Err(Error::Underway(plan.incident.to_string()).to_string());
+            }
+            if manual.start == Start::AfterApproval {
+                let asked = build_request(&self.shared, setup, None, manual.params);
+                let asked = asked.map_err(|e| e.to_string())?;
+                let approval = asked.approval.id.clone();
+                self.submit_request(myself, asked);
+                let plan = Box::new(plan);
+                return Ok(ManualAnswer::Requested { approval, plan });
             }
             self.begin(myself, setup)
                 .map_err(|n| Error::Busy(n).to_string())?;
@@ -151,11 +181,12 @@ async fn plan(shared: &Shared, manual: &Manual, playbook: &Playbook) -> Result<S
             found.ok_or_else(|| Error::UnknownIncident(id.to_string()))?
         }
     };
-    let by = manual.by.clone();
+    let by = manual.actor.name.clone();
     let mode = Mode::Manual { by };
-    shared
-        .setup(incident, None, playbook, &manual.params, mode, None)
-        .await
+    let setup = shared.setup(incident, None, playbook, &manual.params, mode, None);
+    let mut setup = setup.await?;
+    setup.intent.actor = Some(manual.actor.clone());
+    Ok(setup)
 }
 
 /// What a run by hand is recorded under where there is no incident.
@@ -178,7 +209,7 @@ async fn by_hand(shared: &Shared, manual: &Manual, playbook: &Playbook) -> Incid
         resolved_at: None,
         state: IncidentState::Open,
         severity: Severity::Warning,
-        title: format!("{} started {} manually", manual.by, playbook.name),
+        title: format!("{} started {} manually", manual.actor, playbook.name),
         anomalies: vec![],
         events: vec![],
         top_consumers: vec![],

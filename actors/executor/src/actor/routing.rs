@@ -184,7 +184,7 @@ impl State {
             .collect();
         for question in asked {
             self.withdraw(&question, "the signals returned to normal");
-            let decision = Some(question.decision);
+            let decision = question.decision;
             self_resolved(
                 &self.shared,
                 question.incident,

@@ -217,6 +217,7 @@ impl Shared {
             decision: decision.map(plan::settled),
             mode,
             approval,
+            actor: None,
             started_at: wall(),
         };
         Ok(Setup {

@@ -1,12 +1,14 @@
 //! The commands of the ledger's state machine. The order of the variants is part of the wire format.
 
 use super::{
-    Acquire, Approval, ApprovalState, Budget, Disposition, Look, Receipt, Sighting, Signed,
+    Acquire, Approval, ApprovalState, Budget, Delegated, Disposition, Look, Receipt, Sighting,
+    Signed,
 };
 use crate::crypto::{Digest, NodeId};
 use crate::execution::OutcomeStatus;
 use crate::id::{ApprovalId, ExecutionId, Fence, HostName, PlaybookName, ServiceName, TokenId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// A command that a node proposes to the ledger.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -288,17 +290,41 @@ pub enum Command {
         /// The stored range.
         receipt: Receipt,
     },
+    /// Applies a command on behalf of a person.
+    As(Box<Delegated>),
+    /// Changes users or policies, or logs a refusal or an export.
+    Access {
+        /// The audit log entry: a [`crate::access::AccessChange`] or a
+        /// [`crate::access::AccessEvent`].
+        entry: Signed,
+    },
+    /// Registers a host's configured tags, to which roles and policies can be limited.
+    Tags {
+        /// The node's key.
+        node: NodeId,
+        /// The tags.
+        tags: BTreeMap<String, String>,
+    },
 }
 
 impl Command {
+    /// Returns the command without its delegation.
+    pub fn inner(&self) -> &Self {
+        match self {
+            Self::As(delegated) => &delegated.command,
+            _ => self,
+        }
+    }
+
     /// Returns whether the command is safe to retry after a lost response, whatever was applied in
     /// between: the ledger detects the duplicate, or it has no further effect. A repeated budget
     /// change could overwrite a newer one, a repeated thaw could end a later freeze, and a repeated
     /// result would count twice. A repeated freeze errs on the safe side.
     pub fn is_retryable(&self) -> bool {
         !matches!(
-            self,
+            self.inner(),
             Self::SetBudget { .. }
+                | Self::Access { .. }
                 | Self::DropBudget { .. }
                 | Self::Freeze { frozen: false, .. }
                 | Self::Seen { .. }
@@ -308,11 +334,13 @@ impl Command {
     /// Returns the command's audit log entry, if it has one.
     pub fn entry(&self) -> Option<&Signed> {
         match self {
+            Self::As(delegated) => delegated.command.entry(),
             Self::Acquire(ask) => Some(&ask.entry),
             Self::AskApproval(ask) => Some(&ask.entry),
             Self::Enrol { entry, .. }
             | Self::Close { entry, .. }
             | Self::Append { entry }
+            | Self::Access { entry }
             | Self::SetLevel { entry }
             | Self::Note { entry }
             | Self::Maintenance { entry }
@@ -334,6 +362,7 @@ impl Command {
             | Self::ExpireWait { .. }
             | Self::Refill { .. }
             | Self::Services { .. }
+            | Self::Tags { .. }
             | Self::Rules { .. }
             | Self::Editions { .. }
             | Self::Environment { .. }

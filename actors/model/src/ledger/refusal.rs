@@ -146,6 +146,12 @@ pub enum Refusal {
         /// The node that holds the shared lease.
         node: NodeId,
     },
+    /// The actor lacks a right, or could not be authenticated.
+    #[error("{0}")]
+    Forbidden(String),
+    /// The command conflicts with the users or policies.
+    #[error("{0}")]
+    Conflict(String),
 }
 
 /// A failure to get a response from the ledger. The command may or may not have been applied.

@@ -60,7 +60,7 @@ fn definitions() -> Vec<(String, Select)> {
             group,
         ),
         (
-            r"\b((?:gh[pousr]_|github_pat_|xox[abprs]-|xapp-|sk-|[sr]k_(?:live|test)_|glpat-|AIza|hvs\.)[\w-]{10,}|tok_\w+\.[\w-]{16,})",
+            r"\b((?:gh[pousr]_|github_pat_|xox[abprs]-|xapp-|sk-|[sr]k_(?:live|test)_|glpat-|AIza|hvs\.)[\w-]{10,}|hale_[0-9a-f]{64}|tok_\w+\.[\w-]{16,})",
             group,
         ),
         (

@@ -5,15 +5,32 @@ use crate::call::Call;
 use crate::problem::Problem;
 use crate::request::{IncidentFilter, IncidentQuery};
 
+/// The number of incidents from which those in a limited scope are selected.
+const MAX_INCIDENTS: usize = 1000;
+
 pub(crate) async fn cluster_summary(c: Call) -> Answered {
-    c.json(&c.backend().cluster_summary().await?)
+    let mut summary = c.backend().cluster_summary().await?;
+    summary.silent.retain(|host| c.check_host(host).is_ok());
+    summary
+        .unhealthy
+        .retain(|view| c.check_host(&view.host).is_ok());
+    c.json(&summary)
 }
 
 pub(crate) async fn incidents(c: Call) -> Answered {
-    let query = incident_query(&c)?;
+    let mut query = incident_query(&c)?;
     let limit = query.limit;
+    if c.is_limited() {
+        query.limit = MAX_INCIDENTS;
+    }
     let mut found = c.backend().incidents(query).await?;
+    found
+        .incidents
+        .retain(|row| c.sees(&row.host, row.service.as_ref()));
     found.incidents.truncate(limit);
+    for hosts in [&mut found.silent, &mut found.from_audit_log] {
+        hosts.retain(|host| c.check_host(host).is_ok());
+    }
     c.json(&found)
 }
 

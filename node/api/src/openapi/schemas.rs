@@ -76,6 +76,7 @@ impl Schemas {
         }
         // Only scalar types occur in both, and their schemas are the same in either direction.
         let mut components = self.requests.take_definitions(true);
+        components.values_mut().for_each(describe_claimed_name);
         components.extend(self.responses.take_definitions(true));
         components
     }
@@ -117,5 +118,16 @@ fn remove_input_rules(schema: &mut Schema) {
     schema.remove("default");
     if schema.get("additionalProperties") == Some(&Value::Bool(false)) {
         schema.remove("additionalProperties");
+    }
+}
+
+/// Documents `by` in a request. The handlers supply it for callers who are authenticated as people.
+fn describe_claimed_name(schema: &mut Value) {
+    let Some(by) = schema.pointer_mut("/properties/by") else {
+        return;
+    };
+    by["description"] = "A name for the audit log, recorded as `claimed_name` beside the authenticated one. Required with a node's local token.".into();
+    if let Some(Value::Array(required)) = schema.get_mut("required") {
+        required.retain(|name| name != "by");
     }
 }

@@ -97,6 +97,8 @@ const KIND: Parameter = parameter(
         "maintenance",
         "voters",
         "handover",
+        "user",
+        "access",
     ]),
     "Filters by entry type.",
 );

@@ -10,8 +10,7 @@ use crate::response::*;
 use hale_model::ledger::{Note, Window};
 use hale_model::stats::Stats;
 
-/// Every method of every path.
-pub static ROUTES: &[Route] = &[
+pub(super) const ROUTES: &[Route] = &[
     get(
         "/v1/status",
         "status",

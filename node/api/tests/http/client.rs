@@ -23,7 +23,13 @@ pub(crate) struct Node {
 pub(crate) async fn node() -> Node {
     let listen = "127.0.0.1:0".parse().unwrap();
     let token = Token::new(TOKEN, "/var/lib/hale/api.token");
-    let server = bind(ApiConfig { listen, token }).await.unwrap();
+    let server = bind(ApiConfig {
+        listen,
+        token,
+        certificate: None,
+    })
+    .await
+    .unwrap();
     let (addr, (stop, stopping)) = (server.addr(), watch::channel(false));
     let fake = Arc::new(Fake::default());
     let served = tokio::spawn(server.serve(fake.clone(), stopping));

@@ -4,7 +4,7 @@ use crate::fixtures::*;
 use hale_api::metrics::Family;
 use hale_api::*;
 use hale_model::ledger::{
-    Approval, ApprovalState, Lease, LedgerError, Note, Refusal, Scope, SharedLease, Window,
+    ApprovalState, Lease, LedgerError, Note, Refusal, Scope, SharedLease, Window,
 };
 use hale_model::port::Later;
 use hale_model::series::SeriesKey;
@@ -217,7 +217,7 @@ impl Backend for Fake {
             incident: incident(),
             decision: Some(decision()),
             execution: Some(execution()),
-            approval: Some((&approval(ApprovalState::Waiting, None)).into()),
+            approval: Some(approval(ApprovalState::Waiting, None)),
             outcome: Some(outcome()),
             entry: entry_ref(),
         })
@@ -231,10 +231,10 @@ impl Backend for Fake {
             entry: entry_ref(),
         })
     }
-    fn approvals(&self, _: Consistency) -> Reply<Vec<Approval>> {
+    fn approvals(&self, _: Consistency) -> Reply<Vec<ApprovalView>> {
         now(vec![approval(ApprovalState::Waiting, None)])
     }
-    fn answer(&self, id: ApprovalId, approve: bool, request: AnswerRequest) -> Reply<Approval> {
+    fn answer(&self, id: ApprovalId, approve: bool, request: AnswerRequest) -> Reply<ApprovalView> {
         if id != ApprovalId::at(at(), 3) {
             return no(Refusal::UnknownApproval(id));
         }

@@ -179,8 +179,8 @@ pub(crate) fn execution() -> ExecutionView {
     }
 }
 
-pub(crate) fn approval(state: ApprovalState, by: Option<String>) -> Approval {
-    Approval {
+pub(crate) fn approval(state: ApprovalState, by: Option<String>) -> hale_api::ApprovalView {
+    let approval = Approval {
         id: ApprovalId::at(at(), 3),
         incident: incident_id(),
         host: host(),
@@ -196,7 +196,8 @@ pub(crate) fn approval(state: ApprovalState, by: Option<String>) -> Approval {
         state,
         answered_by: by,
         entry: Signed::new(EntryKind::Approval, b"{}".to_vec(), &key()),
-    }
+    };
+    hale_api::ApprovalView::new(&approval, &[hale_model::access::Actor::local(&host())], 2)
 }
 
 pub(crate) fn entry(index: u64) -> Entry {

@@ -1,8 +1,11 @@
 //! Requests that another member forwarded.
 
 use crate::fake::Fake;
+use crate::fake_identities::caller;
 use crate::fixtures::timeline_event;
+use hale_api::routes::{Access, ROUTES};
 use hale_api::{Internal, InternalResponse, MAX_PIECE_BYTES};
+use hale_model::access::Role;
 use serde_json::Value;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,7 +17,8 @@ const LIMIT: usize = 1 << 20;
 fn internal() -> (Internal, Arc<Fake>, watch::Sender<bool>) {
     let (stop, stopping) = watch::channel(false);
     let fake = Arc::new(Fake::default());
-    (Internal::new(fake.clone(), stopping), fake, stop)
+    let internal = Internal::new(fake.clone(), stopping);
+    (internal.acting(Some(caller(Role::Admin))), fake, stop)
 }
 
 fn json(answer: &InternalResponse) -> Value {
@@ -29,7 +33,7 @@ fn code(answer: &InternalResponse) -> (u16, String) {
 #[tokio::test]
 async fn every_route_answers_a_member_as_it_answers_a_client() {
     let (internal, _, _stop) = internal();
-    for route in hale_api::routes::ROUTES {
+    for route in ROUTES.iter().filter(|r| !r.is_redirect()) {
         let method = route.verb.as_str().to_uppercase();
         let body = route
             .body
@@ -39,6 +43,41 @@ async fn every_route_answers_a_member_as_it_answers_a_client() {
         assert_eq!(answer.status, 200, "{method} {path}: {answer:?}");
         let media = answer.content_type.split(';').next();
         assert_eq!(media, Some(route.response.media), "{method} {path}");
+    }
+}
+
+#[tokio::test]
+async fn the_receiver_checks_the_role_of_a_forwarded_request_itself() {
+    let (internal, _, _stop) = internal();
+    for route in ROUTES.iter().filter(|r| r.access == Access::Token) {
+        let (method, path) = (
+            route.verb.as_str().to_uppercase(),
+            crate::filled(route.path),
+        );
+        let body = route
+            .body
+            .map_or("", |b| crate::body_for(&(b.schema_name)()));
+        let needed = route.permission().role;
+        for role in Role::ALL {
+            let answer = internal
+                .acting(Some(caller(role)))
+                .call(&method, &path, body.into(), LIMIT)
+                .await;
+            assert_eq!(
+                answer.status,
+                if role < needed { 403 } else { 200 },
+                "{role} {method} {path}"
+            );
+        }
+        let anonymous = internal
+            .acting(None)
+            .call(&method, &path, body.into(), LIMIT)
+            .await;
+        assert_eq!(
+            anonymous.status == 403,
+            method != "GET" && needed > Role::Viewer,
+            "{method} {path}"
+        );
     }
 }
 

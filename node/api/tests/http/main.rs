@@ -5,10 +5,12 @@
 mod client;
 mod cluster;
 mod fake;
+mod fake_identities;
 mod fixtures;
 mod forwarded;
 mod hostile;
 mod hostile_tests;
+mod login;
 mod schema;
 mod streams;
 
@@ -35,8 +37,12 @@ fn error_in(body: &Value) -> (String, String, String) {
 
 #[tokio::test]
 async fn without_the_token_nothing_but_health_and_the_page_is_answered() {
-    let node = node().await;
-    for route in hale_api::routes::ROUTES {
+    let is_login = |path: &str| path.starts_with("/v1/login") || path.starts_with("/auth/");
+    for route in hale_api::routes::ROUTES
+        .iter()
+        .filter(|r| !is_login(r.path))
+    {
+        let node = node().await;
         let path = filled(route.path);
         let method = route.verb.as_str().to_uppercase();
         for token in [None, Some("wrong"), Some("")] {
@@ -93,6 +99,13 @@ fn body_for(schema: &str) -> &'static str {
         "CreateTokenRequest" => r#"{"by":"ana","ttl_seconds":60,"uses":3}"#,
         "SetBudgetRequest" => r#"{"by":"ana","name":"web","service":"nginx","percent":20}"#,
         "RunRequest" => r#"{"by":"ana","dry_run":true,"params":{"idle_seconds":60}}"#,
+        "AddUserRequest" => r#"{"name":"bo","role":"viewer","ttl_seconds":60}"#,
+        "SetRoleRequest" => r#"{"role":"operator","scope":{"services":["nginx"]}}"#,
+        "SetPolicyRequest" => r#"{"name":"two","approvers":2}"#,
+        "LocalTokenRequest" => r#"{"scope":"own_host"}"#,
+        "DevicePollRequest" => r#"{"device_code":"secret"}"#,
+        "ExchangeRequest" => r#"{"id_token":"a.b.c"}"#,
+        "RotateRequest" | "EmptyRequest" => "{}",
         _ => "name: x",
     }
 }
@@ -102,11 +115,12 @@ async fn every_answer_has_the_shape_that_the_openapi_document_promises() {
     let node = node().await;
     node.fake.feed.publish(timeline_event("one"));
     let document = node.get("/openapi.json").await.json();
-    for route in hale_api::routes::ROUTES {
+    let token = fake_identities::token_of(hale_model::access::Role::Admin).reveal();
+    for route in hale_api::routes::ROUTES.iter().filter(|r| !r.is_redirect()) {
         let method = route.verb.as_str().to_uppercase();
         let body = route.body.map_or("", |b| body_for(&(b.schema_name)()));
         let answer = node
-            .ask(&method, &filled(route.path), Some(TOKEN), body)
+            .ask(&method, &filled(route.path), Some(&token), body)
             .await;
         assert_eq!(answer.status, 200, "{method} {}: {answer:?}", route.path);
         let content =
@@ -542,6 +556,7 @@ async fn an_address_that_is_taken_is_told_with_what_to_do() {
     let node = node().await;
     let token = hale_api::Token::new("t", "f");
     let taken = hale_api::bind(hale_api::ApiConfig {
+        certificate: None,
         listen: node.addr,
         token,
     })

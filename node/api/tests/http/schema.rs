@@ -171,7 +171,7 @@ fn accepted_request_bodies_match_their_schemas() {
         let schema = &document["components"]["schemas"][&*name];
         check(&document, schema, &example, &name);
         assert!(
-            holds(&document, schema, &json!({}), &name).is_err(),
+            holds(&document, schema, &json!({"unknown": 1}), &name).is_err(),
             "{name}"
         );
     }

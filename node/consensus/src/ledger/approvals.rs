@@ -1,6 +1,8 @@
 //! Questions to humans: asked, answered, run out, used by a grant.
 
-use super::{Applied, Asked, Ledger, LedgerEvent, Row, check, limits};
+use super::{
+    Applied, Asked, Ledger, LedgerEvent, RULES_WITH_USERS, Row, check, limits, permissions,
+};
 use hale_model::ledger::{Answer, Approval, ApprovalState, EntryKind, Refusal, Signed};
 use hale_model::{ApprovalId, Digest, Fence, NodeId};
 
@@ -105,7 +107,8 @@ impl Ledger {
         let mut out = Applied::done(Answer::Done { entry: None });
         if known.state != ApprovalState::Waiting {
             // The same answer by the same person again, because the first reply got lost.
-            if known.state == state && known.answered_by.as_deref() == Some(by.as_str()) {
+            let has_voted = approve && self.votes(id).iter().any(|vote| vote.name == by);
+            if known.state == state && (has_voted || known.answered_by.as_ref() == Some(&by)) {
                 return Ok(out);
             }
             return Err(Refusal::NotWaiting {
@@ -113,10 +116,14 @@ impl Ledger {
                 state: known.state,
             });
         }
-        if let Some(asked) = self.approvals.get_mut(id) {
-            asked.approval.answered_by = Some(by);
+        let decided_by = match permissions::actor_of(&entry) {
+            Some(actor) if approve && self.rules() >= RULES_WITH_USERS => self.vote(id, actor)?,
+            _ => Some(by),
+        };
+        if let Some(asked) = self.approvals.get_mut(id).filter(|_| decided_by.is_some()) {
+            asked.approval.answered_by = decided_by;
+            self.settle(index, id, state, &mut out);
         }
-        self.settle(index, id, state, &mut out);
         let place = self.write(Fence(0), entry, &mut out);
         out.answer = Answer::Done { entry: Some(place) };
         Ok(out)
@@ -178,6 +185,7 @@ impl Ledger {
                 .map(|a| a.approval.id.clone());
             let Some(oldest) = oldest else { return };
             self.approvals.remove(&oldest);
+            self.forget_votes(&oldest);
             self.touched.insert(Row::Approval(oldest));
         }
     }

@@ -2,12 +2,15 @@
 //! peer forwards; the transport has authenticated the peer.
 
 use hale_model::NodeId;
-use hale_model::ledger::Command;
+use hale_model::ledger::{Command, Proof};
 
 /// Whether a peer may forward this command. What only a leader's clock can say it may not; what
 /// carries an entry must be signed by the peer itself, whoever it vouches for or reports about.
 pub fn may_forward(from: &NodeId, command: &Command) -> bool {
     match command {
+        Command::As(delegated) => {
+            return delegated.proof != Proof::Leader && may_forward(from, &delegated.command);
+        }
         // Founding is not forwarded; who comes later is admitted, with a token.
         Command::Enrol { .. }
         | Command::Expire { .. }
@@ -23,6 +26,7 @@ pub fn may_forward(from: &NodeId, command: &Command) -> bool {
         | Command::Rules { .. } => return false,
         Command::Renew { holder, .. } => return holder == from,
         Command::Services { node, .. }
+        | Command::Tags { node, .. }
         | Command::Editions { node, .. }
         | Command::Environment { node, .. }
         | Command::Seen { node, .. }

@@ -1,9 +1,10 @@
 //! What must hold of a command before it changes anything.
 
-use super::{Ledger, RULES_WITH_COFACTOR};
+use super::{Ledger, RULES_WITH_COFACTOR, RULES_WITH_USERS};
 use hale_model::canonical;
 use hale_model::ledger::{EntryKind, MAX_BODY_BYTES, Refusal, Signed};
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use std::ops::RangeInclusive;
 
 /// Whether a text is within its bound.
@@ -57,7 +58,15 @@ impl Ledger {
         kind: EntryKind,
     ) -> Result<T, Refusal> {
         self.check(signed, kind)?;
-        serde_json::from_slice(&signed.body).map_err(|e| {
+        let parsed = match serde_json::from_slice(&signed.body) {
+            // `authorize` has checked the actor, which is no part of the typed body.
+            Ok(Value::Object(mut body)) if self.rules() >= RULES_WITH_USERS => {
+                body.remove("actor");
+                T::deserialize(Value::Object(body))
+            }
+            _ => serde_json::from_slice(&signed.body),
+        };
+        parsed.map_err(|e| {
             Refusal::BadEntry(format!(
                 "the body is not a valid {} entry: {e}",
                 kind.as_str()

@@ -73,3 +73,17 @@ pub const MAX_ARCHIVES: usize = 4;
 pub const MAX_RECEIPTS: usize = 1024;
 /// The longest destination, key or version ID in a receipt, in bytes.
 pub const MAX_RECEIPT_FIELD_BYTES: usize = 1024;
+/// The maximum number of users with a token.
+pub const MAX_USERS: usize = 2048;
+/// The maximum number of OIDC sessions.
+pub const MAX_SESSIONS: usize = 4096;
+/// The maximum number of sessions of one person. A further login ends the oldest.
+pub const MAX_SESSIONS_PER_PERSON: usize = 16;
+/// The maximum number of approval policies.
+pub const MAX_POLICIES: usize = 64;
+/// The maximum size of a host's tags, in bytes.
+pub const MAX_TAG_BYTES: usize = 4096;
+/// The largest `user` or `access` entry, in bytes.
+pub const MAX_ACCESS_ENTRY_BYTES: usize = 40 << 10;
+/// The number of commands signed by tokens that are remembered. Older ones are refused.
+pub const MAX_APPLIED_PROOFS: usize = 1024;

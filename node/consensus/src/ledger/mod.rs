@@ -2,6 +2,7 @@
 //! entries it puts on the chain, and what changed come out. No clock, no float, no hash map, no
 //! I/O: the same commands give the same bytes on every node.
 
+mod access_state;
 mod approvals;
 mod audit;
 mod authority;
@@ -14,6 +15,7 @@ mod levels;
 pub mod limits;
 mod maintenance;
 mod notes;
+mod permissions;
 mod queue;
 mod record;
 mod recovery;
@@ -23,12 +25,16 @@ mod shared_leases;
 #[cfg(test)]
 mod tests;
 mod tokens;
+mod users;
+mod votes;
 
+pub use access_state::AccessRow;
 pub use authority::may_forward;
 pub use events::{Applied, LedgerEvent};
 use levels::Earned;
 use record::{Outcomes, Place, Sightings};
 pub use rows::{Change, Row, StateError};
+pub use votes::ApprovalRule;
 
 use hale_model::chain::Entry;
 use hale_model::ledger::{
@@ -128,6 +134,7 @@ pub const RULES_WITH_USERS: u32 = 9;
 /// From which rules on a command means something: an older binary can't read a later one's.
 pub fn rules_for(command: &Command) -> u32 {
     match command {
+        Command::As(_) | Command::Access { .. } | Command::Tags { .. } => RULES_WITH_USERS,
         Command::Voters { .. }
         | Command::Handover { .. }
         | Command::Checkpoint { .. }
@@ -184,6 +191,7 @@ pub struct Ledger {
     marks: BTreeMap<String, BTreeSet<Fence>>,
     services: BTreeMap<NodeId, Vec<ServiceName>>,
     cosigning: audit::Cosigning,
+    access: access_state::AccessState,
     /// By archive, then by first entry.
     receipts: BTreeMap<String, BTreeMap<u64, Receipt>>,
     /// Zero until the ledger is told any.
@@ -205,6 +213,22 @@ impl Ledger {
     /// falls.
     pub fn apply(&mut self, index: u64, command: Command) -> Applied {
         let outcome = match command {
+            Command::As(delegated) => self.apply_delegated(index, *delegated),
+            _ => self
+                .authorize(&command, None)
+                .and_then(|()| self.execute(index, command)),
+        };
+        outcome.unwrap_or_else(|refusal| Applied::done(Answer::Refused(refusal)))
+    }
+
+    /// Applies a command that is authorized.
+    fn execute(&mut self, index: u64, command: Command) -> Result<Applied, Refusal> {
+        match command {
+            Command::As(_) => Err(Refusal::BadEntry(
+                "a delegated command cannot be nested".into(),
+            )),
+            Command::Access { entry } => self.apply_access(entry),
+            Command::Tags { node, tags } => self.set_tags(node, tags),
             Command::Enrol { node, host, entry } => self.enrol(node, host, entry),
             Command::Acquire(ask) => self.acquire(index, ask),
             Command::Renew {
@@ -303,8 +327,7 @@ impl Ledger {
             Command::Handover { entry } => self.hand_over(entry),
             Command::Checkpoint { note } => self.publish_checkpoint(note),
             Command::Archived { node, receipt } => self.record_receipt(node, receipt),
-        };
-        outcome.unwrap_or_else(|refusal| Applied::done(Answer::Refused(refusal)))
+        }
     }
 
     /// Grants that are not closed, by fence; those that expired are not `live`.

@@ -53,6 +53,7 @@ impl Ledger {
             }
         }
         self.end_origin();
+        self.exempt_from_confinement(by);
         let signature = super::roster::signature_of(&entry);
         let place = self.write(Fence(0), entry, &mut out);
         self.remember(signature, place.clone(), None);

@@ -124,6 +124,7 @@ impl Ledger {
         if self.environments.remove(&node).is_some() {
             self.touched.insert(Row::Environment(node));
         }
+        self.forget_tags(&node);
         self.remember_removed(index, node);
         out.news.push(LedgerEvent::Removed { node, host });
         self.orphan_grants_of(&node, out);

@@ -1,6 +1,7 @@
 //! The ledger's state as rows of bytes: what a store keeps of it, one row a thing, and what a
 //! snapshot is made of, all rows in order with a version and a checksum.
 
+use super::access_state::{AccessContent, AccessRow};
 use super::audit::Cosigning;
 use super::record::{Outcomes, Sightings};
 use super::{Asked, Earned, Head, Ledger, Made, RULES, Recent};
@@ -63,6 +64,8 @@ pub enum Row {
     Cosigning,
     /// An archive's receipt, by its first entry.
     Receipt(String, u64),
+    /// A row of the users and policies.
+    Access(AccessRow),
 }
 
 /// Why bytes are not a ledger's state.
@@ -127,6 +130,7 @@ enum Content {
     Window(Window),
     Cosigning(Cosigning),
     Receipt(Receipt),
+    Access(AccessContent),
 }
 
 impl Ledger {
@@ -186,6 +190,7 @@ impl Ledger {
         names.push(Row::Cosigning);
         let receipts = self.receipts.values().flat_map(BTreeMap::values);
         names.extend(receipts.map(|r| Row::Receipt(r.destination.clone(), r.first)));
+        names.extend(self.access.rows().map(Row::Access));
         let with_content = |row: Row| {
             let content = self.content(&row);
             content
@@ -197,6 +202,7 @@ impl Ledger {
 
     fn content(&self, row: &Row) -> Result<Option<Vec<u8>>, StateError> {
         let content = match row {
+            Row::Access(row) => self.access.content(row).map(Content::Access),
             Row::Head => Some(Content::Head(self.head.clone())),
             Row::Node(n) => self.roster.get(n).map(|h| Content::Node(*n, h.clone())),
             Row::Grant(f) => self.grants.get(f).cloned().map(Content::Grant),
@@ -268,6 +274,7 @@ impl Ledger {
         let mut ledger = Self::default();
         for bytes in rows {
             match wire::decode(bytes.as_ref()).map_err(StateError::Row)? {
+                Content::Access(content) => ledger.access.load(content),
                 Content::Head(head) => ledger.head = head,
                 Content::Node(node, host) => {
                     ledger.roster.insert(node, host);

@@ -1,5 +1,6 @@
 //! What must hold of the ledger, whatever it is told.
 
+mod access;
 mod audit;
 mod authority;
 mod breaker;

@@ -11,7 +11,9 @@ use crate::pipeline::reload::ChangedAt;
 use crate::pipeline::{CALL_TIMEOUT, Context};
 use crate::support::now;
 use hale_consensus::Ledger;
-use hale_consensus::ledger::{RULES_WITH_EDITIONS, RULES_WITH_LEVELS, RULES_WITH_SAFETY};
+use hale_consensus::ledger::{
+    RULES_WITH_EDITIONS, RULES_WITH_LEVELS, RULES_WITH_SAFETY, RULES_WITH_USERS,
+};
 use hale_decision::confidence;
 use hale_model::ledger::{
     Answer, Command, EntryKind, LedgerError, Level, MAX_EDITIONS, Sighting, Signed,
@@ -110,6 +112,24 @@ impl Context {
             let playbooks = std::mem::take(&mut *lock(&self.pending.evidence));
             let signed = self.sign_levels(&playbooks).await;
             signed.inspect_err(|_| self.pending.add_evidence(playbooks))?;
+        }
+        if rules >= RULES_WITH_USERS {
+            self.report_tags().await?;
+        }
+        Ok(())
+    }
+
+    async fn report_tags(&self) -> Result<(), LedgerError> {
+        let node = self.deps.key.node_id();
+        let tags = self.deps.config.current().telemetry.tags.clone();
+        if self
+            .deps
+            .consensus
+            .read_stale(|l| l.tags(&node).cloned().unwrap_or_default())
+            != tags
+        {
+            self.submit("this host's tags", Command::Tags { node, tags })
+                .await?;
         }
         Ok(())
     }

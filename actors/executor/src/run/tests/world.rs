@@ -22,6 +22,7 @@ pub(super) fn setup(playbook: Playbook) -> Setup {
     let second = Duration::from_secs(1);
     Setup {
         intent: Intent {
+            actor: None,
             plan,
             incident,
             decision: None,

@@ -12,6 +12,9 @@ enum May {
 
 fn may(command: &Command) -> (&'static str, May) {
     match command {
+        Command::As(_) => ("as", May::Itself),
+        Command::Access { .. } => ("access", May::Itself),
+        Command::Tags { .. } => ("tags", May::Itself),
         Command::Enrol { .. } => ("enrol", May::Nobody),
         Command::Acquire(_) => ("acquire", May::Itself),
         Command::Renew { .. } => ("renew", May::Itself),
@@ -49,7 +52,7 @@ fn may(command: &Command) -> (&'static str, May) {
         Command::Archived { .. } => ("archived", May::Itself),
     }
 }
-const VARIANTS: usize = 35;
+const VARIANTS: usize = 38;
 
 /// One of each, by node 0.
 fn all() -> Vec<Command> {
@@ -113,6 +116,16 @@ fn all() -> Vec<Command> {
             fence: Fence(1),
         },
         Command::Rules { version: RULES },
+        Command::As(Box::new(
+            hale_model::ledger::Delegated::signed(freeze(true), &key(9), 0).unwrap(),
+        )),
+        Command::Access {
+            entry: signed(EntryKind::User, 0, "user"),
+        },
+        Command::Tags {
+            node: key(0).node_id(),
+            tags: Default::default(),
+        },
         recovered(0, Cause::QuorumLost, &[1]),
         Command::Editions {
             node: key(0).node_id(),

@@ -1,0 +1,215 @@
+//! What an approver is shown: the incident, and what the plan will do, as plain text.
+
+use crate::ledger::Approval;
+use crate::{ConfigDuration, ServiceName, Severity};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The facts on which an approval is decided. All text is redacted.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Review {
+    /// The incident's title. Empty if a node before 0.7 made the request.
+    pub title: String,
+    /// The incident's severity.
+    pub severity: Option<Severity>,
+    /// The target service.
+    pub service: Option<ServiceName>,
+    /// The anomalies, events and top consumers of the incident, most severe first.
+    pub evidence: Vec<String>,
+    /// The playbook's impact class: `routine` or `change`.
+    pub impact: String,
+    /// The resolved parameters.
+    pub params: BTreeMap<String, Value>,
+    /// The steps that change the host.
+    pub steps: Vec<ReviewStep>,
+    /// The checks that decide whether the run succeeded.
+    pub verification: Vec<ReviewStep>,
+    /// The steps that run after a failure.
+    pub rollback: Vec<ReviewStep>,
+    /// The reason why there is no rollback.
+    pub no_rollback_reason: Option<String>,
+    /// The person who requested the run. Null if Hale proposed it.
+    pub requested_by: Option<String>,
+}
+
+/// One step of a plan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ReviewStep {
+    /// The step's name.
+    pub name: String,
+    /// The command line, SQL or other action. A value from an earlier step appears as `${…}`.
+    pub does: String,
+    /// The condition under which the step runs.
+    pub when: Option<String>,
+}
+
+impl Review {
+    /// Returns the review of a request. For one from an older node, the steps are not resolved.
+    pub fn of(approval: &Approval) -> Self {
+        let shown: Value = serde_json::from_slice(&approval.plan).unwrap_or_default();
+        if let Some(Ok(review)) = shown.get("review").map(Self::deserialize) {
+            return review;
+        }
+        let steps = |part: &str| {
+            let all = shown[part].as_array().into_iter().flatten();
+            all.map(|step| ReviewStep::new(&text(&step["name"]), &step["action"], None))
+                .collect()
+        };
+        Self {
+            service: Deserialize::deserialize(&shown["plan"]["service"]).unwrap_or_default(),
+            params: Deserialize::deserialize(&shown["plan"]["params"]).unwrap_or_default(),
+            steps: steps("steps"),
+            verification: steps("verification"),
+            rollback: steps("rollback"),
+            no_rollback_reason: shown["no_rollback_reason"].as_str().map(str::to_owned),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the headings that have content, with their lines.
+    pub fn sections(&self) -> Vec<(&'static str, Vec<String>)> {
+        let lines = |steps: &[ReviewStep]| Vec::from_iter(steps.iter().map(ReviewStep::line));
+        let rollback = match (self.rollback.is_empty(), &self.no_rollback_reason) {
+            (false, _) => lines(&self.rollback),
+            (true, Some(reason)) => vec![format!("None. {}", reason.trim())],
+            (true, None) => Vec::from_iter((!self.steps.is_empty()).then(|| "None.".to_owned())),
+        };
+        let params = self
+            .params
+            .iter()
+            .map(|(name, value)| format!("{name} = {value}"));
+        let mut sections = vec![
+            ("Evidence", self.evidence.clone()),
+            ("Parameters", params.collect()),
+            ("Steps", lines(&self.steps)),
+            ("Rollback", rollback),
+        ];
+        sections.retain(|(_, lines)| !lines.is_empty());
+        sections
+    }
+}
+
+impl ReviewStep {
+    /// Describes a step, given its action in serialized form.
+    pub fn new(name: &str, action: &Value, when: Option<&str>) -> Self {
+        Self {
+            name: name.to_owned(),
+            does: describe(action),
+            when: when.map(str::to_owned),
+        }
+    }
+
+    /// Returns the step as `name: action`.
+    pub fn line(&self) -> String {
+        let conditional = if self.when.is_some() {
+            " (conditional)"
+        } else {
+            ""
+        };
+        format!("{}{conditional}: {}", self.name, self.does)
+    }
+}
+
+fn describe(action: &Value) -> String {
+    let items = |field: &str| action[field].as_array().into_iter().flatten();
+    let option = |field: &str, label: &str| {
+        let value = action.get(field).filter(|value| !value.is_null());
+        value.map(|value| format!("{label} {}", quoted(value)))
+    };
+    let words: Vec<String> = match action["type"].as_str().unwrap_or_default() {
+        "command" => {
+            let directory = option("cwd", "cd").map(|cd| format!("{cd} &&"));
+            let env = items("env").map(|pair| format!("{}={}", text(&pair[0]), quoted(&pair[1])));
+            let line = directory
+                .into_iter()
+                .chain(env)
+                .chain(items("argv").map(quoted));
+            line.chain(option("stdin", "<<<")).collect()
+        }
+        "sql_query" => {
+            let values = items("bind")
+                .zip(1..)
+                .map(|(value, n)| format!("${n} = {}", quoted(value)));
+            let notes: Vec<String> = values.chain(option("database", "database")).collect();
+            let notes = (!notes.is_empty()).then(|| format!("-- {}", notes.join(", ")));
+            [text(&action["query"]).trim().to_owned()]
+                .into_iter()
+                .chain(notes)
+                .collect()
+        }
+        "systemd_unit" if action["expect_state"].is_null() => {
+            vec![
+                text(&action["operation"]),
+                "unit".into(),
+                quoted(&action["unit"]),
+            ]
+        }
+        kind => [kind.to_owned()]
+            .into_iter()
+            .chain(settings(action))
+            .collect(),
+    };
+    words.join(" ")
+}
+
+/// Returns the fields that are set, as `name=value`.
+fn settings(object: &Value) -> Vec<String> {
+    let fields = object.as_object().into_iter().flatten();
+    let set = fields.filter(|(name, value)| *name != "type" && !value.is_null());
+    set.flat_map(|(name, value)| match Duration::deserialize(value) {
+        Ok(duration) if value.is_object() => vec![format!("{name}={}", ConfigDuration(duration))],
+        _ if value.is_object() => settings(value),
+        _ => vec![format!("{name}={}", quoted(value))],
+    })
+    .collect()
+}
+
+fn text(value: &Value) -> String {
+    value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned)
+}
+
+/// Quotes a value as a shell would need it, so that the boundaries of arguments are visible.
+fn quoted(value: &Value) -> String {
+    let text = text(value);
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./:=@%+,".contains(c);
+    match !value.is_string() || (!text.is_empty() && text.chars().all(is_plain)) {
+        true => text,
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn actions_read_as_commands_and_sql() {
+        for (action, expected) in [
+            (
+                json!({"type": "command", "argv": ["rm", "--", "/tmp/a b", "it's", ""], "cwd": "/srv", "env": [["LANG", "C"]]}),
+                r"cd /srv && LANG=C rm -- '/tmp/a b' 'it'\''s' ''",
+            ),
+            (
+                json!({"type": "sql_query", "query": "SELECT pg_cancel_backend($1)\n", "bind": [42], "database": null}),
+                "SELECT pg_cancel_backend($1) -- $1 = 42",
+            ),
+            (
+                json!({"type": "systemd_unit", "operation": "restart", "unit": "nginx.service"}),
+                "restart unit nginx.service",
+            ),
+            (
+                json!({"type": "process", "grace": {"secs": 5, "nanos": 0}, "match": {"name": "java", "pid": null}, "signal": "TERM"}),
+                "process grace=5s name=java signal=TERM",
+            ),
+        ] {
+            assert_eq!(describe(&action), expected);
+        }
+    }
+}

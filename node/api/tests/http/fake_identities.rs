@@ -1,0 +1,113 @@
+//! The fake backend's users: one for each role, and a provider that confirms every login.
+
+use crate::fake::Fake;
+use crate::fixtures::{at, host};
+use hale_api::identity::*;
+use hale_api::{Backend, Consistency, Reply};
+use hale_model::access::*;
+use hale_model::port::Later;
+use hale_model::{HostName, Keypair, ServiceName};
+use std::future::ready;
+use std::sync::Arc;
+
+/// The name that the tests fill into every path.
+const NAME: &str = "postgres_connection_pool_reset";
+
+pub(crate) fn token_of(role: Role) -> UserToken {
+    Keypair::from_seed(&[role as u8; 32]).into()
+}
+
+fn session(role: Role) -> User {
+    User {
+        name: NAME.into(),
+        role,
+        scope: Selector::default(),
+        subject: Some("https://id.example#1".into()),
+        verifier: token_of(role).verifier(),
+        issued_at: at(),
+        expires_at: None,
+    }
+}
+
+pub(crate) fn caller(role: Role) -> Caller {
+    Caller::user(&session(role), Some(token_of(role).key().clone()))
+}
+
+fn logged_in() -> NewUser {
+    NewUser::new(&session(Role::Viewer), &token_of(Role::Viewer))
+}
+
+fn now<T: Send + 'static>(value: T) -> Reply<T> {
+    Box::pin(ready(Ok(value)))
+}
+
+impl Identities for Fake {
+    fn acting(self: Arc<Self>, _: Caller) -> Arc<dyn Backend> {
+        self
+    }
+    fn host(&self) -> HostName {
+        host()
+    }
+    fn local_caller(&self) -> Caller {
+        Caller::local(&host(), LocalTokenScope::Cluster)
+    }
+    fn find_user(&self, token: &UserToken, _: bool) -> Reply<Option<User>> {
+        now(Role::ALL
+            .map(session)
+            .into_iter()
+            .find(|u| u.verifier == token.verifier()))
+    }
+    fn covers(&self, scope: &Selector, _: Option<&HostName>, _: Option<&ServiceName>) -> bool {
+        scope.is_everything()
+    }
+    fn log_access(&self, event: AccessEvent) -> Later<()> {
+        self.hear(format!("{event:?}"));
+        Box::pin(ready(()))
+    }
+    fn users(&self, _: Consistency) -> Reply<Vec<User>> {
+        now(vec![session(Role::Viewer)])
+    }
+    fn policies(&self, _: Consistency) -> Reply<Policies> {
+        let policy = Policy {
+            name: NAME.into(),
+            scope: Selector::default(),
+            approvers: 2,
+            exclude_requester: true,
+        };
+        now(Policies {
+            policies: vec![policy],
+            local_token_scope: LocalTokenScope::Cluster,
+        })
+    }
+    fn change_access(&self, _: AccessChange, _: String) -> Reply<()> {
+        now(())
+    }
+    fn has_oidc(&self) -> bool {
+        true
+    }
+    fn login_url(&self, attempt: BrowserLogin) -> Reply<String> {
+        now(format!("https://id.example/?state={}", attempt.state))
+    }
+    fn finish_login(&self, _: BrowserLogin, _: String) -> Reply<NewUser> {
+        now(logged_in())
+    }
+    fn start_device_login(&self) -> Reply<DeviceLogin> {
+        now(DeviceLogin {
+            device_code: "secret".into(),
+            user_code: "ABCD".into(),
+            verification_uri: "https://id.example/device".into(),
+            verification_uri_complete: None,
+            expires_in: 600,
+            interval: None,
+        })
+    }
+    fn poll_device_login(&self, _: String) -> Reply<DevicePoll> {
+        now(DevicePoll {
+            session: Some(logged_in()),
+            slow_down: false,
+        })
+    }
+    fn exchange_token(&self, _: ExchangeRequest) -> Reply<NewUser> {
+        now(logged_in())
+    }
+}

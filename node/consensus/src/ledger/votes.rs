@@ -1,0 +1,136 @@
+//! Approval policies at work: who has approved a request, and how many must.
+
+use super::Ledger;
+use super::access_state::AccessRow;
+use hale_model::access::{Actor, Method};
+use hale_model::ledger::{Approval, ApprovalState, Refusal, Scope};
+use hale_model::{ApprovalId, HostName, ServiceName};
+use serde::Deserialize;
+use serde_json::Value;
+
+/// The strictest demands of the policies that apply to a target.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ApprovalRule {
+    /// The number of different people who must approve.
+    pub approvers: u8,
+    /// Whether the requester is barred from approving.
+    pub exclude_requester: bool,
+}
+
+fn is_requester(approval: &Approval, actor: &Actor) -> bool {
+    let shown: Value = serde_json::from_slice(&approval.plan).unwrap_or_default();
+    Actor::deserialize(&shown["requester"]).is_ok_and(|requester| requester.is_same_person(actor))
+}
+
+impl Ledger {
+    /// Returns the rule for a target, or `None` if no policy applies. A run on a whole host can
+    /// affect each of its services, so their policies apply to it.
+    pub fn approval_rule(
+        &self,
+        host: &HostName,
+        service: Option<&ServiceName>,
+    ) -> Option<ApprovalRule> {
+        let node = self
+            .roster()
+            .find(|(_, h)| *h == host)
+            .map(|(node, _)| node);
+        let own = node
+            .filter(|_| service.is_none())
+            .map_or(&[][..], |node| self.services(node));
+        let affected = || own.iter().map(Some).chain([service]);
+        let policies = self
+            .policies()
+            .filter(|p| affected().any(|s| self.covers(&p.scope, Some(host), s)));
+        policies
+            .map(|p| ApprovalRule {
+                approvers: p.approvers,
+                exclude_requester: p.exclude_requester,
+            })
+            .reduce(|a, b| ApprovalRule {
+                approvers: a.approvers.max(b.approvers),
+                exclude_requester: a.exclude_requester || b.exclude_requester,
+            })
+    }
+
+    /// Returns the number of people who must approve a request.
+    pub fn approvers_needed(&self, approval: &Approval) -> u8 {
+        let (host, service) = self.target_of(approval);
+        self.approval_rule(host, service.as_ref())
+            .map_or(1, |rule| rule.approvers)
+    }
+
+    /// Returns the people who have approved a request.
+    pub fn votes(&self, id: &ApprovalId) -> &[Actor] {
+        self.access.votes.get(id).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the registered name of the host that will run a plan, and the service if the
+    /// plan's lease is limited to one.
+    pub(super) fn target_of<'a>(
+        &'a self,
+        approval: &'a Approval,
+    ) -> (&'a HostName, Option<ServiceName>) {
+        let host = self.roster.get(&approval.node).unwrap_or(&approval.host);
+        let shown: Value = serde_json::from_slice(&approval.plan).unwrap_or_default();
+        let scope = Scope::deserialize(&shown["plan"]["scope"]).ok();
+        (host, scope.and_then(|scope| scope.service().cloned()))
+    }
+
+    /// Counts an approval of a pending request. Returns the approvers' names once there are enough.
+    pub(super) fn vote(
+        &mut self,
+        id: &ApprovalId,
+        actor: Actor,
+    ) -> Result<Option<String>, Refusal> {
+        let approval = self
+            .approval(id)
+            .ok_or_else(|| Refusal::UnknownApproval(id.clone()))?;
+        let (host, service) = self.target_of(approval);
+        let rule = self.approval_rule(host, service.as_ref());
+        let name = &actor.name;
+        if rule.is_some() && actor.method == Method::Local {
+            return Err(Refusal::Forbidden(format!(
+                "an approval policy applies to {id}, and {name} identifies a host, not a person"
+            )));
+        }
+        if rule.is_some_and(|r| r.exclude_requester) && is_requester(approval, &actor) {
+            return Err(Refusal::Forbidden(format!(
+                "{name} requested this run; the approval policy requires someone else to approve it"
+            )));
+        }
+        let needed = usize::from(rule.map_or(1, |r| r.approvers));
+        let is_repeated = self
+            .votes(id)
+            .iter()
+            .any(|vote| vote.is_same_person(&actor));
+        if is_repeated && self.votes(id).len() < needed {
+            return Err(Refusal::Forbidden(format!(
+                "{name} has already approved {id}; the approval policy requires {needed} different people"
+            )));
+        }
+        self.touch(AccessRow::Votes(id.clone()));
+        let votes = self.access.votes.entry(id.clone()).or_default();
+        votes.extend((!is_repeated).then_some(actor));
+        let names: Vec<&str> = votes.iter().map(|vote| vote.name.as_str()).collect();
+        Ok((votes.len() >= needed).then(|| names.join(", ")))
+    }
+
+    /// Withdraws a person's approvals of pending requests, because their rights have changed.
+    pub(super) fn withdraw_votes_of(&mut self, name: &str) {
+        let pending = self
+            .approvals()
+            .filter(|a| a.state == ApprovalState::Waiting);
+        for id in pending.map(|a| a.id.clone()).collect::<Vec<_>>() {
+            if let Some(votes) = self.access.votes.get_mut(&id) {
+                votes.retain(|vote| vote.name != name);
+                self.touch(AccessRow::Votes(id));
+            }
+        }
+    }
+
+    pub(super) fn forget_votes(&mut self, id: &ApprovalId) {
+        if self.access.votes.remove(id).is_some() {
+            self.touch(AccessRow::Votes(id.clone()));
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Writes to the ledger on behalf of a person.
+
+use crate::support::now;
+use hale_api::{ApprovalView, Problem};
+use hale_consensus::ledger::RULES_WITH_USERS;
+use hale_consensus::{Consensus, Ledger};
+use hale_model::access::{Caller, Method};
+use hale_model::ledger::{
+    Answer, Approval, Command, Delegated, EntryKind, LedgerError, Proof, Refusal, Signed,
+};
+use hale_model::{ApprovalId, Digest, Keypair, canonical, redact};
+use serde_json::{Value, json};
+
+/// Signs an entry that names its actor.
+pub(crate) fn sign(
+    consensus: &Consensus,
+    key: &Keypair,
+    caller: &Caller,
+    kind: EntryKind,
+    mut body: Value,
+) -> Result<Signed, Problem> {
+    // Earlier rules refuse unknown members in these two kinds.
+    let is_typed = matches!(kind, EntryKind::Maintenance | EntryKind::Note);
+    if !is_typed || consensus.read_stale(Ledger::rules) >= RULES_WITH_USERS {
+        body["actor"] = json!(caller.actor);
+    }
+    let bytes = canonical::to_bytes(&body).map_err(|e| {
+        Problem::invalid(
+            e.to_string(),
+            "remove the values that JSON cannot represent",
+        )
+    })?;
+    Ok(Signed::new(kind, bytes, key))
+}
+
+/// Proposes a command with the proof of its caller.
+pub(crate) async fn propose(
+    consensus: &Consensus,
+    caller: &Caller,
+    command: Command,
+) -> Result<Answer, LedgerError> {
+    let delegated = match (&caller.key, caller.actor.method) {
+        (None, Method::Local) => return consensus.propose(command).await,
+        (None, _) => Ok(Delegated {
+            proof: Proof::Leader,
+            command,
+        }),
+        (Some(key), _) => {
+            Delegated::signed(command, key, consensus.read_stale(Ledger::tip).entries)
+        }
+    };
+    match delegated {
+        Ok(delegated) => consensus.propose(Command::As(Box::new(delegated))).await,
+        Err(error) => Ok(Answer::Refused(Refusal::BadEntry(error.to_string()))),
+    }
+}
+
+/// Like [`propose`], with a refusal as an error.
+pub(crate) async fn write(
+    consensus: &Consensus,
+    caller: &Caller,
+    command: Command,
+) -> Result<Answer, Problem> {
+    match propose(consensus, caller, command).await? {
+        Answer::Refused(refusal) => Err(refusal.into()),
+        answer => Ok(answer),
+    }
+}
+
+/// Describes a request with the state of its approvals.
+pub(crate) fn approval_view(ledger: &Ledger, approval: &Approval) -> ApprovalView {
+    ApprovalView::new(
+        approval,
+        ledger.votes(&approval.id),
+        ledger.approvers_needed(approval),
+    )
+}
+
+/// Approves or denies a request. Without a digest, the response is to its current plan.
+pub(crate) async fn answer(
+    consensus: &Consensus,
+    key: &Keypair,
+    caller: &Caller,
+    id: ApprovalId,
+    approve: bool,
+    plan_digest: Option<Digest>,
+    comment: &str,
+) -> Result<ApprovalView, Problem> {
+    let current = async || {
+        let found = consensus
+            .read(|l| l.approval(&id).map(|a| approval_view(l, a)))
+            .await?;
+        found.ok_or_else(|| {
+            Problem::not_found("approval", &id, "`hale approve` lists the pending requests")
+        })
+    };
+    let before = current().await?;
+    let plan_digest = plan_digest.unwrap_or(before.plan_digest);
+    let mut body = json!({
+        "schema": "hale.approval-answer.v1",
+        "approval": id,
+        "incident_id": before.incident,
+        "plan_digest": plan_digest,
+        "approve": approve,
+        "by": caller.name(),
+        "reason": redact::text(comment),
+        "at": now(),
+    });
+    if approve && before.approvals_needed > 1 {
+        let missing =
+            usize::from(before.approvals_needed).saturating_sub(before.approvals.len() + 1);
+        body["approvals_missing"] = missing.into();
+    }
+    let command = Command::Answer {
+        approval: id.clone(),
+        plan_digest,
+        approve,
+        by: caller.name(),
+        entry: sign(consensus, key, caller, EntryKind::Approval, body)?,
+    };
+    write(consensus, caller, command).await?;
+    let after = current().await?;
+    // The ledger drops the plan of a request that has ended.
+    Ok(ApprovalView {
+        plan: before.plan,
+        review: before.review,
+        approvals_needed: before.approvals_needed,
+        ..after
+    })
+}

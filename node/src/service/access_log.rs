@@ -1,0 +1,130 @@
+//! Writes refused writes and exports to the audit log.
+
+use super::NodeState;
+use crate::cluster::acting;
+use crate::support::now;
+use hale_model::access::{ACCESS_SCHEMA, AccessEvent, Caller};
+use hale_model::ledger::{Answer, Command, EntryKind};
+use hale_model::redact;
+use serde_json::{Value, json};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
+
+/// The number of refusals that a node logs per minute. The next entry counts those beyond it.
+const MAX_REFUSALS_PER_MINUTE: u32 = 300;
+/// The number of entries that can wait for the ledger.
+const MAX_PENDING: usize = 256;
+/// How long a response waits for its entry. Exports must work without a quorum.
+const RESPONSE_DELAY: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
+
+/// The limits on these entries, which anyone with a token can cause.
+pub(crate) struct Limits {
+    pending: Arc<Semaphore>,
+    window: Mutex<Window>,
+}
+
+struct Window {
+    since: Instant,
+    refusals: u32,
+    omitted: u64,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            pending: Arc::new(Semaphore::new(MAX_PENDING)),
+            window: Mutex::new(Window {
+                since: Instant::now(),
+                refusals: 0,
+                omitted: 0,
+            }),
+        }
+    }
+}
+
+impl Window {
+    /// Returns the number of events omitted before this one, or `None` if it is omitted too.
+    fn admit(&mut self, is_refusal: bool, has_room: bool, now: Instant) -> Option<u64> {
+        if now.duration_since(self.since) >= Duration::from_secs(60) {
+            (self.since, self.refusals) = (now, 0);
+        }
+        self.refusals = self.refusals.saturating_add(is_refusal.into());
+        if !has_room || (is_refusal && self.refusals > MAX_REFUSALS_PER_MINUTE) {
+            self.omitted += 1;
+            return None;
+        }
+        Some(std::mem::take(&mut self.omitted))
+    }
+}
+
+impl NodeState {
+    pub(super) async fn log_access(self: Arc<Self>, caller: Caller, event: AccessEvent) {
+        let permit = Arc::clone(&self.access_log.pending).try_acquire_owned();
+        let is_refusal = matches!(event, AccessEvent::Refused { .. });
+        let admitted = {
+            let mut window = self
+                .access_log
+                .window
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner);
+            window.admit(is_refusal, permit.is_ok(), Instant::now())
+        };
+        let Some(omitted) = admitted else { return };
+        let mut body = json!(event);
+        body["request"] = redact::value(body["request"].take());
+        tracing::info!(by = caller.name(), event = %body, "access");
+        body["schema"] = ACCESS_SCHEMA.into();
+        body["by"] = caller.name().into();
+        body["at"] = json!(now());
+        body["omitted_before"] = omitted.into();
+        let node = Arc::downgrade(&self);
+        let writing = tokio::spawn(async move {
+            let _permit = permit;
+            while let Some(node) = node.upgrade() {
+                if node.try_log(&caller, body.clone()).await {
+                    return;
+                }
+                drop(node);
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+        });
+        drop(tokio::time::timeout(RESPONSE_DELAY, writing).await);
+    }
+
+    /// Proposes an entry, and returns whether the ledger responded.
+    async fn try_log(&self, caller: &Caller, body: Value) -> bool {
+        let Ok(entry) = self.signed_as(caller, EntryKind::Access, body) else {
+            return true;
+        };
+        let response = acting::propose(&self.consensus, caller, Command::Access { entry }).await;
+        if let Ok(Answer::Refused(refusal)) = &response {
+            tracing::warn!(%refusal, "failed to write an access to the audit log");
+        }
+        response.is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_beyond_the_limit_are_counted_in_the_next_entry() {
+        let start = Instant::now();
+        let mut window = Window {
+            since: start,
+            refusals: 0,
+            omitted: 0,
+        };
+        let logged =
+            (0..MAX_REFUSALS_PER_MINUTE + 7).filter_map(|_| window.admit(true, true, start));
+        assert_eq!(logged.count(), MAX_REFUSALS_PER_MINUTE as usize);
+        assert_eq!(window.admit(false, false, start), None);
+        assert_eq!(
+            window.admit(true, true, start + Duration::from_secs(60)),
+            Some(8)
+        );
+    }
+}

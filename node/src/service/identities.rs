@@ -1,0 +1,189 @@
+//! Implements the API's [`Identities`]: authentication against the ledger, and changes of users.
+
+use super::NodeState;
+use super::backend::NodeBackend;
+use crate::support::now;
+use hale_api::identity::{
+    BrowserLogin, DeviceLogin, DevicePoll, ExchangeRequest, Identities, NewUser, Policies,
+};
+use hale_api::{Backend, Consistency, Problem, Reply};
+use hale_consensus::Ledger;
+use hale_consensus::ledger::RULES_WITH_USERS;
+use hale_model::access::{
+    AccessChange, AccessEvent, Caller, LocalTokenScope, Role, Selector, USER_SCHEMA, User,
+    UserToken,
+};
+use hale_model::ledger::{Command, EntryKind};
+use hale_model::port::Later;
+use hale_model::{Digest, HostName, ServiceName};
+use serde_json::json;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The age up to which this node's copy of the ledger is trusted to know of revocations.
+const MAX_LEDGER_AGE: Duration = Duration::from_millis(500);
+/// How long authentication waits for the leader.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
+
+impl NodeState {
+    async fn find_user(&self, verifier: Digest, may_ask: bool) -> Result<Option<User>, Problem> {
+        let lookup = |ledger: &Ledger| ledger.user(&verifier).cloned();
+        let is_current = self
+            .consensus
+            .age()
+            .is_some_and(|age| age <= MAX_LEDGER_AGE);
+        let known = self.consensus.read_stale(lookup);
+        if known.as_ref().map_or(!may_ask, |_| is_current) {
+            return Ok(known);
+        }
+        match (
+            tokio::time::timeout(CONFIRM_TIMEOUT, self.consensus.read(lookup)).await,
+            known,
+        ) {
+            (Ok(Ok(confirmed)), _) => Ok(confirmed),
+            // Monitoring must keep working when the quorum is lost.
+            (_, Some(user)) if user.role == Role::Metrics => Ok(Some(user)),
+            (_, None) => Ok(None),
+            (_, Some(_)) => Err(Problem::unavailable(
+                "cannot confirm that the token is still valid: this node has no contact with a leader",
+                "ask another node, or run `hale status` on this host with its local token",
+            )),
+        }
+    }
+
+    pub(super) async fn change_access(
+        &self,
+        caller: &Caller,
+        change: AccessChange,
+    ) -> Result<(), Problem> {
+        if self
+            .ledger(Consistency::Linearizable, Ledger::rules)
+            .await?
+            < RULES_WITH_USERS
+        {
+            return Err(Problem::refused(
+                "users and policies are not available until every running node has been upgraded",
+                "`hale members` shows their versions",
+            ));
+        }
+        let mut body = json!(change);
+        body["schema"] = USER_SCHEMA.into();
+        body["by"] = caller.name().into();
+        body["at"] = json!(now());
+        let entry = self.signed_as(caller, EntryKind::User, body)?;
+        self.propose_as(caller, Command::Access { entry })
+            .await
+            .map(drop)
+    }
+}
+
+impl Identities for NodeBackend {
+    fn acting(self: Arc<Self>, caller: Caller) -> Arc<dyn Backend> {
+        Arc::new(Self {
+            caller: Some(caller),
+            ..Self::clone(&self)
+        })
+    }
+
+    fn host(&self) -> HostName {
+        self.node.host.clone()
+    }
+
+    fn local_caller(&self) -> Caller {
+        let NodeState {
+            consensus,
+            key,
+            host,
+            ..
+        } = &*self.node;
+        let member = consensus.read_stale(|l| l.local_caller(&key.node_id()));
+        // A node that was removed can write nothing, and knows only its own past.
+        member.unwrap_or_else(|| Caller::local(host, LocalTokenScope::Cluster))
+    }
+
+    fn find_user(&self, token: &UserToken, may_ask: bool) -> Reply<Option<User>> {
+        let (n, verifier) = (Arc::clone(&self.node), token.verifier());
+        Box::pin(async move { n.find_user(verifier, may_ask).await })
+    }
+
+    fn covers(
+        &self,
+        scope: &Selector,
+        host: Option<&HostName>,
+        service: Option<&ServiceName>,
+    ) -> bool {
+        scope.is_everything()
+            || self
+                .node
+                .consensus
+                .read_stale(|l| l.covers(scope, host, service))
+    }
+
+    fn log_access(&self, event: AccessEvent) -> Later<()> {
+        let (n, caller) = (Arc::clone(&self.node), self.caller.clone());
+        Box::pin(async move {
+            if let Some(caller) = caller {
+                n.log_access(caller, event).await;
+            }
+        })
+    }
+
+    fn users(&self, consistency: Consistency) -> Reply<Vec<User>> {
+        let n = Arc::clone(&self.node);
+        Box::pin(async move {
+            let mut users: Vec<User> = n
+                .ledger(consistency, |l| l.users().cloned().collect())
+                .await?;
+            users.retain(|user| user.subject.is_none() || !user.is_expired(now()));
+            users.sort_by(|a, b| (&a.name, a.issued_at).cmp(&(&b.name, b.issued_at)));
+            Ok(users)
+        })
+    }
+
+    fn policies(&self, consistency: Consistency) -> Reply<Policies> {
+        let n = Arc::clone(&self.node);
+        let view = |l: &Ledger| Policies {
+            policies: l.policies().cloned().collect(),
+            local_token_scope: l.local_token_scope(),
+        };
+        Box::pin(async move { n.ledger(consistency, view).await })
+    }
+
+    fn change_access(&self, change: AccessChange, by: String) -> Reply<()> {
+        self.on_behalf(
+            |n, caller| async move { n.change_access(&caller.claiming(&by), change).await },
+        )
+    }
+
+    fn has_oidc(&self) -> bool {
+        self.node.config.current().oidc.is_some()
+    }
+
+    fn login_url(&self, attempt: BrowserLogin) -> Reply<String> {
+        let n = Arc::clone(&self.node);
+        Box::pin(async move { n.provider().await?.login_url(&attempt) })
+    }
+
+    fn finish_login(&self, attempt: BrowserLogin, code: String) -> Reply<NewUser> {
+        let n = Arc::clone(&self.node);
+        Box::pin(async move {
+            let tokens = n.provider().await?.redeem(&attempt, &code).await?;
+            n.start_session(tokens, true).await
+        })
+    }
+
+    fn start_device_login(&self) -> Reply<DeviceLogin> {
+        let n = Arc::clone(&self.node);
+        Box::pin(async move { n.provider().await?.start_device_login().await })
+    }
+
+    fn poll_device_login(&self, device_code: String) -> Reply<DevicePoll> {
+        let n = Arc::clone(&self.node);
+        Box::pin(async move { n.poll_device_login(&device_code).await })
+    }
+
+    fn exchange_token(&self, request: ExchangeRequest) -> Reply<NewUser> {
+        let (n, may_forward) = (Arc::clone(&self.node), self.may_forward);
+        Box::pin(async move { n.start_session(request, may_forward).await })
+    }
+}
