@@ -63,6 +63,7 @@ fn nothing_that_must_hold_is_broken_by_real_faults() {
 }
 
 #[test]
+#[ignore = "slow: run with tests/slow"]
 fn nothing_that_must_hold_is_broken_by_any_kind_of_fault() {
     let Some(hale) = hale() else {
         return skipped(NO_BINARY);
