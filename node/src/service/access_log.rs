@@ -5,8 +5,9 @@ use crate::cluster::acting;
 use crate::support::now;
 use hale_model::access::{ACCESS_SCHEMA, AccessEvent, Caller};
 use hale_model::ledger::{Answer, Command, EntryKind};
-use hale_model::redact;
+use hale_model::{Digest, redact};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
@@ -25,9 +26,12 @@ pub(crate) struct Limits {
     window: Mutex<Window>,
 }
 
+/// What was logged in the current minute.
 struct Window {
     since: Instant,
     refusals: u32,
+    /// The hashes of the exports with their callers. A script that polls is logged once a minute.
+    exports: BTreeSet<Digest>,
     omitted: u64,
 }
 
@@ -35,41 +39,59 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             pending: Arc::new(Semaphore::new(MAX_PENDING)),
-            window: Mutex::new(Window {
-                since: Instant::now(),
-                refusals: 0,
-                omitted: 0,
-            }),
+            window: Mutex::new(Window::new(Instant::now(), 0)),
         }
     }
 }
 
 impl Window {
+    fn new(since: Instant, omitted: u64) -> Self {
+        Self {
+            since,
+            refusals: 0,
+            exports: BTreeSet::new(),
+            omitted,
+        }
+    }
+
     /// Returns the number of events omitted before this one, or `None` if it is omitted too.
-    fn admit(&mut self, is_refusal: bool, has_room: bool, now: Instant) -> Option<u64> {
+    fn admit(
+        &mut self,
+        name: &str,
+        event: &AccessEvent,
+        has_room: bool,
+        now: Instant,
+    ) -> Option<u64> {
         if now.duration_since(self.since) >= Duration::from_secs(60) {
-            (self.since, self.refusals) = (now, 0);
+            *self = Self::new(now, self.omitted);
         }
-        self.refusals = self.refusals.saturating_add(is_refusal.into());
-        if !has_room || (is_refusal && self.refusals > MAX_REFUSALS_PER_MINUTE) {
-            self.omitted += 1;
-            return None;
-        }
-        Some(std::mem::take(&mut self.omitted))
+        let is_admitted = has_room
+            && match event {
+                AccessEvent::Refused { .. } => {
+                    self.refusals = self.refusals.saturating_add(1);
+                    self.refusals <= MAX_REFUSALS_PER_MINUTE
+                }
+                AccessEvent::Exported { request } => self.exports.insert(Digest::of_parts(&[
+                    name.as_bytes(),
+                    b"\0",
+                    request.as_bytes(),
+                ])),
+            };
+        self.omitted += u64::from(!is_admitted);
+        is_admitted.then(|| std::mem::take(&mut self.omitted))
     }
 }
 
 impl NodeState {
     pub(super) async fn log_access(self: Arc<Self>, caller: Caller, event: AccessEvent) {
         let permit = Arc::clone(&self.access_log.pending).try_acquire_owned();
-        let is_refusal = matches!(event, AccessEvent::Refused { .. });
         let admitted = {
             let mut window = self
                 .access_log
                 .window
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner);
-            window.admit(is_refusal, permit.is_ok(), Instant::now())
+            window.admit(&caller.actor.name, &event, permit.is_ok(), Instant::now())
         };
         let Some(omitted) = admitted else { return };
         let mut body = json!(event);
@@ -111,20 +133,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusals_beyond_the_limit_are_counted_in_the_next_entry() {
+    fn excess_refusals_and_repeated_exports_are_counted_in_the_next_entry() {
         let start = Instant::now();
-        let mut window = Window {
-            since: start,
-            refusals: 0,
-            omitted: 0,
+        let mut window = Window::new(start, 0);
+        let refusal = AccessEvent::Refused {
+            request: "POST /v1/freeze".into(),
+            reason: String::new(),
         };
-        let logged =
-            (0..MAX_REFUSALS_PER_MINUTE + 7).filter_map(|_| window.admit(true, true, start));
+        let export = AccessEvent::Exported {
+            request: "GET /v1/backup".into(),
+        };
+        let logged = (0..MAX_REFUSALS_PER_MINUTE + 7)
+            .filter_map(|_| window.admit("ada", &refusal, true, start));
         assert_eq!(logged.count(), MAX_REFUSALS_PER_MINUTE as usize);
-        assert_eq!(window.admit(false, false, start), None);
+        assert_eq!(window.admit("ada", &export, false, start), None);
+        assert_eq!(window.admit("ada", &export, true, start), Some(8));
+        assert_eq!(window.admit("ada", &export, true, start), None);
+        assert_eq!(window.admit("bo", &export, true, start), Some(1));
         assert_eq!(
-            window.admit(true, true, start + Duration::from_secs(60)),
-            Some(8)
+            window.admit("ada", &export, true, start + Duration::from_secs(60)),
+            Some(0)
         );
     }
 }

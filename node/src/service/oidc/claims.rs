@@ -9,8 +9,8 @@ use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, DecodingKey, Validation};
 use serde_json::Value;
 
-/// The longest name or subject, in bytes.
-const MAX_NAME_BYTES: usize = 240;
+/// The longest name, in bytes.
+const MAX_NAME_BYTES: usize = 190;
 /// The claims that are tried for a name, unless one is configured.
 const NAME_CLAIMS: [&str; 3] = ["preferred_username", "email", "sub"];
 
