@@ -28,6 +28,7 @@ MAX_BODY, MAX_LINE, MAX_PROOF, MAX_CHECKPOINT = 1 << 20, 6_292_480, 64 << 20, 81
 MAX_SEGMENT_ENTRIES, MAX_OPEN_INTENTS, MAX_NOTICES, MAX_CLOCK_SKEW = 4096, 100_000, 20, 300
 KINDS = ["enrolment", "intent", "record", "approval", "freeze", "removal", "token", "budget"]
 KINDS += ["recovery", "level", "note", "maintenance", "voters", "handover", "user", "access"]
+KINDS += ["notification"]
 ENTRY = "index kind fence previous_hash hash signer signature body"
 NAME, DECIMAL = r"[!-*,-~]+", r"(?:0|[1-9][0-9]{0,19})"
 P = 2**255 - 19

@@ -110,9 +110,13 @@ fn starts_with(what: &str, config: &str) {
     for path in ["postgres.password", "deploy.token"] {
         scratch.write(path, "secret\n");
     }
+    let nowhere = format!("http://127.0.0.1:{}", free_port());
     let text = config
         .replace("/etc/hale/playbooks", &scratch.text_path("playbooks"))
         .replace("/etc/hale/", &format!("{}/", scratch.dir().display()))
+        .replace("https://slack.com", &nowhere)
+        .replace("https://events.pagerduty.com", &nowhere)
+        .replace("https://tickets.example.com", &nowhere)
         .replace("0.0.0.0:7118", &format!("127.0.0.1:{}", free_port()))
         .replace("data_dir = \"/var/lib/hale\"", "");
     std::fs::create_dir_all(scratch.path("playbooks")).unwrap();
@@ -134,6 +138,14 @@ fn starts_with(what: &str, config: &str) {
         command.env(name, "http://127.0.0.1:9/");
     }
     command.env("HALE_EMBEDDINGS_KEY", "key");
+    for name in [
+        "SLACK_BOT_TOKEN",
+        "SLACK_APP_TOKEN",
+        "PAGERDUTY_KEY",
+        "WEBHOOK_SECRET",
+    ] {
+        command.env(format!("HALE_{name}"), "secret");
+    }
     let mut node = hale_tests::Guarded::spawn(&mut command);
     hale_tests::wait_until("the node answers or ends", SOON, || {
         node.ended().is_some() || scratch.path("data/api.json").exists()

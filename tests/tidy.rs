@@ -23,6 +23,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("node/consensus", &["model", "audit", "transport"]),
     ("node/api", &["model", "playbooks", "audit"]),
     ("node/gateway", &["model", "transport"]),
+    ("node/notify", &["model", "consensus"]),
 ];
 
 /// The files or folders that may use each third-party crate. Tests are exempt.
@@ -77,6 +78,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "node/src/storage/",
         ],
     ),
+    ("tokio_tungstenite", &["node/notify/src/notifiers/slack/"]),
     ("axum", &["node/api/"]),
     ("clap_complete", &["node/src/cli/"]),
     ("clap_mangen", &["node/src/cli/"]),

@@ -75,6 +75,25 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Raft log syncs on {{ $labels.instance }} take {{ $value }} s (p99)"
+      - alert: HaleNotificationsStuck
+        expr: max by (notifier) (min_over_time(hale_notifications_queued[5m])) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Notifications for {{ $labels.notifier }} have been queued for 5 minutes"
+          description: "Run `hale notify test` for the cause. They are retried for 24 hours."
+      - alert: HaleNotificationsFailing
+        expr: sum by (notifier) (increase(hale_notifications_failed_total[15m])) > 5
+        labels: { severity: warning }
+        annotations:
+          summary: "Attempts to notify {{ $labels.notifier }} are failing"
+          description: "`hale notify ls` on the leader shows the latest error."
+      - alert: HaleNotificationsDropped
+        expr: max by (reason) (increase(hale_notifications_dropped_total[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Notifications were dropped ({{ $labels.reason }})"
+          description: "Run `hale ack` to list the open alerts."
       - alert: HaleFrozen
         expr: max(hale_frozen) == 1
         for: 4h

@@ -105,6 +105,8 @@ pub enum EntryKind {
     User,
     /// A write was refused, or the audit log was exported.
     Access,
+    /// A silence was created or ended, or an alert was acknowledged or resolved.
+    Notification,
 }
 
 impl EntryKind {
@@ -127,6 +129,7 @@ impl EntryKind {
             Self::Handover => 13,
             Self::User => 14,
             Self::Access => 15,
+            Self::Notification => 16,
         }
     }
 
@@ -149,6 +152,7 @@ impl EntryKind {
             13 => Self::Handover,
             14 => Self::User,
             15 => Self::Access,
+            16 => Self::Notification,
             _ => return None,
         })
     }
@@ -172,6 +176,7 @@ impl EntryKind {
             Self::Handover => "handover",
             Self::User => "user",
             Self::Access => "access",
+            Self::Notification => "notification",
         }
     }
 

@@ -20,6 +20,7 @@ pub mod id;
 pub mod incident;
 pub mod ledger;
 pub mod mode;
+pub mod notify;
 pub mod planted;
 pub mod port;
 pub mod products;

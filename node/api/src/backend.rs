@@ -3,6 +3,7 @@
 use crate::events::Feed;
 use crate::identity::Identities;
 use crate::metrics::Family;
+use crate::notifications::Notifications;
 use crate::problem::Problem;
 use crate::request::{
     AnswerRequest, BaselineQuery, ByRequest, CloseNoteRequest, Consistency, CreateTokenRequest,
@@ -30,7 +31,7 @@ pub type Reply<T> = Later<Result<T, Problem>>;
 
 /// A node, as its API sees it. Every call is under a time limit; a call whose time ran out is
 /// dropped.
-pub trait Backend: Identities + Send + Sync + 'static {
+pub trait Backend: Identities + Notifications + Send + Sync + 'static {
     /// Whether the node does its work, and if not, why.
     fn readiness(&self) -> Later<Readiness>;
 

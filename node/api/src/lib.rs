@@ -14,6 +14,7 @@ pub mod identity;
 mod internal;
 mod meter;
 pub mod metrics;
+mod notifications;
 mod openapi;
 mod page;
 mod problem;
@@ -29,8 +30,10 @@ pub use backend::{Backend, Reply};
 pub use events::Feed;
 pub use guard::Token;
 pub use internal::{Internal, InternalResponse, InternalStream, MAX_PIECE_BYTES};
+pub use notifications::Notifications;
 pub use openapi::document as openapi_document;
 pub use problem::{Code, Problem};
+pub use request::{AckRequest, NotifyTestRequest, SilenceRequest};
 pub use request::{
     AnswerRequest, BaselineQuery, ByRequest, CloseNoteRequest, Consistency, CreateTokenRequest,
     EntryQuery, ExcludeRequest, FreezeRequest, IncidentFilter, IncidentQuery, MAX_BUDGET,
@@ -38,6 +41,7 @@ pub use request::{
     RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest, StatsQuery, TransferRequest,
     filter_query,
 };
+pub use response::{AlertView, NotifierTest, NotifierView};
 pub use response::{
     ApprovalView, ArchiveView, AuditStatus, BudgetLimitView, BudgetView, ChainProblem,
     CheckpointView, EntryPage, EntryView, EpisodeView, ErrorBody, ErrorView, Excluded,

@@ -3,6 +3,7 @@
 mod audit;
 mod cluster;
 mod maintenance;
+mod notifications;
 
 pub use audit::{EntryQuery, ReportQuery, StatsQuery, filter_query};
 pub(crate) use cluster::validate_name;
@@ -11,6 +12,7 @@ pub use cluster::{
     RemoveRequest, SetBudgetRequest, TransferRequest,
 };
 pub use maintenance::StartWindowRequest;
+pub use notifications::{AckRequest, NotifyTestRequest, SilenceRequest};
 
 use crate::problem::Problem;
 use crate::response::IncidentRow;

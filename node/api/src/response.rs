@@ -5,12 +5,14 @@ mod audit;
 mod cluster;
 pub(crate) mod envelopes;
 mod fleet;
+mod notifications;
 mod series;
 pub(crate) mod untyped;
 
 pub use audit::*;
 pub use cluster::*;
 pub use fleet::*;
+pub use notifications::*;
 pub use series::*;
 
 use hale_model::access::Actor;

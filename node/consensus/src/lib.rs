@@ -320,6 +320,17 @@ impl Consensus {
         metrics::of(&self.shell)
     }
 
+    /// Returns the cluster's ID.
+    pub fn cluster_id(&self) -> u64 {
+        self.shell.config.cluster
+    }
+
+    /// Returns the other nodes that gossip reports as alive.
+    pub fn alive(&self) -> impl Iterator<Item = NodeId> {
+        let alive = self.shell.asker.transport.alive().unwrap_or_default();
+        alive.into_iter().map(|alive| alive.peer.node)
+    }
+
     /// This node.
     pub fn node(&self) -> NodeId {
         self.shell.me.node

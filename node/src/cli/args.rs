@@ -6,6 +6,7 @@ use super::{
     manual, members, metrics, note, playbook, recover, restore, stats, status, token, voters, why,
     why_not,
 };
+use super::{notify, silence};
 use crate::support::text::MAX_WIDTH;
 use clap::{Args, Parser, Subcommand};
 use std::net::SocketAddr;
@@ -157,6 +158,14 @@ pub(crate) enum ClientCommand {
     /// Pause remediation of a host or service for a limited time
     #[command(subcommand)]
     Maintenance(maintenance::MaintenanceCommand),
+    /// Test notifiers, or list their queues
+    #[command(subcommand)]
+    Notify(notify::NotifyCommand),
+    /// Acknowledge an alert, or list the open alerts
+    Ack(notify::AckArgs),
+    /// Withhold notifications for a limited time
+    #[command(subcommand)]
+    Silence(silence::SilenceCommand),
     /// Compare a host's metrics with their baselines
     Metrics(metrics::MetricsArgs),
     /// List cluster members and their health

@@ -23,6 +23,7 @@ mod manual;
 mod members;
 mod metrics;
 mod note;
+mod notify;
 mod out;
 mod period;
 mod plan;
@@ -32,6 +33,7 @@ mod recover;
 mod restore;
 mod saved_login;
 mod scope;
+mod silence;
 mod stats;
 mod status;
 mod token;
@@ -130,6 +132,9 @@ async fn dispatch(
         ClientCommand::Freeze(args) => freeze::freeze(args, &client, out).await,
         ClientCommand::Thaw(args) => freeze::thaw(args, &client, out).await,
         ClientCommand::Maintenance(command) => maintenance::run(command, &client, out).await,
+        ClientCommand::Notify(command) => notify::run(command, &client, out).await,
+        ClientCommand::Ack(args) => notify::ack(args, &client, out).await,
+        ClientCommand::Silence(command) => silence::run(command, &client, out).await,
         ClientCommand::Metrics(args) => metrics::run(args, &client, out).await,
         ClientCommand::Members(args) => members::run(args, &client, out).await,
         ClientCommand::Voters(args) => voters::run(args, &client, out).await,

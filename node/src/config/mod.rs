@@ -17,6 +17,7 @@ mod tests;
 mod validate;
 
 pub(crate) use error::ConfigError;
+pub(crate) use hale_notify::NotifyConfig;
 pub(crate) use sections::*;
 pub(crate) use shared::SharedConfig;
 

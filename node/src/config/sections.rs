@@ -151,13 +151,3 @@ pub(crate) struct SecretSource {
     /// The file that contains the secret.
     pub(crate) file: Option<PathBuf>,
 }
-
-/// The `[notify]` section.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct NotifyConfig {
-    /// A Slack-compatible webhook.
-    pub(crate) webhook_url: Option<String>,
-    /// The environment variable that contains the webhook URL, which is a secret.
-    pub(crate) webhook_url_env: Option<String>,
-}

@@ -177,6 +177,7 @@ impl Node {
             audit,
             witnesses,
             slots: pipeline.slots(),
+            notifier: pipeline.notifier(),
             library: library.clone(),
             cache,
             feed,

@@ -76,6 +76,10 @@ impl Context {
             self.slots.executor.send(granted);
         }
         for approval in approvals {
+            // The node may have stopped before it announced the request.
+            if approval.state == hale_model::ledger::ApprovalState::Waiting {
+                self.notify_if_still_waiting(&approval);
+            }
             self.slots
                 .executor
                 .send(executor::Message::ApprovalChanged(Box::new(approval)));
@@ -113,6 +117,7 @@ impl Context {
             LedgerEvent::Closed { lease, .. } if lease.holder == self.deps.key.node_id() => {
                 self.pending.add_evidence([lease.playbook]);
             }
+            LedgerEvent::Outbox => self.notifier.wake(),
             LedgerEvent::Rules(_) => self.pending.wake(),
             LedgerEvent::Appended {
                 kind: EntryKind::Note,
@@ -203,7 +208,7 @@ impl Context {
             tokio::time::sleep(delay).await;
             let state = consensus.read_stale(|l| l.approval(&approval.id).map(|a| a.state));
             if state == Some(hale_model::ledger::ApprovalState::Waiting) {
-                notifier.approval_requested(&approval);
+                notifier.approval_requested(&approval).await;
             }
         });
     }

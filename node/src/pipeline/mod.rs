@@ -31,7 +31,7 @@ use hale_consensus::Consensus;
 use hale_executor::actor as executor;
 use hale_model::port::{Port, port};
 use hale_model::{HostName, Keypair};
-use notify::Notifier;
+pub(crate) use notify::Notifier;
 use ractor::{Actor, ActorRef};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -111,7 +111,7 @@ impl Pipeline {
             audit: Slot::empty(),
         };
         let config = deps.config.current();
-        let notifier = Notifier::start(&config.notify).map_err(|e| PipelineError(e.to_string()))?;
+        let notifier = Notifier::start(&deps).map_err(|e| PipelineError(e.to_string()))?;
         let endpoint = endpoint(&config)?;
         let context = Arc::new(Context {
             deps,
@@ -151,6 +151,11 @@ impl Pipeline {
             background,
             notifier,
         })
+    }
+
+    /// Returns the handle for notifications.
+    pub(crate) fn notifier(&self) -> Notifier {
+        self.notifier.clone()
     }
 
     /// Returns the slot of each actor.

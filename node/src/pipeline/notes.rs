@@ -55,7 +55,7 @@ impl Context {
             {
                 Ok(true) => {
                     tracing::warn!(incident = %note.incident, note.times, "opened a root-cause note for a recurring incident; see `hale note ls`");
-                    context.notifier.note_opened(&note);
+                    context.notifier.note_opened(&note).await;
                 }
                 Ok(false) => {}
                 Err(e) => {

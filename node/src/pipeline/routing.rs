@@ -125,6 +125,7 @@ impl Context {
             incident,
             mut decision,
         } = decided;
+        self.notifier.observe(&incident);
         let changed_at = self.changed_at.lock().await;
         self.limit_to_level(&incident, &mut decision, &changed_at);
         for event in timeline::decided(&incident, &decision) {
@@ -243,6 +244,6 @@ impl Context {
             outcome = record.outcome.status.as_str(),
             "{}", record.outcome.reason
         );
-        self.notifier.recorded(&record, entry.as_ref());
+        self.notifier.recorded(&record, entry.as_ref()).await;
     }
 }

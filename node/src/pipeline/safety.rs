@@ -170,23 +170,30 @@ impl Context {
         command: Command,
     ) -> Result<Answer, LedgerError> {
         let run = match &command {
-            Command::Acquire(request) => {
-                Some((request.execution.clone(), request.playbook.clone()))
-            }
+            Command::Acquire(request) => Some((
+                request.execution.clone(),
+                request.playbook.clone(),
+                request.service.clone(),
+            )),
             _ => None,
         };
         let answer = self.deps.consensus.propose(command).await?;
         if let Answer::Refused(Refusal::BudgetSpent {
             budget, limit_text, ..
         }) = &answer
-            && let Some((execution, playbook)) = run.filter(|_| budget == HOST_SHARE_BREAKER)
+            && let Some((execution, playbook, service)) =
+                run.filter(|_| budget == HOST_SHARE_BREAKER)
         {
-            let mut notified = lock(&self.safety.notified);
-            notified.retain(|_, at| now().since(*at) < HOUR);
-            if notified.insert(execution, now()).is_none() {
+            let is_new = {
+                let mut notified = lock(&self.safety.notified);
+                notified.retain(|_, at| now().since(*at) < HOUR);
+                notified.insert(execution, now()).is_none()
+            };
+            if is_new {
                 tracing::warn!(%playbook, "the circuit breaker has tripped: {limit_text}");
                 self.notifier
-                    .breaker_tripped(&self.deps.host, &playbook, limit_text);
+                    .breaker_tripped(&playbook, service, limit_text)
+                    .await;
             }
         }
         Ok(answer)

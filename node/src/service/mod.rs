@@ -17,6 +17,7 @@ mod maintenance;
 mod manual_run;
 mod node_metrics;
 mod notes;
+mod notifications;
 mod oidc;
 pub(crate) mod peer_baselines;
 mod playbooks;
@@ -58,6 +59,7 @@ pub(crate) struct NodeState {
     pub(crate) audit: Arc<AuditLog>,
     pub(crate) witnesses: Witnesses,
     pub(crate) slots: Slots,
+    pub(crate) notifier: crate::pipeline::Notifier,
     pub(crate) library: SharedLibrary,
     pub(crate) cache: Arc<Cache>,
     pub(crate) feed: Feed,

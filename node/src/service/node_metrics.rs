@@ -16,6 +16,7 @@ pub(crate) async fn families(n: &NodeState) -> Vec<Family> {
         .collect();
     let mut out = of_samples(&n.host, &samples);
     super::audit::families(n, &mut out);
+    super::notifications::families(n, &mut out);
     let g = Family::gauge;
     let c = Family::counter;
     out.push(

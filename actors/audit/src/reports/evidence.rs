@@ -65,7 +65,7 @@ fn topics(entry: &Entry, has_operator: bool) -> Vec<Topic> {
         }
         K::Enrolment | K::Removal | K::Token | K::User | K::Access => topics.push(Topic::Access),
         K::Voters | K::Handover | K::Recovery => topics.push(Topic::Custody),
-        K::Note => topics.push(Topic::Responses),
+        K::Note | K::Notification => topics.push(Topic::Responses),
         K::Record => {
             // The record of an abandoned lease has another schema.
             let record = serde_json::from_slice::<Record>(&entry.body).ok();

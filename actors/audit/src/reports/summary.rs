@@ -128,6 +128,15 @@ fn action(kind: EntryKind, body: &Value) -> String {
             choose(has("ended"), "ended", "started"),
             text("/reason")
         ),
+        EntryKind::Notification => {
+            let verb = match text("/action") {
+                "silence" => "Silenced",
+                "unsilence" => "Ended the silence of",
+                "resolve" => "Resolved the alert",
+                _ => "Acknowledged the alert",
+            };
+            format!("{verb} {}", text("/title"))
+        }
         EntryKind::Voters => {
             let voters = body["voters"].as_array().into_iter().flatten();
             let hosts: Vec<_> = voters.filter_map(|voter| voter["host"].as_str()).collect();

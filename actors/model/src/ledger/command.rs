@@ -305,6 +305,18 @@ pub enum Command {
         /// The tags.
         tags: BTreeMap<String, String>,
     },
+    /// Changes the outbox of notifications. It is not recorded in the audit log.
+    Outbox {
+        /// The proposing node.
+        node: NodeId,
+        /// The change.
+        change: crate::notify::OutboxChange,
+    },
+    /// Creates or ends a silence, or acknowledges or resolves an alert.
+    Notification {
+        /// The audit log entry: a [`crate::notify::NotificationEntry`].
+        entry: Signed,
+    },
 }
 
 impl Command {
@@ -343,6 +355,7 @@ impl Command {
             | Self::Access { entry }
             | Self::SetLevel { entry }
             | Self::Note { entry }
+            | Self::Notification { entry }
             | Self::Maintenance { entry }
             | Self::Voters { entry }
             | Self::Handover { entry }
@@ -361,6 +374,7 @@ impl Command {
             | Self::ExpireToken { .. }
             | Self::ExpireWait { .. }
             | Self::Refill { .. }
+            | Self::Outbox { .. }
             | Self::Services { .. }
             | Self::Tags { .. }
             | Self::Rules { .. }

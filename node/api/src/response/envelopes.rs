@@ -1,10 +1,12 @@
 //! The top-level objects that handlers wrap around a backend's results.
 
+use super::{AlertView, NotifierTest, NotifierView};
 use super::{
     ApprovalView, BudgetView, ExecutionView, FindingView, HostView, LeaseView, MemberView,
     PlaybookRow, SharedLeaseView, TokenView, WaitView,
 };
 use hale_model::ledger::{Note, Window};
+use hale_model::notify::Silence;
 use hale_model::schema::Optional;
 use hale_model::{HostName, Reading};
 use schemars::JsonSchema;
@@ -29,6 +31,10 @@ list!(Notes, notes: Note, "The problem records, open ones first.");
 list!(Playbooks, playbooks: PlaybookRow, "The playbooks, sorted by name.");
 list!(Tokens, tokens: TokenView, "The join tokens, sorted by expiry time.");
 list!(Windows, windows: Window, "The active maintenance windows, oldest first.");
+list!(Notifiers, notifiers: NotifierView, "The notifiers, sorted by name.");
+list!(NotifierTests, results: NotifierTest, "The result of each notifier's test.");
+list!(Alerts, alerts: AlertView, "The open alerts, oldest first.");
+list!(Silences, silences: Silence, "The active silences, oldest first.");
 
 /// The response to a liveness check.
 #[derive(Serialize, JsonSchema)]

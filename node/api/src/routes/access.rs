@@ -54,6 +54,9 @@ impl Route {
             "run_playbook" | "close_note" | "start_maintenance" | "end_maintenance" => {
                 (Operator, Any)
             }
+            "notifiers" | "alerts" | "silences" => (Viewer, Any),
+            "acknowledge" | "add_silence" | "end_silence" => (Operator, Any),
+            "test_notifiers" => (Operator, Node),
             "exclude" => (Operator, Host),
             "freeze" | "thaw" => (Operator, Cluster),
             "approve" | "deny" => (Approver, Any),

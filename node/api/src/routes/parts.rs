@@ -99,6 +99,7 @@ const KIND: Parameter = parameter(
         "handover",
         "user",
         "access",
+        "notification",
     ]),
     "Filters by entry type.",
 );

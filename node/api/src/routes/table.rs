@@ -3,11 +3,13 @@
 use super::parts::*;
 use super::{Content, Pace, Route, Verb};
 use crate::handlers as h;
+use crate::notifications;
 use crate::request::*;
 use crate::response::envelopes::*;
 use crate::response::untyped::*;
 use crate::response::*;
 use hale_model::ledger::{Note, Window};
+use hale_model::notify::Silence;
 use hale_model::stats::Stats;
 
 pub(super) const ROUTES: &[Route] = &[
@@ -351,6 +353,62 @@ pub(super) const ROUTES: &[Route] = &[
         json::<ByRequest>(),
         json::<Window>(),
         |c| Box::pin(h::end_window(c)),
+    ),
+    get(
+        "/v1/notifiers",
+        "notifiers",
+        "Lists the notifiers with their queues and errors",
+        NONE,
+        json::<Notifiers>(),
+        |c| Box::pin(notifications::notifiers(c)),
+    ),
+    post(
+        "/v1/notifiers/test",
+        "test_notifiers",
+        "Sends a test alert from this node, and resolves it",
+        json::<NotifyTestRequest>(),
+        json::<NotifierTests>(),
+        |c| Box::pin(notifications::test(c)),
+    ),
+    get(
+        "/v1/alerts",
+        "alerts",
+        "Lists the open alerts",
+        READ,
+        json::<Alerts>(),
+        |c| Box::pin(notifications::alerts(c)),
+    ),
+    post(
+        "/v1/alerts/{id}/ack",
+        "acknowledge",
+        "Acknowledges or resolves an alert, given its ID or an incident's",
+        json::<AckRequest>(),
+        json::<AlertView>(),
+        |c| Box::pin(notifications::acknowledge(c)),
+    ),
+    get(
+        "/v1/silences",
+        "silences",
+        "Lists the active silences",
+        READ,
+        json::<Silences>(),
+        |c| Box::pin(notifications::silences(c)),
+    ),
+    post(
+        "/v1/silences",
+        "add_silence",
+        "Withholds matching notifications for a limited time",
+        json::<SilenceRequest>(),
+        json::<Silence>(),
+        |c| Box::pin(notifications::add_silence(c)),
+    ),
+    delete(
+        "/v1/silences/{id}",
+        "end_silence",
+        "Ends a silence before it expires",
+        json::<ByRequest>(),
+        json::<Silence>(),
+        |c| Box::pin(notifications::end_silence(c)),
     ),
     get(
         "/v1/members",

@@ -6,6 +6,7 @@ mod client;
 mod cluster;
 mod fake;
 mod fake_identities;
+mod fake_notifications;
 mod fixtures;
 mod forwarded;
 mod hostile;
@@ -93,7 +94,11 @@ fn body_for(schema: &str) -> &'static str {
             r#"{"by":"ana","from":"2026-02-12T11:00:00Z","until":"2026-02-12T12:00:00Z"}"#
         }
         "CloseNoteRequest" => r#"{"by":"ana","cause":"a leak"}"#,
-        "StartWindowRequest" => r#"{"by":"ana","reason":"tested","duration_seconds":60}"#,
+        "NotifyTestRequest" => "{}",
+        "AckRequest" => r#"{"by":"ana"}"#,
+        "StartWindowRequest" | "SilenceRequest" => {
+            r#"{"by":"ana","reason":"tested","duration_seconds":60}"#
+        }
         "ByRequest" => r#"{"by":"ana"}"#,
         "TransferRequest" => r#"{"by":"ana","to":"db-01"}"#,
         "CreateTokenRequest" => r#"{"by":"ana","ttl_seconds":60,"uses":3}"#,

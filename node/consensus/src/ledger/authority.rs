@@ -3,6 +3,7 @@
 
 use hale_model::NodeId;
 use hale_model::ledger::{Command, Proof};
+use hale_model::notify::OutboxChange;
 
 /// Whether a peer may forward this command. What only a leader's clock can say it may not; what
 /// carries an entry must be signed by the peer itself, whoever it vouches for or reports about.
@@ -32,6 +33,9 @@ pub fn may_forward(from: &NodeId, command: &Command) -> bool {
         | Command::Seen { node, .. }
         | Command::Archived { node, .. }
         | Command::EndLook { node, .. } => return node == from,
+        Command::Outbox { node, change } => {
+            return node == from && !matches!(change, OutboxChange::Sweep(_));
+        }
         Command::Look(look) => return look.node == *from,
         Command::Acquire(ask) if ask.holder != *from => return false,
         Command::AskApproval(ask) if ask.node != *from => return false,

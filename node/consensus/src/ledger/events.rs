@@ -133,6 +133,8 @@ pub enum LedgerEvent {
         /// The operator's reason.
         reason: String,
     },
+    /// The outbox of notifications or a silence changed.
+    Outbox,
     /// A new version of the ledger rules took effect.
     Rules(u32),
     /// An entry was appended to the audit log.

@@ -67,6 +67,14 @@ pub const MAX_NOTES: usize = 1024;
 pub const MAX_NOTES_PER_HOST: usize = 32;
 /// Maintenance windows; the one that ended first gives way to a new one.
 pub const MAX_WINDOWS: usize = 1024;
+/// The maximum number of silences. A new one replaces the one that expired first.
+pub const MAX_SILENCES: usize = 256;
+/// The maximum number of notifiers of one node.
+pub const MAX_RECEIVERS: usize = 32;
+/// The largest encoded notice or silence, in bytes.
+pub const MAX_NOTICE_BYTES: usize = 24 << 10;
+/// The largest encoded alert that the ledger takes over from a node, in bytes.
+pub const MAX_ADOPTED_BYTES: usize = 256 << 10;
 /// The maximum number of archives with receipts.
 pub const MAX_ARCHIVES: usize = 4;
 /// The maximum number of receipts of one archive. Beyond it, the oldest are merged.

@@ -15,6 +15,8 @@ mod levels;
 pub mod limits;
 mod maintenance;
 mod notes;
+mod notifications;
+pub mod outbox;
 mod permissions;
 mod queue;
 mod record;
@@ -41,6 +43,7 @@ use hale_model::ledger::{
     Answer, Approval, Budget, Command, EntryKind, EntryRef, Lease, Note, Receipt, Refusal,
     SharedLease, Sighting, Signed, Token, Waiting, Window,
 };
+use hale_model::notify::{Receiver, Silence};
 use hale_model::{
     ApprovalId, Digest, ExecutionId, Fence, HostName, NodeId, PlaybookName, ServiceName, TokenId,
 };
@@ -139,6 +142,7 @@ pub fn rules_for(command: &Command) -> u32 {
         | Command::Handover { .. }
         | Command::Checkpoint { .. }
         | Command::Archived { .. } => RULES_WITH_CHECKPOINTS,
+        Command::Outbox { .. } | Command::Notification { .. } => RULES_WITH_USERS,
         Command::Maintenance { .. }
         | Command::Seen {
             what: Sighting::Resolved,
@@ -178,6 +182,10 @@ pub struct Ledger {
     notes: BTreeMap<Digest, Note>,
     /// Maintenance windows by ID.
     windows: BTreeMap<String, Window>,
+    outbox: outbox::Outbox,
+    silences: BTreeMap<String, Silence>,
+    /// The notifiers that each node has.
+    receivers: BTreeMap<NodeId, BTreeSet<Receiver>>,
     looks: BTreeMap<Fence, SharedLease>,
     /// By the entry's number.
     recent: BTreeMap<u64, Recent>,
@@ -323,6 +331,8 @@ impl Ledger {
             Command::SetLevel { entry } => self.set_level(entry),
             Command::Note { entry } => self.take_note(entry),
             Command::Maintenance { entry } => self.set_window(entry),
+            Command::Outbox { node, change } => self.change_outbox(node, change),
+            Command::Notification { entry } => self.apply_notification_entry(entry),
             Command::Voters { entry } => self.propose_voters(entry),
             Command::Handover { entry } => self.hand_over(entry),
             Command::Checkpoint { note } => self.publish_checkpoint(note),

@@ -16,6 +16,8 @@ use serde_json::Value;
 enum Requirement {
     /// A role on a target. No host means all hosts, and no service means the whole host.
     Role(Role, Option<HostName>, Option<ServiceName>),
+    /// A role on a service of each of these hosts.
+    Hosts(Role, Vec<HostName>, Option<ServiceName>),
     /// Any identity.
     Anyone,
     /// The token with this hash.
@@ -53,6 +55,12 @@ impl Ledger {
                     Requirement::Role(Role::Approver, Some(host.clone()), service)
                 }
                 None => cluster(Role::Approver),
+            },
+            Command::Notification { .. } => match self.notification_target(body) {
+                (hosts, service) if hosts.is_empty() => {
+                    Requirement::Role(Role::Operator, None, service)
+                }
+                (hosts, service) => Requirement::Hosts(Role::Operator, hosts, service),
             },
             Command::Freeze { .. } => cluster(Role::Operator),
             Command::Maintenance { .. } => stated_target(Role::Operator),
@@ -212,8 +220,20 @@ impl Ledger {
             ));
         }
         match (requirement, proof) {
-            (Requirement::Role(role, ..), _) if caller.actor.role < role => {
+            (Requirement::Role(role, ..) | Requirement::Hosts(role, ..), _)
+                if caller.actor.role < role =>
+            {
                 forbidden(role_refusal(&caller.actor, role))
+            }
+            (Requirement::Hosts(_, hosts, service), _) => {
+                let (scope, service) = (&caller.scope, service.as_ref());
+                match hosts
+                    .iter()
+                    .find(|host| !self.covers(scope, Some(host), service))
+                {
+                    None => Ok(()),
+                    host => forbidden(scope_refusal(&caller.actor, scope, host, service)),
+                }
             }
             (Requirement::Role(_, host, service), _) => {
                 let (host, service) = (host.as_ref(), service.as_ref());

@@ -125,6 +125,7 @@ impl Ledger {
             self.touched.insert(Row::Environment(node));
         }
         self.forget_tags(&node);
+        self.forget_notifications(&node, &host);
         self.remember_removed(index, node);
         out.news.push(LedgerEvent::Removed { node, host });
         self.orphan_grants_of(&node, out);

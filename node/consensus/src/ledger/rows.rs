@@ -3,9 +3,11 @@
 
 use super::access_state::{AccessContent, AccessRow};
 use super::audit::Cosigning;
+use super::outbox::{OutboxContent, OutboxRow};
 use super::record::{Outcomes, Sightings};
 use super::{Asked, Earned, Head, Ledger, Made, RULES, Recent};
 use hale_model::ledger::{Budget, Lease, Note, Receipt, SharedLease, Waiting, Window};
+use hale_model::notify::{Receiver, Silence};
 use hale_model::planted::{self, Mistake};
 use hale_model::{
     ApprovalId, Digest, Fence, HostName, NodeId, PlaybookName, ServiceName, TokenId, wire,
@@ -66,6 +68,12 @@ pub enum Row {
     Receipt(String, u64),
     /// A row of the users and policies.
     Access(AccessRow),
+    /// A part of the outbox of notifications.
+    Outbox(OutboxRow),
+    /// A silence, by its ID.
+    Silence(String),
+    /// The notifiers of a node.
+    Receivers(NodeId),
 }
 
 /// Why bytes are not a ledger's state.
@@ -131,6 +139,9 @@ enum Content {
     Cosigning(Cosigning),
     Receipt(Receipt),
     Access(AccessContent),
+    Outbox(OutboxContent),
+    Silence(Silence),
+    Receivers(NodeId, BTreeSet<Receiver>),
 }
 
 impl Ledger {
@@ -191,6 +202,9 @@ impl Ledger {
         let receipts = self.receipts.values().flat_map(BTreeMap::values);
         names.extend(receipts.map(|r| Row::Receipt(r.destination.clone(), r.first)));
         names.extend(self.access.rows().map(Row::Access));
+        names.extend(self.outbox.rows().map(Row::Outbox));
+        names.extend(self.silences.keys().cloned().map(Row::Silence));
+        names.extend(self.receivers.keys().map(|n| Row::Receivers(*n)));
         let with_content = |row: Row| {
             let content = self.content(&row);
             content
@@ -249,6 +263,9 @@ impl Ledger {
             }
             Row::Note(d) => self.notes.get(d).cloned().map(Content::Note),
             Row::Uncounted(f) => self.uncounted.get(f).copied().map(Content::Uncounted),
+            Row::Outbox(row) => self.outbox.content(row).map(Content::Outbox),
+            Row::Silence(id) => self.silences.get(id).cloned().map(Content::Silence),
+            Row::Receivers(n) => (self.receivers.get(n)).map(|r| Content::Receivers(*n, r.clone())),
             Row::Window(id) => self.windows.get(id).cloned().map(Content::Window),
             // Without this row, a binary with older rules can still read the state.
             Row::Cosigning => Some(self.cosigning.clone())
@@ -334,6 +351,13 @@ impl Ledger {
                 }
                 Content::Uncounted(fence) => {
                     ledger.uncounted.insert(fence);
+                }
+                Content::Outbox(content) => ledger.outbox.load(content),
+                Content::Silence(silence) => {
+                    ledger.silences.insert(silence.id.clone(), silence);
+                }
+                Content::Receivers(node, receivers) => {
+                    ledger.receivers.insert(node, receivers);
                 }
                 Content::Window(window) => {
                     ledger.windows.insert(window.id.clone(), window);

@@ -9,6 +9,7 @@ mod golden;
 mod levels;
 mod maintenance;
 mod notes;
+mod notifications;
 mod queue;
 mod random;
 mod record;

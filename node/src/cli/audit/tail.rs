@@ -8,6 +8,7 @@ use crate::support::text::clean;
 use clap::Args;
 use hale_api::EntryView;
 use hale_model::ledger::Window;
+use hale_model::notify::NotificationEntry;
 use hale_model::{StepStatus, TimelineEvent};
 use serde::Deserialize;
 use serde_json::Value;
@@ -93,6 +94,19 @@ pub(super) async fn run(args: &TailArgs, client: &Client, out: &Out) -> Result<E
 fn gist(body: &Value) -> String {
     if let Ok(window) = Window::deserialize(body) {
         return clean(&window_gist(&window));
+    }
+    if let Ok(entry) = NotificationEntry::deserialize(body) {
+        let (action, when) = (body["action"].as_str().unwrap_or_default(), ago(entry.at));
+        let NotificationEntry {
+            id,
+            title,
+            by,
+            reason,
+            ..
+        } = entry;
+        return clean(&format!(
+            "{action} {id}  {title}  by {by}  {reason}  {when}"
+        ));
     }
     let text = |pointer: &str| body.pointer(pointer).and_then(Value::as_str).map(clean);
     let when = text("/timestamp_end")

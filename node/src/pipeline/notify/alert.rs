@@ -1,7 +1,18 @@
 //! The subject of a notification, and the key by which the same fault on many hosts is grouped.
 
-use hale_model::{HostName, Incident, IncidentId, ServiceName, Severity};
+use crate::support::text::one_line;
+use hale_model::notify::{Notice, NoticeKind};
+use hale_model::{
+    Digest, HostName, Incident, IncidentId, ServiceName, Severity, Timestamp, redact,
+};
+use hale_notify::truncate;
 use std::collections::BTreeMap;
+
+const MAX_TITLE_BYTES: usize = 500;
+const MAX_TEXT_BYTES: usize = 2000;
+const MAX_TAGS: usize = 32;
+/// The maximum length of an environment, or of a tag's name or value.
+const MAX_LABEL_BYTES: usize = 128;
 
 /// A fault on one host.
 #[derive(Debug, Clone)]
@@ -42,9 +53,34 @@ impl Alert {
             text: text.into(),
         }
     }
+
+    /// Returns the notice: redacted, and within the ledger's size limit.
+    pub(super) fn into_notice(self, kind: NoticeKind, environment: &str, at: Timestamp) -> Notice {
+        let identity = format!("{kind:?} {self:?} {at}");
+        let tags = self.tags.iter().take(MAX_TAGS);
+        let short = |text: &str| truncate(text, MAX_LABEL_BYTES);
+        Notice {
+            id: Digest::of(identity.as_bytes()),
+            kind,
+            // The key can contain a log line.
+            key: Digest::of(self.key.as_bytes()).to_string(),
+            at,
+            severity: self.severity,
+            environment: short(environment),
+            tags: tags.map(|(k, v)| (short(k), short(v))).collect(),
+            title: truncate(&one_line(&redact::text(&self.title)), MAX_TITLE_BYTES),
+            text: truncate(&redact::text(&self.text), MAX_TEXT_BYTES),
+            host: self.host,
+            service: self.service,
+            incident: self.incident,
+            details: String::new(),
+            next: String::new(),
+            receivers: vec![],
+        }
+    }
 }
 
-fn key(environment: &str, service: Option<&ServiceName>, signal: &str) -> String {
+pub(super) fn key(environment: &str, service: Option<&ServiceName>, signal: &str) -> String {
     let service = service.map_or("", ServiceName::as_str);
     format!("{environment}/{service}/{signal}")
 }

@@ -385,3 +385,48 @@ fn a_confined_local_token_reaches_only_its_host_and_an_admin_always_remains() {
         "the whole cluster",
     );
 }
+
+#[test]
+fn silences_and_acknowledgments_need_an_operator_of_every_affected_host() {
+    use crate::ledger::outbox::tests::{notice, silence};
+    use hale_model::notify::{NoticeKind, OutboxChange, Silence};
+    let both = json!({"hosts": ["host-0", "host-1"]});
+    for (role, scope, expected) in [
+        (Role::Viewer, json!({}), [false; 3]),
+        (Role::Operator, json!({}), [true; 3]),
+        (Role::Operator, both, [true, true, false]),
+        (
+            Role::Operator,
+            json!({"hosts": ["host-0"]}),
+            [false, true, false],
+        ),
+    ] {
+        let mut ledger = cluster();
+        let sender = added(&mut ledger, "ada", role, scope);
+        for host in [0, 1] {
+            let raised = notice(NoticeKind::Raised, host, 1).into();
+            ledger.apply(50, notifications::change(0, OutboxChange::Submit(raised)));
+        }
+        let alert = ledger.outbox().alerts().next().unwrap().id.clone();
+        let of = |host| {
+            Some(Silence {
+                host,
+                ..silence(100)
+            })
+        };
+        let allowed = [
+            ("acknowledge", alert.as_str(), None),
+            ("silence", "sil_1", of(Some(host(0)))),
+            ("silence", "sil_1", of(None)),
+        ]
+        .map(|(action, id, silence)| {
+            let body = json!({"schema": "", "action": action, "id": id, "title": "", "by": "ada",
+                "reason": "", "at": Timestamp::from_secs(1), "silence": silence});
+            let entry = sender.entry(EntryKind::Notification, body);
+            sender
+                .send(&mut ledger, Command::Notification { entry })
+                .is_ok()
+        });
+        assert_eq!(allowed, expected, "{role}");
+    }
+}

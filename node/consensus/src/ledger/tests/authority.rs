@@ -2,6 +2,7 @@
 
 use super::*;
 use hale_model::ledger::BudgetLimit;
+use hale_model::notify::{NotificationAction, OutboxChange};
 
 /// Who may forward it, for each command there is.
 enum May {
@@ -46,13 +47,15 @@ fn may(command: &Command) -> (&'static str, May) {
         Command::SetLevel { .. } => ("set level", May::Itself),
         Command::Note { .. } => ("note", May::Itself),
         Command::Maintenance { .. } => ("maintenance", May::Itself),
+        Command::Outbox { .. } => ("outbox", May::Itself),
+        Command::Notification { .. } => ("notification", May::Itself),
         Command::Voters { .. } => ("voters", May::Nobody),
         Command::Handover { .. } => ("handover", May::Nobody),
         Command::Checkpoint { .. } => ("checkpoint", May::Nobody),
         Command::Archived { .. } => ("archived", May::Itself),
     }
 }
-const VARIANTS: usize = 38;
+const VARIANTS: usize = 40;
 
 /// One of each, by node 0.
 fn all() -> Vec<Command> {
@@ -147,6 +150,8 @@ fn all() -> Vec<Command> {
         levels::set(0, &levels::promotion()),
         notes::tell(0, &notes::open(0, 0)),
         maintenance::set(0, &maintenance::window(1)),
+        notifications::change(0, OutboxChange::Receivers([].into())),
+        notifications::entry(NotificationAction::Silence, "sil_1"),
     ]);
     all
 }

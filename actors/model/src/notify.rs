@@ -1,0 +1,273 @@
+//! Notifications as the ledger stores them. A host reports a [`Notice`]; notices of the same fault
+//! form an [`Alert`]; an alert queues a [`Message`] for each [`Receiver`].
+
+mod silence;
+
+pub use silence::{
+    MAX_SILENCE, NOTIFICATION_SCHEMA, NotificationAction, NotificationEntry, Silence,
+};
+
+use crate::{
+    ApprovalId, Digest, HostName, IncidentId, OutcomeStatus, ServiceName, Severity, Timestamp,
+};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A destination, as `TYPE.NAME`. Nodes that configure the same name mean the same destination.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Receiver(pub String);
+
+impl Receiver {
+    /// The name of the receiver that `notify.webhook_url` configures.
+    pub const TEXT_WEBHOOK: &str = "webhook_url";
+
+    /// Returns the receiver for `notify.webhook_url`. It has no name of its own, and hosts may
+    /// have different URLs, so a hash of the URL identifies it.
+    pub fn text_webhook(url: &str) -> Self {
+        let hash = Digest::of(url.as_bytes()).short();
+        Self(format!("{}#{hash}", Self::TEXT_WEBHOOK))
+    }
+
+    /// Returns the name that routes, metrics and logs use.
+    pub fn name(&self) -> &str {
+        self.0.split_once('#').map_or(&self.0, |(name, _)| name)
+    }
+
+    /// Returns whether it has threads, in which a reply does not notify anybody again.
+    pub fn has_threads(&self) -> bool {
+        self.0.starts_with("slack.")
+    }
+}
+
+/// What a notice reports.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum NoticeKind {
+    /// A fault needs a person. It is not repeated while the alert is open for the host.
+    Raised,
+    /// A fault needs a person, also if that was reported before.
+    Unresolved(OutcomeStatus),
+    /// A plan needs approval.
+    Approval {
+        /// The request.
+        id: ApprovalId,
+        /// The plan that is shown.
+        plan_digest: Digest,
+    },
+    /// A run succeeded.
+    Fixed {
+        /// Whether no person started or approved it.
+        is_unattended: bool,
+    },
+    /// A problem record was opened.
+    Recurring,
+    /// A circuit breaker delays a run.
+    Delayed,
+    /// The host has recovered.
+    Recovered,
+    /// A person is working on the alert.
+    Acknowledged,
+    /// News that needs nobody.
+    Update,
+}
+
+impl NoticeKind {
+    /// Returns whether it opens an alert, which stays open until the host recovers.
+    pub fn opens(&self) -> bool {
+        matches!(
+            self,
+            Self::Raised | Self::Unresolved(_) | Self::Approval { .. }
+        )
+    }
+
+    /// Returns the name that routes match and that payloads carry.
+    pub fn outcome(&self) -> &'static str {
+        match self {
+            Self::Raised => OutcomeStatus::Escalated.as_str(),
+            Self::Unresolved(status) => status.as_str(),
+            Self::Approval { .. } => "approval_required",
+            Self::Fixed { .. } => OutcomeStatus::Success.as_str(),
+            Self::Recurring => "recurring",
+            Self::Delayed => "circuit_breaker",
+            Self::Recovered => "recovered",
+            Self::Acknowledged => "acknowledged",
+            Self::Update => "update",
+        }
+    }
+}
+
+/// One host's report about one fault. All text is plain and already redacted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notice {
+    /// The idempotency key.
+    pub id: Digest,
+    /// What is reported.
+    pub kind: NoticeKind,
+    /// Identifies the fault on any host.
+    pub key: String,
+    /// The time, by the reporting node's clock.
+    pub at: Timestamp,
+    /// The severity.
+    pub severity: Severity,
+    /// The affected host.
+    pub host: HostName,
+    /// The environment.
+    pub environment: String,
+    /// The affected service.
+    pub service: Option<ServiceName>,
+    /// The affected host's tags.
+    pub tags: BTreeMap<String, String>,
+    /// The incident.
+    pub incident: Option<IncidentId>,
+    /// A one-line summary.
+    pub title: String,
+    /// What happened.
+    pub text: String,
+    /// Preformatted text, such as the commands of a plan.
+    pub details: String,
+    /// The commands to run next.
+    pub next: String,
+    /// The receivers that the reporting node's routes selected.
+    pub receivers: Vec<Receiver>,
+}
+
+impl Notice {
+    /// Returns whether both are about the same fault on the same host.
+    pub fn has_subject_of(&self, other: &Self) -> bool {
+        let is_same_incident = self.incident.is_some() && self.incident == other.incident;
+        self.host == other.host && (is_same_incident || self.key == other.key)
+    }
+}
+
+/// One fault on any number of hosts: one page, and one thread in chat.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Alert {
+    /// The ID: `alr_5b1e9d20f3`.
+    pub id: String,
+    /// The [`Notice::key`] of its first notice.
+    pub key: String,
+    /// The title of its first notice.
+    pub title: String,
+    /// The highest severity reported.
+    pub severity: Severity,
+    /// The environment.
+    pub environment: String,
+    /// The affected service.
+    pub service: Option<ServiceName>,
+    /// When it was opened or reopened.
+    pub opened_at: Timestamp,
+    /// The time of its latest notice.
+    pub updated_at: Timestamp,
+    /// The hosts that reported it.
+    pub hosts: BTreeMap<HostName, AlertHost>,
+    /// The latest message per receiver and outcome.
+    pub sent: Vec<Sent>,
+    /// Each receiver's reference to its thread.
+    pub threads: BTreeMap<Receiver, String>,
+    /// Set once a person has acknowledged it.
+    pub acknowledged: Option<Acknowledgment>,
+}
+
+impl Alert {
+    /// Returns the hosts that have not recovered.
+    pub fn open_hosts(&self) -> impl Iterator<Item = &HostName> {
+        let open = self.hosts.iter().filter(|(_, state)| state.is_open);
+        open.map(|(host, _)| host)
+    }
+
+    /// Returns whether any host has not recovered.
+    pub fn is_open(&self) -> bool {
+        self.open_hosts().next().is_some()
+    }
+
+    /// Returns the receivers that were told that a person is needed.
+    pub fn paged(&self) -> BTreeSet<Receiver> {
+        let pages = self.sent.iter().filter(|sent| sent.is_page);
+        pages.map(|sent| sent.receiver.clone()).collect()
+    }
+}
+
+/// The state of one host in an alert.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AlertHost {
+    /// The host's latest incident.
+    pub incident: Option<IncidentId>,
+    /// False once it has recovered.
+    pub is_open: bool,
+    /// The ID of its latest notice, by which a retry is recognized.
+    pub last_notice: Digest,
+    /// Its latest approval request, which is announced only once.
+    pub last_approval: Option<ApprovalId>,
+}
+
+/// A message that an alert has queued.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sent {
+    /// The receiver.
+    pub receiver: Receiver,
+    /// The [`NoticeKind::outcome`].
+    pub outcome: String,
+    /// Whether it said that a person is needed.
+    pub is_page: bool,
+    /// The host that it was about.
+    pub host: HostName,
+    /// Its severity.
+    pub severity: Severity,
+    /// Its time.
+    pub at: Timestamp,
+}
+
+/// The acknowledgment of an alert.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Acknowledgment {
+    /// The person who acknowledged the alert.
+    pub by: String,
+    /// The time of the acknowledgment.
+    pub at: Timestamp,
+}
+
+/// A notification that waits for delivery to one receiver.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Message {
+    /// Its position in the outbox.
+    pub seq: u64,
+    /// The receiver.
+    pub receiver: Receiver,
+    /// The alert's ID.
+    pub alert: String,
+    /// The content. Its key is that of the alert.
+    pub notice: Notice,
+    /// Some of the other hosts that it is about.
+    pub other_hosts: BTreeSet<HostName>,
+    /// The number of hosts that it is about.
+    pub host_count: u32,
+    /// Whether it is the first to tell this receiver that the alert needs a person.
+    pub is_first_page: bool,
+    /// When a sweep found it undelivered. It expires counted from then, so that a reporting node's
+    /// wrong clock cannot shorten its life.
+    pub overdue_since: Option<Timestamp>,
+}
+
+/// The end of a message's delivery.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Delivered {
+    /// The receiver accepted it, and may have started a thread.
+    Accepted(Option<String>),
+    /// The receiver will never accept it.
+    Rejected,
+}
+
+/// A change of the outbox. The order of the variants is part of the wire format.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OutboxChange {
+    /// Registers the receivers that the proposing node can send to.
+    Receivers(BTreeSet<Receiver>),
+    /// Adds a notice.
+    Submit(Box<Notice>),
+    /// Takes over an alert that a node sent by itself while the ledger was unavailable.
+    Adopt(Box<Alert>),
+    /// Removes the message with this [`Message::seq`].
+    Finish(u64, Delivered),
+    /// Applies what is due at this time. Only the leader proposes this.
+    Sweep(Timestamp),
+}

@@ -1,0 +1,72 @@
+//! The fake backend's notifier, alert and silence.
+
+use crate::fake::Fake;
+use crate::fixtures::{at, host, incident_id};
+use hale_api::*;
+use hale_model::Severity;
+use hale_model::notify::{Acknowledgment, Silence};
+
+fn reply<T: Send + 'static>(value: T) -> Reply<T> {
+    Box::pin(std::future::ready(Ok(value)))
+}
+
+fn alert(by: Option<String>) -> AlertView {
+    AlertView {
+        id: "alr_1".into(),
+        title: "shop is down".into(),
+        severity: Severity::Critical,
+        environment: "production".into(),
+        service: None,
+        opened_at: at(),
+        hosts: vec![host()],
+        incidents: vec![incident_id()],
+        acknowledged: by.map(|by| Acknowledgment { by, at: at() }),
+    }
+}
+
+fn silence() -> Silence {
+    Silence {
+        id: "sil_1".into(),
+        host: Some(host()),
+        service: None,
+        tags: [("rack".into(), "7".into())].into(),
+        by: "ana".into(),
+        reason: "tested".into(),
+        started_at: at(),
+        until: at(),
+    }
+}
+
+impl Notifications for Fake {
+    fn notifiers(&self) -> Vec<NotifierView> {
+        vec![NotifierView {
+            name: "slack.ops".into(),
+            queued: 1,
+            sent: 2,
+            failed: 3,
+            error: Some("HTTP status 503".into()),
+        }]
+    }
+    fn test_notifiers(&self, _: NotifyTestRequest) -> Reply<Vec<NotifierTest>> {
+        reply(vec![NotifierTest {
+            name: "slack.ops".into(),
+            ok: true,
+            error: None,
+        }])
+    }
+    fn alerts(&self, _: Consistency) -> Reply<Vec<AlertView>> {
+        reply(vec![alert(None)])
+    }
+    fn acknowledge(&self, _: String, request: AckRequest) -> Reply<AlertView> {
+        reply(alert(Some(request.by)))
+    }
+    fn silences(&self, _: Consistency) -> Reply<Vec<Silence>> {
+        reply(vec![silence()])
+    }
+    fn add_silence(&self, _: SilenceRequest) -> Reply<Silence> {
+        reply(silence())
+    }
+    fn end_silence(&self, _: String, _: ByRequest) -> Reply<Silence> {
+        reply(silence())
+    }
+}

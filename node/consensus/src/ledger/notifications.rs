@@ -1,0 +1,217 @@
+//! The cluster's outbox, its silences, and which nodes can send to which receivers. Only what
+//! operators do is written to the audit log; notices and deliveries are not.
+
+use super::outbox::Outbox;
+use super::{Applied, Ledger, LedgerEvent, RULES_WITH_USERS, Row, check, limits};
+use hale_model::ledger::{Answer, EntryKind, Refusal, Signed};
+use hale_model::notify::{
+    Acknowledgment, Delivered, MAX_SILENCE, NotificationAction, NotificationEntry, OutboxChange,
+    Receiver, Silence,
+};
+use hale_model::{Fence, HostName, NodeId, ServiceName, Timestamp, wire};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+fn check_size(what: &str, value: &impl Serialize, limit: usize) -> Result<(), Refusal> {
+    match wire::encode(value).is_ok_and(|bytes| bytes.len() <= limit) {
+        true => Ok(()),
+        false => Err(Refusal::BadEntry(format!(
+            "{what} exceeds the limit of {limit} bytes"
+        ))),
+    }
+}
+
+fn check_receivers<'a>(
+    mut receivers: impl ExactSizeIterator<Item = &'a Receiver>,
+) -> Result<(), Refusal> {
+    if receivers.len() > limits::MAX_RECEIVERS {
+        return Err(Refusal::Full {
+            what: "notifiers".into(),
+            limit: limits::MAX_RECEIVERS as u64,
+        });
+    }
+    receivers.try_for_each(|r| check::text("a notifier's name", &r.0, limits::MAX_BY_BYTES))
+}
+
+impl Ledger {
+    /// Returns the cluster's outbox.
+    pub fn outbox(&self) -> &Outbox {
+        &self.outbox
+    }
+
+    /// Returns the silences that are in effect at `now`.
+    pub fn silences(&self, now: Timestamp) -> Vec<Silence> {
+        let active = self.silences.values().filter(|s| now < s.until);
+        active.cloned().collect()
+    }
+
+    /// Returns the receivers that a node has registered.
+    pub fn receivers(&self, node: &NodeId) -> Option<&BTreeSet<Receiver>> {
+        self.receivers.get(node)
+    }
+
+    /// Returns the nodes that can send to a receiver.
+    pub fn senders<'a>(&'a self, receiver: &'a Receiver) -> impl Iterator<Item = &'a NodeId> {
+        let senders = self.receivers.iter().filter(|(_, r)| r.contains(receiver));
+        senders.map(|(node, _)| node)
+    }
+
+    pub(super) fn change_outbox(
+        &mut self,
+        node: NodeId,
+        change: OutboxChange,
+    ) -> Result<Applied, Refusal> {
+        self.may_tell(&node, RULES_WITH_USERS)?;
+        match change {
+            OutboxChange::Receivers(receivers) => {
+                check_receivers(receivers.iter())?;
+                self.touched.insert(Row::Receivers(node));
+                match receivers.is_empty() {
+                    true => self.receivers.remove(&node),
+                    false => self.receivers.insert(node, receivers),
+                };
+            }
+            OutboxChange::Submit(notice) => {
+                check_receivers(notice.receivers.iter())?;
+                check::text("the key", &notice.key, limits::MAX_TEXT_BYTES)?;
+                check_size("the notification", &notice, limits::MAX_NOTICE_BYTES)?;
+                let silences = self.silences(notice.at);
+                self.outbox.submit(*notice, &silences);
+            }
+            OutboxChange::Adopt(alert) => {
+                check_size("the alert", &alert, limits::MAX_ADOPTED_BYTES)?;
+                self.outbox.adopt(*alert);
+            }
+            OutboxChange::Finish(seq, delivered) => self.finish_message(node, seq, delivered)?,
+            OutboxChange::Sweep(now) => {
+                let silences = self.silences(now);
+                self.outbox.sweep(now, &silences);
+            }
+        }
+        Ok(self.outbox_changed())
+    }
+
+    fn finish_message(&mut self, node: NodeId, seq: u64, end: Delivered) -> Result<(), Refusal> {
+        check_size("the thread's ID", &end, limits::MAX_BY_BYTES)?;
+        let own = self.receivers.get(&node);
+        let message = self.outbox.message(seq);
+        if message.is_some_and(|m| !own.is_some_and(|own| own.contains(&m.receiver))) {
+            let why = "the node has not registered the message's notifier";
+            return Err(Refusal::BadEntry(why.into()));
+        }
+        self.outbox.finish(seq, end);
+        Ok(())
+    }
+
+    /// Returns the hosts and the service that an entry affects. No hosts means all of them.
+    pub(super) fn notification_target(&self, body: &Value) -> (Vec<HostName>, Option<ServiceName>) {
+        let of_silence = |s: &Silence| (Vec::from_iter(s.host.clone()), s.service.clone());
+        let target =
+            NotificationEntry::deserialize(body)
+                .ok()
+                .and_then(|entry| match entry.action {
+                    NotificationAction::Silence => entry.silence.as_ref().map(of_silence),
+                    NotificationAction::Unsilence => self.silences.get(&entry.id).map(of_silence),
+                    NotificationAction::Acknowledge | NotificationAction::Resolve => {
+                        let alert = self.outbox.alert(&entry.id)?;
+                        Some((alert.open_hosts().cloned().collect(), alert.service.clone()))
+                    }
+                });
+        target.unwrap_or_default()
+    }
+
+    /// Creates or ends a silence, or acknowledges or resolves an alert.
+    pub(super) fn apply_notification_entry(&mut self, entry: Signed) -> Result<Applied, Refusal> {
+        self.may_tell(&entry.signer, RULES_WITH_USERS)?;
+        let body: NotificationEntry = self.read(&entry, EntryKind::Notification)?;
+        check::text("the ID", &body.id, limits::MAX_BY_BYTES)?;
+        check::text("the name", &body.by, limits::MAX_BY_BYTES)?;
+        check::text("the reason", &body.reason, limits::MAX_TEXT_BYTES)?;
+        let is_changed = match body.action {
+            NotificationAction::Silence => self.add_silence(body)?,
+            NotificationAction::Unsilence => self.remove_silence(&body.id),
+            NotificationAction::Acknowledge | NotificationAction::Resolve => {
+                self.answer_alert(body)
+            }
+        };
+        if !is_changed {
+            return Ok(Applied::nothing());
+        }
+        let mut out = self.outbox_changed();
+        let entry = Some(self.write(Fence(0), entry, &mut out));
+        out.answer = Answer::Done { entry };
+        Ok(out)
+    }
+
+    fn add_silence(&mut self, body: NotificationEntry) -> Result<bool, Refusal> {
+        let silence = body.silence.filter(|silence| silence.id == body.id);
+        let silence = silence.ok_or(Refusal::BadEntry("the entry lacks its silence".into()))?;
+        check_size("the silence", &silence, limits::MAX_NOTICE_BYTES)?;
+        let length = silence.until.since(silence.started_at);
+        if length.is_zero() || length > MAX_SILENCE {
+            return Err(Refusal::BadEntry("a silence lasts at most 30 days".into()));
+        }
+        if self.silences.contains_key(&silence.id) {
+            return Ok(false);
+        }
+        if self.silences.len() >= limits::MAX_SILENCES {
+            let first = self.silences.values().min_by_key(|known| known.until);
+            let expired = first.filter(|known| known.until <= silence.started_at);
+            let id = expired.map(|known| known.id.clone()).ok_or(Refusal::Full {
+                what: "active silences".into(),
+                limit: limits::MAX_SILENCES as u64,
+            })?;
+            self.remove_silence(&id);
+        }
+        self.touched.insert(Row::Silence(silence.id.clone()));
+        self.silences.insert(silence.id.clone(), silence);
+        Ok(true)
+    }
+
+    fn remove_silence(&mut self, id: &str) -> bool {
+        let is_removed = self.silences.remove(id).is_some();
+        if is_removed {
+            self.touched.insert(Row::Silence(id.to_owned()));
+        }
+        is_removed
+    }
+
+    fn answer_alert(&mut self, body: NotificationEntry) -> bool {
+        let Some(alert) = self.outbox.alert(&body.id).filter(|a| a.is_open()).cloned() else {
+            return false;
+        };
+        let NotificationEntry { by, reason, at, .. } = body;
+        let text = |verb: &str| match reason.is_empty() {
+            true => format!("{verb} by {by}."),
+            false => format!("{verb} by {by}: {reason}"),
+        };
+        if body.action == NotificationAction::Resolve {
+            self.outbox.resolve(alert, text("Resolved manually"), at);
+        } else if alert.acknowledged.is_none() {
+            let text = text("Acknowledged");
+            self.outbox
+                .acknowledge(alert, Acknowledgment { by, at }, text);
+        } else {
+            return false;
+        }
+        true
+    }
+
+    /// Removes a departed node's receivers, and its host from the open alerts.
+    pub(super) fn forget_notifications(&mut self, node: &NodeId, host: &HostName) {
+        if self.receivers.remove(node).is_some() {
+            self.touched.insert(Row::Receivers(*node));
+        }
+        self.outbox.forget_host(host);
+        self.outbox_changed();
+    }
+
+    fn outbox_changed(&mut self) -> Applied {
+        let rows = self.outbox.take_touched();
+        self.touched.extend(rows.into_iter().map(Row::Outbox));
+        let mut out = Applied::nothing();
+        out.news.push(LedgerEvent::Outbox);
+        out
+    }
+}

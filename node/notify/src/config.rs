@@ -1,0 +1,131 @@
+//! The `[notify]` section of the configuration file.
+
+use crate::routes::Route;
+use hale_model::ConfigDuration;
+use hale_model::access::Role;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::Read;
+use std::path::PathBuf;
+
+/// The maximum size of a file with a secret.
+const MAX_SECRET_BYTES: u64 = 64 << 10;
+
+/// The `[notify]` section.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct NotifyConfig {
+    /// A Slack-compatible webhook.
+    pub(crate) webhook_url: Option<Secret>,
+    /// The environment variable that contains that webhook's URL.
+    pub(crate) webhook_url_env: Option<String>,
+    /// How long a message waits for other hosts with the same fault.
+    pub(crate) group_wait: ConfigDuration,
+    pub(crate) slack: BTreeMap<String, SlackConfig>,
+    pub(crate) pagerduty: BTreeMap<String, PagerDutyConfig>,
+    pub(crate) webhook: BTreeMap<String, WebhookConfig>,
+    pub(crate) routes: Vec<Route>,
+}
+
+impl Default for NotifyConfig {
+    fn default() -> Self {
+        Self {
+            webhook_url: None,
+            webhook_url_env: None,
+            group_wait: ConfigDuration::secs(3),
+            slack: BTreeMap::new(),
+            pagerduty: BTreeMap::new(),
+            webhook: BTreeMap::new(),
+            routes: vec![],
+        }
+    }
+}
+
+/// A `[notify.slack.NAME]` section.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SlackConfig {
+    pub(crate) bot_token: SecretSource,
+    /// Enables the buttons.
+    pub(crate) app_token: Option<SecretSource>,
+    pub(crate) channel: String,
+    pub(crate) api_url: Option<String>,
+    /// By Slack member ID.
+    #[serde(default)]
+    pub(crate) users: BTreeMap<String, SlackUser>,
+}
+
+/// What a Slack user may do.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SlackUser {
+    pub(crate) role: Role,
+    /// The person's name in Hale, so that they count as one approver in Slack and in the CLI.
+    pub(crate) name: Option<String>,
+}
+
+/// A `[notify.pagerduty.NAME]` section.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct PagerDutyConfig {
+    pub(crate) routing_key: SecretSource,
+    pub(crate) api_url: Option<String>,
+}
+
+/// A `[notify.webhook.NAME]` section.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct WebhookConfig {
+    pub(crate) url: SecretSource,
+    pub(crate) secret: SecretSource,
+}
+
+/// Text that `Debug` does not reveal.
+#[derive(Clone, PartialEq, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct Secret(pub(crate) String);
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(hale_model::redact::MASK)
+    }
+}
+
+/// A secret, or the place to read it from.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(
+    untagged,
+    deny_unknown_fields,
+    expecting = "expected { env = \"VARIABLE\" }, { file = \"PATH\" } or a string"
+)]
+pub(crate) enum SecretSource {
+    Literal(Secret),
+    Env { env: String },
+    File { file: PathBuf },
+}
+
+impl SecretSource {
+    /// Reads the secret. The error contains no part of it.
+    pub(crate) fn read(&self) -> Result<Secret, String> {
+        let text = match self {
+            Self::Literal(secret) => secret.0.clone(),
+            Self::Env { env } => std::env::var(env).map_err(|_| {
+                format!("names {env}, which is not set; set it in the node's environment")
+            })?,
+            Self::File { file } => {
+                let mut text = String::new();
+                std::fs::File::open(file)
+                    .and_then(|f| f.take(MAX_SECRET_BYTES + 1).read_to_string(&mut text))
+                    .map_err(|e| format!("names {}, which cannot be read: {e}", file.display()))?;
+                text
+            }
+        };
+        match text.trim() {
+            "" => Err("is empty".into()),
+            _ if text.len() as u64 > MAX_SECRET_BYTES => Err("is larger than 64 KiB".into()),
+            text if text.chars().any(char::is_control) => Err("has more than one line".into()),
+            text => Ok(Secret(text.to_owned())),
+        }
+    }
+}

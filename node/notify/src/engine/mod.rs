@@ -1,0 +1,321 @@
+//! The tasks that move notices to an outbox and messages to their receivers.
+
+mod buttons;
+mod forward;
+mod local;
+mod probe;
+mod report;
+mod schedule;
+mod sender;
+#[cfg(test)]
+mod tests;
+
+pub use schedule::Topology;
+
+use crate::config::NotifyConfig;
+use crate::http::{self, Failure};
+use crate::notifiers::Notifier;
+use crate::notifiers::slack::Click;
+use crate::settings::{ConfigError, Settings};
+use hale_consensus::Ledger;
+use hale_consensus::ledger::RULES_WITH_USERS;
+use hale_consensus::ledger::outbox::Counters;
+use hale_model::Timestamp;
+use hale_model::ledger::{Answer, LedgerError};
+use hale_model::notify::{Delivered, Notice, NoticeKind, OutboxChange, Receiver};
+use local::Local;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+/// The longest time between two looks at the clock and the cluster.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What the engine needs of its node.
+pub trait Cluster: Send + Sync + 'static {
+    /// Returns the cluster's ID.
+    fn id(&self) -> u64;
+
+    /// Returns the wall-clock time.
+    fn now(&self) -> Timestamp;
+
+    /// Returns whether this node is the Raft leader.
+    fn is_leader(&self) -> bool;
+
+    /// Returns the leader, the Raft group and the live nodes.
+    fn topology(&self) -> Topology;
+
+    /// Reads this node's copy of the ledger, which may be stale.
+    fn read<T>(&self, view: impl FnOnce(&Ledger) -> T) -> T;
+
+    /// Brings that copy up to date. Returns false if there is no quorum.
+    fn refresh(&self) -> impl Future<Output = bool> + Send;
+
+    /// Proposes a change of the cluster's outbox in this node's name.
+    fn propose(
+        &self,
+        change: OutboxChange,
+    ) -> impl Future<Output = Result<Answer, LedgerError>> + Send;
+
+    /// Replaces the local state on disk, durably.
+    fn save(&self, state: Vec<u8>) -> impl Future<Output = Result<(), String>> + Send;
+
+    /// Answers an approval request for a Slack user. Returns a sentence about the result and
+    /// whether the request is still pending, or the reason for the refusal.
+    fn answer(&self, click: Click) -> impl Future<Output = Result<(String, bool), String>> + Send;
+}
+
+/// The state of one receiver, as this node sees it.
+#[derive(Debug, Clone, Default)]
+pub struct ReceiverStatus {
+    /// Undelivered messages in the cluster's outbox.
+    pub queued_in_cluster: u64,
+    /// Undelivered messages that only this node has.
+    pub queued_locally: u64,
+    /// Messages that this node has delivered since it started.
+    pub sent: u64,
+    /// Attempts that have failed since then.
+    pub failed: u64,
+    /// The cause, if the latest attempt failed.
+    pub error: Option<String>,
+}
+
+/// The state of notifications, as this node sees it.
+#[derive(Debug, Clone, Default)]
+pub struct Status {
+    /// This node's receivers, and others that have undelivered messages, by name.
+    pub receivers: BTreeMap<String, ReceiverStatus>,
+    /// The totals of the cluster's outbox.
+    pub cluster: Counters,
+    /// The totals of this node's outbox.
+    pub local: Counters,
+    /// Notices that needed a person and matched no route, since this node started.
+    pub unrouted: u64,
+}
+
+/// Routes, stores and delivers notifications.
+pub struct Engine<C> {
+    cluster: C,
+    settings: watch::Sender<Arc<Settings>>,
+    /// Created on first use, because loading the root certificates takes time and memory.
+    http: OnceLock<reqwest::Client>,
+    state: Mutex<State>,
+    /// Held from serializing the local state until it is on disk, so that writes keep their order.
+    saving: tokio::sync::Mutex<()>,
+    changed: watch::Sender<()>,
+    tasks: Mutex<BTreeMap<Task, JoinHandle<()>>>,
+}
+
+#[derive(Default)]
+struct State {
+    local: Local,
+    /// Messages of the cluster's outbox that this node has finished, until its copy shows that.
+    finished: BTreeMap<u64, Finished>,
+    receivers: BTreeMap<Receiver, ReceiverStatus>,
+    unrouted: u64,
+    /// The number of attempts in progress.
+    in_flight: usize,
+    is_stopping: bool,
+}
+
+struct Finished {
+    alert: String,
+    receiver: Receiver,
+    delivered: Delivered,
+    is_reported: bool,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Task {
+    Forward,
+    Report,
+    Send(Receiver),
+    Buttons(Receiver),
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Waits for a change, for at most `limit`.
+async fn wait<T>(changes: &mut watch::Receiver<T>, limit: Duration) {
+    tokio::time::timeout(limit, changes.changed()).await.ok();
+}
+
+impl<C: Cluster> Engine<C> {
+    /// Starts the tasks. `saved` is what [`Cluster::save`] last wrote, if anything.
+    ///
+    /// # Errors
+    /// Fails if the configuration is invalid.
+    pub fn start(
+        cluster: C,
+        config: &NotifyConfig,
+        saved: Option<&[u8]>,
+    ) -> Result<Arc<Self>, ConfigError> {
+        let state = State {
+            local: saved.map(Local::decode).unwrap_or_default(),
+            ..State::default()
+        };
+        let engine = Arc::new(Self {
+            cluster,
+            settings: watch::Sender::new(Arc::new(Settings::new(config)?)),
+            http: OnceLock::new(),
+            state: Mutex::new(state),
+            saving: tokio::sync::Mutex::default(),
+            changed: watch::Sender::new(()),
+            tasks: Mutex::default(),
+        });
+        lock(&engine.tasks).extend([
+            (Task::Forward, tokio::spawn(Arc::clone(&engine).forward())),
+            (Task::Report, tokio::spawn(Arc::clone(&engine).report())),
+        ]);
+        engine.start_senders();
+        Ok(engine)
+    }
+
+    /// Replaces the configuration, and retries failed messages at once.
+    ///
+    /// # Errors
+    /// Fails if the configuration is invalid. The old one stays in force then.
+    pub fn reconfigure(self: &Arc<Self>, config: &NotifyConfig) -> Result<(), ConfigError> {
+        self.settings.send_replace(Arc::new(Settings::new(config)?));
+        self.start_senders();
+        self.wake();
+        Ok(())
+    }
+
+    /// Routes a notice and queues it. Returns false if it could not be written to disk; it is then
+    /// sent from memory.
+    pub async fn submit(&self, mut notice: Notice) -> bool {
+        let settings = self.settings();
+        if notice.kind == NoticeKind::Recovered {
+            // Another node may have raised the alert.
+            let is_open = self.cluster.read(|l| l.outbox().continues(&notice));
+            if settings.notifiers.is_empty() && !is_open {
+                return true;
+            }
+        } else {
+            notice.receivers = settings.route(&notice);
+            if notice.receivers.is_empty() {
+                if notice.kind.opens() && !settings.notifiers.is_empty() {
+                    tracing::warn!(title = notice.title, "no route matches a notification");
+                    lock(&self.state).unrouted += 1;
+                }
+                return true;
+            }
+        }
+        lock(&self.state).local.push(notice);
+        self.wake();
+        self.save().await
+    }
+
+    /// Makes the tasks look at the outboxes now. Call it when the ledger's outbox changes.
+    pub fn wake(&self) {
+        self.changed.send_replace(());
+    }
+
+    /// Returns the queues and the counters.
+    pub fn status(&self) -> Status {
+        let state = lock(&self.state);
+        let mut receivers = BTreeMap::new();
+        for receiver in self.settings().notifiers.keys() {
+            let status = state.receivers.get(receiver).cloned().unwrap_or_default();
+            receivers.insert(receiver.name().to_owned(), status);
+        }
+        for receiver in state.local.queued() {
+            let status = receivers.entry(receiver.name().to_owned());
+            status.or_default().queued_locally += 1;
+        }
+        let cluster = self.cluster.read(|ledger| {
+            for message in ledger.outbox().messages() {
+                let status = receivers.entry(message.receiver.name().to_owned());
+                status.or_default().queued_in_cluster += 1;
+            }
+            ledger.outbox().counters()
+        });
+        Status {
+            receivers,
+            cluster,
+            local: state.local.counters(),
+            unrouted: state.unrouted,
+        }
+    }
+
+    /// Stops the tasks. For at most `limit`, it first hands over new notices and completes the
+    /// attempts in progress. The rest stays queued.
+    pub async fn stop(&self, limit: Duration) {
+        let mut changes = self.changed.subscribe();
+        lock(&self.state).is_stopping = true;
+        let is_idle = || {
+            let state = lock(&self.state);
+            let is_reported = state.finished.values().all(|f| f.is_reported);
+            state.local.next().is_none() && state.in_flight == 0 && is_reported
+        };
+        let idle = async {
+            while !is_idle() {
+                wait(&mut changes, POLL_INTERVAL).await;
+            }
+        };
+        tokio::time::timeout(limit, idle).await.ok();
+        let tasks = std::mem::take(&mut *lock(&self.tasks));
+        for task in tasks.into_values() {
+            task.abort();
+            task.await.ok();
+        }
+    }
+
+    /// Starts the tasks of new receivers, and stops those of removed ones.
+    fn start_senders(self: &Arc<Self>) {
+        let settings = self.settings();
+        let mut tasks = lock(&self.tasks);
+        tasks.retain(|task, handle| {
+            let is_needed = match task {
+                Task::Send(r) | Task::Buttons(r) => settings.notifiers.contains_key(r),
+                Task::Forward | Task::Report => true,
+            };
+            if !is_needed {
+                handle.abort();
+            }
+            is_needed
+        });
+        for (receiver, notifier) in &settings.notifiers {
+            let send = || tokio::spawn(Arc::clone(self).send_to(receiver.clone()));
+            tasks
+                .entry(Task::Send(receiver.clone()))
+                .or_insert_with(send);
+            if let Notifier::Slack(_) = notifier {
+                let listen = || tokio::spawn(Arc::clone(self).listen_to(receiver.clone()));
+                (tasks.entry(Task::Buttons(receiver.clone()))).or_insert_with(listen);
+            }
+        }
+    }
+
+    fn settings(&self) -> Arc<Settings> {
+        Arc::clone(&self.settings.borrow())
+    }
+
+    fn http(&self) -> Result<&reqwest::Client, Failure> {
+        if let Some(http) = self.http.get() {
+            return Ok(http);
+        }
+        let http = http::client()?;
+        Ok(self.http.get_or_init(|| http))
+    }
+
+    /// Returns whether every node understands the cluster's outbox.
+    fn has_shared_outbox(&self) -> bool {
+        self.cluster.read(Ledger::rules) >= RULES_WITH_USERS
+    }
+
+    async fn save(&self) -> bool {
+        let _saving = self.saving.lock().await;
+        let bytes = lock(&self.state).local.encode();
+        let saved = self.cluster.save(bytes).await;
+        if let Err(error) = &saved {
+            tracing::warn!(%error, "failed to save the notification queue; a restart would lose it");
+        }
+        saved.is_ok()
+    }
+}

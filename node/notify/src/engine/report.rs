@@ -1,0 +1,61 @@
+//! Tells the ledger what this node can send and has sent. On the leader it also sweeps the outbox.
+
+use super::{Cluster, Engine, POLL_INTERVAL, lock, wait};
+use hale_model::notify::OutboxChange;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Instant;
+
+impl<C: Cluster> Engine<C> {
+    pub(super) async fn report(self: Arc<Self>) {
+        let mut changes = self.changed.subscribe();
+        let me = self.cluster.topology().me;
+        let mut maintained: Option<Instant> = None;
+        loop {
+            self.report_finished().await;
+            // This node's copy can lag behind its proposals, so these are repeated only slowly.
+            if self.has_shared_outbox() && maintained.is_none_or(|t| t.elapsed() >= POLL_INTERVAL) {
+                maintained = Some(Instant::now());
+                let own: BTreeSet<_> = self.settings().notifiers.keys().cloned().collect();
+                let known = self.cluster.read(|ledger| ledger.receivers(&me).cloned());
+                if known.unwrap_or_default() != own {
+                    let register = OutboxChange::Receivers(own);
+                    self.cluster.propose(register).await.ok();
+                }
+                self.sweep_shared().await;
+            }
+            wait(&mut changes, POLL_INTERVAL).await;
+        }
+    }
+
+    async fn report_finished(&self) {
+        let unreported: Vec<_> = {
+            let finished = &mut lock(&self.state).finished;
+            self.cluster.read(|ledger| {
+                finished.retain(|seq, _| ledger.outbox().message(*seq).is_some());
+            });
+            let unreported = finished.iter().filter(|(_, f)| !f.is_reported);
+            unreported
+                .map(|(seq, f)| (*seq, f.delivered.clone()))
+                .collect()
+        };
+        for (seq, delivered) in unreported {
+            let finish = OutboxChange::Finish(seq, delivered);
+            if self.cluster.propose(finish).await.is_err() {
+                return;
+            }
+            if let Some(finished) = lock(&self.state).finished.get_mut(&seq) {
+                finished.is_reported = true;
+            }
+            self.wake();
+        }
+    }
+
+    async fn sweep_shared(&self) {
+        let now = self.cluster.now();
+        let is_due = |l: &hale_consensus::Ledger| l.outbox().needs_sweep(now, &l.silences(now));
+        if self.cluster.is_leader() && self.cluster.read(is_due) {
+            self.cluster.propose(OutboxChange::Sweep(now)).await.ok();
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! The destinations, one file each. A notifier turns a message into a request and sends it once.
+
+pub(crate) mod pagerduty;
+pub(crate) mod slack;
+#[cfg(test)]
+pub(crate) mod tests;
+pub(crate) mod text;
+pub(crate) mod webhook;
+
+use crate::http::Failure;
+use hale_model::Timestamp;
+use hale_model::notify::{Message, NoticeKind};
+
+/// A configured destination. It has no `Debug`, because it holds secrets.
+pub(crate) enum Notifier {
+    Slack(slack::Slack),
+    PagerDuty(pagerduty::PagerDuty),
+    Webhook(webhook::Webhook),
+    Text(text::TextWebhook),
+}
+
+/// One attempt to deliver a message.
+pub(crate) struct Attempt<'a> {
+    pub(crate) http: &'a reqwest::Client,
+    pub(crate) message: &'a Message,
+    /// The reference that the notifier returned for an earlier message of the alert.
+    pub(crate) thread: Option<&'a str>,
+    /// The cluster's ID.
+    pub(crate) cluster: u64,
+    pub(crate) now: Timestamp,
+}
+
+impl Notifier {
+    /// Returns whether it has a use for this kind of notice.
+    pub(crate) fn accepts(&self, kind: &NoticeKind) -> bool {
+        !matches!(self, Self::PagerDuty(_)) || pagerduty::accepts(kind)
+    }
+
+    /// Sends a message. Returns a reference to the thread if it started one.
+    pub(crate) async fn send(&self, attempt: &Attempt<'_>) -> Result<Option<String>, Failure> {
+        match self {
+            Self::Slack(slack) => return slack.send(attempt).await,
+            Self::PagerDuty(pagerduty) => pagerduty.send(attempt).await?,
+            Self::Webhook(webhook) => webhook.send(attempt).await?,
+            Self::Text(text) => text.send(attempt).await?,
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,62 @@
+//! Renders a message in Block Kit. Text from hosts goes only into elements that Slack does not parse.
+
+use crate::text::{self, escaped, truncate};
+use hale_model::notify::{Message, NoticeKind};
+use serde_json::{Value, json};
+
+/// Slack's limit for the text of a section.
+const MAX_SECTION_BYTES: usize = 3000;
+pub(super) const APPROVE: &str = "hale_approve";
+pub(super) const DENY: &str = "hale_deny";
+
+pub(super) fn plain(text: &str) -> Value {
+    json!({"type": "plain_text", "text": truncate(text, MAX_SECTION_BYTES), "emoji": false})
+}
+
+/// Returns the arguments of `chat.postMessage`, without the channel.
+pub(in crate::notifiers) fn render(message: &Message, has_buttons: bool) -> Value {
+    let notice = &message.notice;
+    let (symbol, words) = text::heading(&notice.kind);
+    let hosts = match message.host_count {
+        0 | 1 => notice.host.to_string(),
+        count => format!("{count} hosts"),
+    };
+    let header = truncate(&format!("{symbol} {words} on {hosts}"), 150);
+    let mut blocks = vec![json!({"type": "header", "text": plain(&header)})];
+    for section in [&notice.title, &text::body(message)] {
+        if !section.trim().is_empty() {
+            blocks.push(json!({"type": "section", "text": plain(section)}));
+        }
+    }
+    if !notice.details.is_empty() {
+        let elements = [json!({"type": "text", "text": notice.details})];
+        let preformatted = json!({"type": "rich_text_preformatted", "elements": elements});
+        blocks.push(json!({"type": "rich_text", "elements": [preformatted]}));
+    }
+    if let (NoticeKind::Approval { id, plan_digest }, true) = (&notice.kind, has_buttons) {
+        let value = json!([message.receiver, id, plan_digest]).to_string();
+        let button = |label, action, style| {
+            json!({"type": "button", "text": plain(label), "action_id": action, "style": style,
+                "value": value})
+        };
+        let buttons = [
+            button("Approve", APPROVE, "primary"),
+            button("Deny", DENY, "danger"),
+        ];
+        blocks.push(json!({"type": "actions", "elements": buttons}));
+    }
+    let facts = format!("{}, {}", notice.severity.as_str(), notice.environment);
+    let mut context = vec![plain(&facts)];
+    let next = escaped(&text::next(message));
+    if !next.is_empty() {
+        context.push(json!({"type": "mrkdwn", "text": next, "verbatim": true}));
+    }
+    blocks.push(json!({"type": "context", "elements": context}));
+    json!({
+        "text": truncate(&escaped(&text::summary(message)), MAX_SECTION_BYTES),
+        "blocks": blocks,
+        "mrkdwn": false,
+        "unfurl_links": false,
+        "unfurl_media": false,
+    })
+}

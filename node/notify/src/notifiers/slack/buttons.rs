@@ -1,0 +1,108 @@
+//! Handles a click on Approve or Deny. The socket proves that Slack sent it; the configuration
+//! decides what the user may do.
+
+use super::blocks::{APPROVE, DENY, plain};
+use super::{Slack, word};
+use crate::text::escaped;
+use hale_model::access::Actor;
+use hale_model::notify::Receiver;
+use hale_model::{ApprovalId, Digest};
+use serde_json::{Value, json};
+
+/// A click by a Slack user who has a role.
+#[derive(Debug, Clone)]
+pub struct Click {
+    /// The user, with the configured name and role.
+    pub actor: Actor,
+    /// The request.
+    pub approval: ApprovalId,
+    /// The plan that the message showed.
+    pub plan_digest: Digest,
+    /// True to approve, false to deny.
+    pub is_approval: bool,
+}
+
+/// A `block_actions` payload for one of Hale's buttons.
+pub(crate) struct Pressed {
+    /// The receiver that posted the button. Receivers can share a Slack app, and so a socket.
+    pub(crate) receiver: Receiver,
+    user_id: String,
+    channel: String,
+    approval: ApprovalId,
+    plan_digest: Digest,
+    is_approval: bool,
+    message: Value,
+}
+
+impl Pressed {
+    pub(super) fn parse(payload: &Value) -> Option<Self> {
+        let action = payload["actions"].get(0)?;
+        let is_approval = match (payload["type"].as_str()?, action["action_id"].as_str()?) {
+            ("block_actions", APPROVE) => true,
+            ("block_actions", DENY) => false,
+            _ => return None,
+        };
+        let (receiver, approval, plan_digest) =
+            serde_json::from_str(action["value"].as_str()?).ok()?;
+        Some(Self {
+            receiver,
+            user_id: word(&payload["user"]["id"])?.to_owned(),
+            channel: word(&payload["channel"]["id"])?.to_owned(),
+            approval,
+            plan_digest,
+            is_approval,
+            message: payload["message"].clone(),
+        })
+    }
+}
+
+impl Slack {
+    /// Returns the click with its user's role, or the reason why the user has none.
+    pub(crate) fn authorize(&self, pressed: &Pressed) -> Result<Click, String> {
+        let id = &pressed.user_id;
+        let user = self.users.get(id).ok_or_else(|| {
+            let section = pressed.receiver.name();
+            format!("your Slack member ID {id} has no role; ask for one in notify.{section}.users")
+        })?;
+        let name = user.name.clone().unwrap_or_else(|| format!("slack:{id}"));
+        Ok(Click {
+            actor: Actor::slack(name, id.clone(), user.role),
+            approval: pressed.approval.clone(),
+            plan_digest: pressed.plan_digest,
+            is_approval: pressed.is_approval,
+        })
+    }
+
+    /// Shows the result of a click: an answer to everybody, an error only to the user. The buttons
+    /// are removed if the request is no longer pending.
+    pub(crate) async fn respond(
+        &self,
+        http: &reqwest::Client,
+        pressed: &Pressed,
+        result: Result<(String, bool), String>,
+    ) {
+        let (message, channel) = (&pressed.message, &pressed.channel);
+        let (method, mut body) = match result {
+            Err(why) => {
+                let text = escaped(&format!("Cannot answer {}: {why}", pressed.approval));
+                let body = json!({"user": pressed.user_id, "text": text});
+                ("chat.postEphemeral", body)
+            }
+            Ok((text, is_pending)) => {
+                let mut blocks = message["blocks"].as_array().cloned().unwrap_or_default();
+                blocks.retain(|block| is_pending || block["type"] != "actions");
+                blocks.push(json!({"type": "section", "text": plain(&text)}));
+                let body = json!({"ts": message["ts"], "text": escaped(&text), "blocks": blocks});
+                ("chat.update", body)
+            }
+        };
+        body["channel"] = json!(channel);
+        let thread = word(&message["thread_ts"]).filter(|ts| message["ts"] != *ts);
+        if let (Some(ts), "chat.postEphemeral") = (thread, method) {
+            body["thread_ts"] = json!(ts);
+        }
+        if let Err(e) = self.call(http, method, &body).await {
+            tracing::warn!(approval = %pressed.approval, "failed to show the result of a click in Slack: {}", e.why);
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! The payloads of the notifiers.
+
+use super::*;
+use hale_model::notify::{Notice, Receiver};
+use hale_model::{ApprovalId, Digest, HostName, IncidentId, ServiceName, Severity};
+use serde_json::json;
+
+const HOSTILE: &str = "<!channel> & <https://evil.example|click> *bold*";
+
+pub(crate) fn notice(kind: NoticeKind, host: u32) -> Notice {
+    let at = Timestamp::from_secs(1_770_895_560);
+    Notice {
+        id: Digest::of(format!("{kind:?} {host}").as_bytes()),
+        kind,
+        key: "production/shop/health.up".into(),
+        at,
+        severity: Severity::Critical,
+        host: HostName::new(format!("host-{host}")).unwrap(),
+        environment: "production".into(),
+        service: Some(ServiceName::new("shop").unwrap()),
+        tags: [("team".into(), "a".into())].into(),
+        incident: Some(IncidentId::at(at, host)),
+        title: format!("shop on host-{host}: down"),
+        text: "No playbook fits.".into(),
+        details: String::new(),
+        next: "`hale why inc_1`".into(),
+        receivers: vec![],
+    }
+}
+
+fn message(kind: NoticeKind) -> Message {
+    Message {
+        seq: 0,
+        receiver: Receiver("slack.ops".into()),
+        alert: "alr_1".into(),
+        notice: notice(kind, 1),
+        other_hosts: [].into(),
+        host_count: 1,
+        is_first_page: true,
+        overdue_since: None,
+    }
+}
+
+fn hostile_approval() -> Message {
+    let mut message = message(NoticeKind::Approval {
+        id: ApprovalId::new("apr_1").unwrap(),
+        plan_digest: Digest::ZERO,
+    });
+    message.notice.title = HOSTILE.into();
+    message.notice.text = HOSTILE.to_owned() + &"ä".repeat(2000);
+    message.notice.details = HOSTILE.into();
+    message
+}
+
+#[test]
+fn text_names_the_host_once_and_counts_the_others() {
+    let mut message = message(NoticeKind::Raised);
+    let expected = "⚠️ *Action required*: shop on host-1: down\nNo playbook fits.\n\
+        Next: `hale why inc_1`. To acknowledge: `hale ack alr_1`";
+    assert_eq!(text::render(&message), expected);
+    message.host_count = 50;
+    message.other_hosts.insert(HostName::new("host-2").unwrap());
+    let text = text::render(&message);
+    assert!(
+        text.starts_with("⚠️ *Action required* on 50 hosts"),
+        "{text}"
+    );
+    assert!(text.contains("Hosts: host-1, host-2 and 48 more"), "{text}");
+}
+
+#[test]
+fn long_text_is_escaped_and_keeps_the_next_command() {
+    let text = text::render(&hostile_approval());
+    assert!(text.len() <= 3000 && text.ends_with("`hale ack alr_1`"));
+    assert!(text.contains("&lt;!channel&gt; &amp;") && !text.contains('<'));
+}
+
+#[test]
+fn slack_gets_host_text_only_where_it_is_not_parsed() {
+    fn check(value: &serde_json::Value) {
+        if let Some(text) = value["text"].as_str() {
+            let is_literal = value["type"] == "plain_text" || value["type"] == "text";
+            assert!(is_literal || !text.contains('<'), "{value}");
+            assert!(!text.is_empty() && text.chars().count() <= 3000, "{value}");
+        }
+        let fields = value.as_object().into_iter().flat_map(|o| o.values());
+        let items = value.as_array().into_iter().flatten();
+        fields.chain(items).for_each(check);
+    }
+    for has_buttons in [true, false] {
+        let body = slack::blocks::render(&hostile_approval(), has_buttons);
+        check(&body);
+        assert_eq!(body.to_string().contains("hale_approve"), has_buttons);
+    }
+}
+
+#[test]
+fn pagerduty_events_of_one_fault_share_a_key_within_a_cluster() {
+    let event = |kind, cluster| pagerduty::render(&message(kind), cluster).1;
+    let trigger = event(NoticeKind::Raised, 1);
+    assert_eq!(trigger["payload"]["severity"], "critical");
+    let resolve = json!({"event_action": "resolve", "dedup_key": trigger["dedup_key"]});
+    assert_eq!(event(NoticeKind::Recovered, 1), resolve);
+    assert_ne!(event(NoticeKind::Recovered, 2), resolve);
+
+    let fixed = |is_unattended| NoticeKind::Fixed { is_unattended };
+    assert!(pagerduty::accepts(&fixed(true)) && !pagerduty::accepts(&fixed(false)));
+    let (path, _) = pagerduty::render(&message(fixed(true)), 1);
+    assert_eq!(path, "/v2/change/enqueue");
+}
+
+/// The example of the Standard Webhooks reference libraries.
+#[test]
+fn the_webhook_signature_matches_the_specification() {
+    let secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+    let config = json!({"url": "http://127.0.0.1/", "secret": secret});
+    let webhook = webhook::Webhook::new(&serde_json::from_value(config).unwrap()).unwrap();
+    let (id, body) = ("msg_p5jXN8AQM9LWM0D4loKWxJek", r#"{"test": 2432232314}"#);
+    assert_eq!(
+        webhook.sign(id, 1_614_265_330, body),
+        "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
+    );
+}

@@ -1,0 +1,88 @@
+//! Selects the receivers of a notice.
+
+use hale_model::notify::{Notice, Receiver};
+use hale_model::{ServiceName, Severity};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+
+/// The outcomes that a route can match.
+pub(crate) const OUTCOMES: [&str; 12] = [
+    "success",
+    "approval_required",
+    "escalated",
+    "aborted",
+    "rolled_back",
+    "failed",
+    "abandoned",
+    "expired",
+    "would_have_run",
+    "recurring",
+    "circuit_breaker",
+    "update",
+];
+
+/// A `[[notify.routes]]` entry. Every condition must hold, and an empty one always does.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Route {
+    /// The names of the receivers.
+    pub(crate) to: Vec<String>,
+    #[serde(default)]
+    severity: Vec<Severity>,
+    #[serde(default)]
+    pub(crate) outcome: Vec<String>,
+    #[serde(default)]
+    service: Vec<ServiceName>,
+    #[serde(default)]
+    tags: BTreeMap<String, String>,
+}
+
+impl Route {
+    fn matches(&self, notice: &Notice) -> bool {
+        fn allows<T>(values: &[T], is_match: impl Fn(&T) -> bool) -> bool {
+            values.is_empty() || values.iter().any(is_match)
+        }
+        allows(&self.severity, |severity| *severity == notice.severity)
+            && allows(&self.outcome, |outcome| outcome == notice.kind.outcome())
+            && allows(&self.service, |s| Some(s) == notice.service.as_ref())
+            && self.tags.iter().all(|(k, v)| notice.tags.get(k) == Some(v))
+    }
+}
+
+/// Returns whether a receiver gets a notice. One that no route names gets every notice.
+pub(crate) fn selects(routes: &[Route], receiver: &Receiver, notice: &Notice) -> bool {
+    let names = |route: &&Route| route.to.iter().any(|to| to == receiver.name());
+    let mut own = routes.iter().filter(names).peekable();
+    own.peek().is_none() || own.any(|route| route.matches(notice))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::notifiers::tests::notice;
+    use hale_model::notify::NoticeKind;
+    use serde_json::json;
+
+    #[test]
+    fn a_route_needs_all_of_its_conditions_and_a_receiver_any_of_its_routes() {
+        let check = |conditions: serde_json::Value, expected| {
+            let mut routes = conditions;
+            for route in routes.as_array_mut().unwrap() {
+                route["to"] = json!(["slack.ops"]);
+            }
+            let routes: Vec<Route> = serde_json::from_value(routes).unwrap();
+            let raised = notice(NoticeKind::Raised, 1);
+            let gets = |name: &str| selects(&routes, &Receiver(name.into()), &raised);
+            assert_eq!(gets("slack.ops"), expected, "{routes:?}");
+            assert!(gets("slack.unnamed"));
+        };
+        check(json!([{"severity": ["warning", "critical"]}]), true);
+        check(json!([{"severity": ["info"]}]), false);
+        check(json!([{"outcome": ["escalated"]}]), true);
+        check(json!([{"outcome": ["success"]}]), false);
+        check(json!([{"service": ["shop"], "tags": {"team": "a"}}]), true);
+        check(json!([{"service": ["shop"], "tags": {"team": "b"}}]), false);
+        check(json!([{"service": ["db"], "tags": {"team": "a"}}]), false);
+        check(json!([{"service": ["db"]}, {"tags": {"team": "a"}}]), true);
+    }
+}

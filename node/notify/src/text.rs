@@ -1,0 +1,92 @@
+//! The wording that the notifiers share.
+
+use hale_model::OutcomeStatus;
+use hale_model::notify::{Message, NoticeKind};
+
+/// The number of further hosts that a message for people names.
+const MAX_LISTED_HOSTS: usize = 10;
+
+/// Shortens text to at most `limit` bytes, and marks the cut.
+pub fn truncate(text: &str, limit: usize) -> String {
+    if text.len() <= limit {
+        return text.to_owned();
+    }
+    let end = text.floor_char_boundary(limit.saturating_sub('…'.len_utf8()));
+    format!("{}…", &text[..end])
+}
+
+/// Escapes Slack's 3 control characters, so that text from a log cannot inject mentions or links.
+pub(crate) fn escaped(text: &str) -> String {
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+}
+
+/// Returns the symbol and the words that start a message.
+pub(crate) fn heading(kind: &NoticeKind) -> (&'static str, &'static str) {
+    use {NoticeKind::*, OutcomeStatus as Status};
+    match kind {
+        Unresolved(Status::RolledBack) => ("↩️", "Rolled back, action required"),
+        Unresolved(Status::Aborted) => ("⚠️", "Aborted without changes, action required"),
+        Unresolved(Status::Expired) => ("⌛", "Approval expired, action required"),
+        Unresolved(Status::Abandoned) => ("⚠️", "Interrupted, action required"),
+        Unresolved(Status::WouldHaveRun) => ("👁", "Would have run"),
+        Unresolved(Status::Failed) => ("❌", "Failed, action required"),
+        Unresolved(_) | Raised => ("⚠️", "Action required"),
+        Approval { .. } => ("✋", "Approval required"),
+        Fixed { .. } => ("✅", "Resolved"),
+        Recurring => ("🔁", "Recurring incident"),
+        Delayed => ("⏸", "Circuit breaker tripped"),
+        Update => ("ℹ️", "Update"),
+        Recovered => ("✅", "Recovered"),
+        Acknowledged => ("👀", "Acknowledged"),
+    }
+}
+
+/// Returns the first line of a message: the heading, the host and the title.
+pub(crate) fn headline(heading: &str, message: &Message) -> String {
+    let (host, title) = (&message.notice.host, &message.notice.title);
+    match message.host_count {
+        0 | 1 if title.contains(&format!("{host}: ")) => format!("{heading}: {title}"),
+        0 | 1 => format!("{heading} on {host}: {title}"),
+        count => format!("{heading} on {count} hosts: {title}"),
+    }
+}
+
+/// Returns the first line without symbols or markup.
+pub(crate) fn summary(message: &Message) -> String {
+    headline(heading(&message.notice.kind).1, message)
+}
+
+/// Returns the hosts that a message names.
+pub(crate) fn hosts(message: &Message) -> Vec<&str> {
+    let hosts = std::iter::once(&message.notice.host).chain(&message.other_hosts);
+    hosts.map(|host| host.as_str()).collect()
+}
+
+/// Returns the notice's text, and the hosts if there are several.
+pub(crate) fn body(message: &Message) -> String {
+    let text = &message.notice.text;
+    if message.host_count <= 1 {
+        return text.clone();
+    }
+    let mut listed = hosts(message);
+    listed.truncate(MAX_LISTED_HOSTS);
+    let more = match (message.host_count as usize).saturating_sub(listed.len()) {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    format!("Hosts: {}{more}\n{text}", listed.join(", "))
+}
+
+/// Returns the commands to run next, as a sentence. It is empty if there are none.
+pub(crate) fn next(message: &Message) -> String {
+    let notice = &message.notice;
+    let ack = format!("`hale ack {}`", message.alert);
+    match (notice.next.as_str(), notice.kind.opens()) {
+        ("", false) => String::new(),
+        ("", true) => format!("To acknowledge: {ack}"),
+        (next, false) => format!("Next: {next}"),
+        (next, true) => format!("Next: {next}. To acknowledge: {ack}"),
+    }
+}

@@ -1,0 +1,148 @@
+//! `hale silence`: creates, lists and ends silences.
+
+use super::client::part;
+use super::out::{Out, Style, Table, plain, until};
+use super::{CliError, Client, operator};
+use clap::{Args, Subcommand};
+use hale_api::{ByRequest, SilenceRequest};
+use hale_model::notify::{MAX_SILENCE, Silence};
+use hale_model::{ConfigDuration, HostName, ServiceName};
+use reqwest::Method;
+use std::process::ExitCode;
+use std::time::Duration;
+
+const PATH: &str = "/v1/silences";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum SilenceCommand {
+    /// Withhold matching notifications for a limited time
+    Add(AddArgs),
+    /// List the active silences
+    #[command(
+        visible_alias = "list",
+        after_help = "\
+Examples:
+  hale silence ls
+  hale silence ls --json | jq -r '.[].id'"
+    )]
+    Ls,
+    /// End a silence before it expires
+    #[command(after_help = "\
+Examples:
+  hale silence rm sil_5b1e9d20")]
+    Rm {
+        /// Silence ID, from `hale silence ls`
+        #[arg(value_name = "ID")]
+        id: String,
+        /// Name to record beside the authenticated one [default: your user name]
+        #[arg(long, value_name = "NAME")]
+        by: Option<String>,
+    },
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  hale silence add --service shop --for 2h --reason 'load test'
+  hale silence add --tag rack=7 --for 30m --reason 'switch replacement'
+  hale silence add --for 10m --reason drill            every notification of the cluster
+
+Hale keeps remediating; `hale maintenance` pauses that too. A fault that still needs a person when
+the silence ends is notified then. The silence is recorded in the audit log.")]
+pub(crate) struct AddArgs {
+    /// Match only this host
+    #[arg(long, value_name = "NAME")]
+    host: Option<HostName>,
+    /// Match only this service
+    #[arg(long, value_name = "NAME")]
+    service: Option<ServiceName>,
+    /// Match only hosts with this tag; repeat it to require several
+    #[arg(long = "tag", value_name = "NAME=VALUE", value_parser = tag)]
+    tags: Vec<(String, String)>,
+    /// Length of the silence, such as 30m, 2h or 7d; at most 30d
+    #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
+    duration: Duration,
+    /// Reason, recorded in the audit log
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    /// Name to record beside the authenticated one [default: your user name]
+    #[arg(long, value_name = "NAME")]
+    by: Option<String>,
+}
+
+fn tag(text: &str) -> Result<(String, String), &'static str> {
+    let pair = text.split_once('=').filter(|(name, _)| !name.is_empty());
+    let (name, value) = pair.ok_or("expected NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+fn duration(text: &str) -> Result<Duration, String> {
+    let span: ConfigDuration = text.parse().map_err(|e| format!("{e}"))?;
+    match (Duration::from_secs(1)..=MAX_SILENCE).contains(&span.0) {
+        true => Ok(span.0),
+        false => Err("a silence lasts from 1s to 30d".into()),
+    }
+}
+
+pub(super) async fn run(
+    command: SilenceCommand,
+    client: &Client,
+    out: &Out,
+) -> Result<ExitCode, CliError> {
+    match command {
+        SilenceCommand::Add(args) => add(args, client, out).await?,
+        SilenceCommand::Ls => list(client, out).await?,
+        SilenceCommand::Rm { id, by } => remove(&id, by, client, out).await?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn add(args: AddArgs, client: &Client, out: &Out) -> Result<(), CliError> {
+    let request = SilenceRequest {
+        host: args.host,
+        service: args.service,
+        tags: args.tags.into_iter().collect(),
+        duration_seconds: args.duration.as_secs(),
+        by: operator(args.by),
+        reason: args.reason,
+    };
+    let silence: Silence = client.send(Method::POST, PATH, &request).await?;
+    out.value(&silence)?;
+    let rest = format!(
+        "{} until {} ({})",
+        silence.scope(),
+        silence.until,
+        silence.id
+    );
+    let verb = out.paint(Style::Warn, "Silenced");
+    out.line(format!("{verb} {}", out.paint(Style::Plain, &rest)))
+}
+
+async fn remove(id: &str, by: Option<String>, client: &Client, out: &Out) -> Result<(), CliError> {
+    let (path, by) = (format!("{PATH}/{}", part(id)), operator(by));
+    let silence: Silence = (client.send(Method::DELETE, &path, &ByRequest { by })).await?;
+    out.value(&silence)?;
+    let rest = format!("{}, which covered {}", silence.id, silence.scope());
+    let verb = out.paint(Style::Good, "Ended");
+    out.line(format!("{verb} {}", out.paint(Style::Plain, &rest)))
+}
+
+async fn list(client: &Client, out: &Out) -> Result<(), CliError> {
+    let silences: Vec<Silence> = client.list(PATH, "silences").await?;
+    out.value(&silences)?;
+    if silences.is_empty() {
+        return out.line("No silence is active.");
+    }
+    let mut table =
+        Table::new(["SILENCE", "MATCHES", "EXPIRES", "BY", "REASON"]).with_flexible_end();
+    for silence in silences {
+        table.row([
+            plain(&silence.id),
+            plain(silence.scope()),
+            plain(until(silence.until)),
+            plain(&silence.by),
+            plain(&silence.reason),
+        ]);
+    }
+    table.print(out)
+}

@@ -1,0 +1,114 @@
+//! Connects the notification engine to this node's ledger and disk.
+
+use crate::cluster::acting;
+use crate::pipeline::Dependencies;
+use crate::storage::data_dir::write_private;
+use crate::support::{now, with_causes};
+use hale_consensus::{Consensus, Ledger};
+use hale_model::access::Caller;
+use hale_model::ledger::{Answer, ApprovalState, Command, LedgerError};
+use hale_model::notify::OutboxChange;
+use hale_model::{Keypair, Timestamp};
+use hale_notify::{Click, Cluster, Topology};
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// The file with the notifications that only this node has.
+const QUEUE_FILE: &str = "notifications.json";
+
+pub(super) struct Node {
+    consensus: Arc<Consensus>,
+    key: Keypair,
+    path: PathBuf,
+}
+
+impl Node {
+    pub(super) fn new(deps: &Dependencies) -> Self {
+        Self {
+            consensus: Arc::clone(&deps.consensus),
+            key: deps.key.clone(),
+            path: deps.data_dir.join(QUEUE_FILE),
+        }
+    }
+
+    /// Reads the saved queue, if there is one.
+    pub(super) fn load(&self) -> Option<Vec<u8>> {
+        let saved = std::fs::read(&self.path);
+        if let Some(error) = saved
+            .as_ref()
+            .err()
+            .filter(|e| e.kind() != ErrorKind::NotFound)
+        {
+            let path = self.path.display();
+            tracing::error!(%error, %path, "cannot read the saved notification queue");
+        }
+        saved.ok()
+    }
+}
+
+impl Cluster for Node {
+    fn id(&self) -> u64 {
+        self.consensus.cluster_id()
+    }
+
+    fn now(&self) -> Timestamp {
+        now()
+    }
+
+    fn is_leader(&self) -> bool {
+        self.consensus.group().leader == Some(self.consensus.node())
+    }
+
+    fn topology(&self) -> Topology {
+        let group = self.consensus.group();
+        Topology {
+            me: self.consensus.node(),
+            leader: group.leader,
+            raft_members: group.members().map(|peer| peer.node).collect(),
+            alive: self.consensus.alive().collect(),
+        }
+    }
+
+    fn read<T>(&self, view: impl FnOnce(&Ledger) -> T) -> T {
+        self.consensus.read_stale(view)
+    }
+
+    async fn refresh(&self) -> bool {
+        self.consensus.read(|_| ()).await.is_ok()
+    }
+
+    async fn propose(&self, change: OutboxChange) -> Result<Answer, LedgerError> {
+        let node = self.consensus.node();
+        let command = Command::Outbox { node, change };
+        self.consensus.propose(command).await
+    }
+
+    async fn save(&self, state: Vec<u8>) -> Result<(), String> {
+        let path = self.path.clone();
+        let written = tokio::task::spawn_blocking(move || write_private(&path, &state));
+        let written = written.await.map_err(|e| e.to_string())?;
+        written.map_err(|e| with_causes(&e))
+    }
+
+    async fn answer(&self, click: Click) -> Result<(String, bool), String> {
+        let caller = Caller::vouched(click.actor);
+        let answered = acting::answer(
+            &self.consensus,
+            &self.key,
+            &caller,
+            click.approval,
+            click.is_approval,
+            Some(click.plan_digest),
+            "",
+        );
+        let view = answered.await.map_err(|problem| problem.message)?;
+        let (name, is_pending) = (caller.name(), view.state == ApprovalState::Waiting);
+        let text = match (click.is_approval, is_pending) {
+            (true, true) => format!("Approved by {name}. Another approver is needed."),
+            (true, false) => format!("Approved by {name}."),
+            (false, _) => format!("Denied by {name}."),
+        };
+        Ok((text, is_pending))
+    }
+}

@@ -1,0 +1,85 @@
+//! The text of notifications about records and approval requests.
+
+use crate::pipeline::timeline::human_duration;
+use hale_model::decision::format_confidence;
+use hale_model::ledger::{Approval, EntryRef};
+use hale_model::notify::NoticeKind;
+use hale_model::record::Record;
+use hale_model::review::Review;
+use hale_model::{OutcomeStatus, redact};
+use hale_notify::truncate;
+
+/// The maximum length of a plan in a notification.
+pub(super) const MAX_PLAN_BYTES: usize = 8000;
+
+/// Returns what a record is notified as, or `None` if it needs no notification.
+pub(super) fn kind(record: &Record) -> Option<NoticeKind> {
+    let is_unattended = record.decision.execution_mode == "autonomous";
+    match record.outcome.status {
+        OutcomeStatus::SelfResolved | OutcomeStatus::Denied => None,
+        // A run that a guard stopped for approval is followed by the request, which notifies.
+        OutcomeStatus::Escalated if record.decision.approval_required && is_unattended => None,
+        OutcomeStatus::Success => Some(NoticeKind::Fixed { is_unattended }),
+        status => Some(NoticeKind::Unresolved(status)),
+    }
+}
+
+/// Returns why nobody is needed for a manual run any more. Such a run has no signal whose recovery
+/// could close its alert.
+pub(super) fn end_of_manual_run(record: &Record) -> Option<&'static str> {
+    let context = &record.incident_context;
+    match record.outcome.status {
+        _ if !context.anomalies.is_empty() || !context.events.is_empty() => None,
+        OutcomeStatus::Success => Some("The manual run succeeded."),
+        OutcomeStatus::Denied => Some("The manual run was denied."),
+        OutcomeStatus::Expired => Some("The request for the manual run has expired."),
+        _ => None,
+    }
+}
+
+pub(super) fn outcome(record: &Record, entry: Option<&EntryRef>) -> String {
+    let (decision, outcome) = (&record.decision, &record.outcome);
+    let mut text = String::new();
+    if let Some(playbook) = &decision.playbook_selected {
+        let by = decision.approved_by.as_deref();
+        text += &format!(
+            "{playbook} {} ({}, confidence {}{}): ",
+            decision.playbook_version.as_deref().unwrap_or_default(),
+            human_duration(outcome.resolution_time_seconds),
+            format_confidence(decision.confidence),
+            by.map_or(String::new(), |by| format!(", approved by {by}"))
+        );
+    }
+    text += &outcome.reason;
+    if let Some(entry) = entry {
+        text += &format!("\nAudit entry {} ({}).", entry.index, entry.hash.short());
+    }
+    text
+}
+
+pub(super) fn approval(approval: &Approval, review: &Review) -> String {
+    let confidence = format_confidence(f64::from(approval.confidence_ppm) / 1e6);
+    let mut facts = vec![format!("Confidence {confidence}")];
+    facts.extend((!review.impact.is_empty()).then(|| format!("impact {}", review.impact)));
+    facts.extend((review.requested_by.iter()).map(|by| format!("requested by {by}")));
+    facts.push(format!("incident {}", approval.incident));
+    let (playbook, version) = (&approval.playbook, &approval.version);
+    let (facts, rationale) = (facts.join(", "), &approval.rationale);
+    format!("{playbook} {version}\n{facts}.\n{rationale}")
+}
+
+/// Renders what an approval will do. A plan that does not fit says so first.
+pub(super) fn plan(approval: &Approval, review: &Review) -> String {
+    let section = |(heading, lines): (&str, Vec<String>)| {
+        let lines = lines.iter().flat_map(|line| line.lines());
+        lines.fold(format!("{heading}:"), |text, line| text + "\n  " + line)
+    };
+    let sections: Vec<_> = review.sections().into_iter().map(section).collect();
+    let plan = redact::text(&sections.join("\n")).into_owned();
+    if plan.len() <= MAX_PLAN_BYTES {
+        return plan;
+    }
+    let id = &approval.id;
+    let warning = format!("The plan is too long to show in full. `hale approve` lists {id}.");
+    truncate(&format!("{warning}\n{plan}"), MAX_PLAN_BYTES)
+}

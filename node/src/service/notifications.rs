@@ -1,0 +1,262 @@
+//! Lists and tests notifiers, acknowledges alerts, and manages silences.
+
+use super::NodeState;
+use super::backend::NodeBackend;
+use crate::support::now;
+use hale_api::metrics::{Family, Kind};
+use hale_api::{
+    AckRequest, AlertView, ByRequest, Consistency, Notifications, NotifierTest, NotifierView,
+    NotifyTestRequest, Problem, Reply, SilenceRequest,
+};
+use hale_consensus::Ledger;
+use hale_model::access::Caller;
+use hale_model::ledger::{Command, EntryKind};
+use hale_model::notify::{NOTIFICATION_SCHEMA, NotificationAction, NotificationEntry, Silence};
+use hale_model::redact;
+use serde_json::json;
+use std::sync::Arc;
+use std::time::Duration;
+
+impl Notifications for NodeBackend {
+    fn notifiers(&self) -> Vec<NotifierView> {
+        let receivers = self.node.notifier.status().receivers.into_iter();
+        let view = |(name, status): (String, hale_notify::ReceiverStatus)| NotifierView {
+            name,
+            queued: status.queued_in_cluster + status.queued_locally,
+            sent: status.sent,
+            failed: status.failed,
+            error: status.error,
+        };
+        receivers.map(view).collect()
+    }
+
+    fn test_notifiers(&self, request: NotifyTestRequest) -> Reply<Vec<NotifierTest>> {
+        self.on_behalf(|n, caller| async move { n.test_notifiers(caller, request).await })
+    }
+
+    fn alerts(&self, consistency: Consistency) -> Reply<Vec<AlertView>> {
+        let node = Arc::clone(&self.node);
+        Box::pin(async move { node.alerts(consistency).await })
+    }
+
+    fn acknowledge(&self, id: String, request: AckRequest) -> Reply<AlertView> {
+        self.on_behalf(|n, caller| async move { n.acknowledge(caller, id, request).await })
+    }
+
+    fn silences(&self, consistency: Consistency) -> Reply<Vec<Silence>> {
+        let node = Arc::clone(&self.node);
+        Box::pin(async move { node.silences(consistency).await })
+    }
+
+    fn add_silence(&self, request: SilenceRequest) -> Reply<Silence> {
+        self.on_behalf(|n, caller| async move { n.add_silence(caller, request).await })
+    }
+
+    fn end_silence(&self, id: String, request: ByRequest) -> Reply<Silence> {
+        self.on_behalf(|n, caller| async move { n.end_silence(caller, id, request).await })
+    }
+}
+
+impl NodeState {
+    async fn test_notifiers(
+        &self,
+        caller: Caller,
+        request: NotifyTestRequest,
+    ) -> Result<Vec<NotifierTest>, Problem> {
+        let only = request.notifier.as_deref();
+        let results = self.notifier.test(only, &caller.name()).await;
+        let view = |(name, error): (String, Option<String>)| NotifierTest {
+            name,
+            ok: error.is_none(),
+            error,
+        };
+        match (only, results.is_empty()) {
+            (_, false) => Ok(results.into_iter().map(view).collect()),
+            (Some(name), true) => Err(Problem::not_found("notifier", name, "hale notify ls")),
+            (None, true) => Err(Problem::refused(
+                "cannot send a test notification: this node has no notifier",
+                "add one to the [notify] section of the configuration",
+            )),
+        }
+    }
+
+    async fn alerts(&self, consistency: Consistency) -> Result<Vec<AlertView>, Problem> {
+        let open = |ledger: &Ledger| {
+            let open = ledger.outbox().alerts().filter(|alert| alert.is_open());
+            open.map(AlertView::from).collect::<Vec<_>>()
+        };
+        let mut alerts = self.ledger(consistency, open).await?;
+        alerts.sort_by_key(|alert| alert.opened_at);
+        Ok(alerts)
+    }
+
+    async fn acknowledge(
+        &self,
+        caller: Caller,
+        id: String,
+        request: AckRequest,
+    ) -> Result<AlertView, Problem> {
+        let is_meant = |a: &AlertView| a.id == id || a.incidents.iter().any(|i| i.as_str() == id);
+        let missing = || Problem::not_found("open alert", &id, "hale ack");
+        let open = self.alerts(Consistency::Linearizable).await?;
+        let alert = open.into_iter().find(is_meant).ok_or_else(missing)?;
+        let action = match request.resolve {
+            true => NotificationAction::Resolve,
+            false => NotificationAction::Acknowledge,
+        };
+        let caller = caller.claiming(&request.by);
+        let entry = NotificationEntry {
+            reason: redact::text(&request.reason).into_owned(),
+            ..entry(&caller, action, &alert.id, alert.title)
+        };
+        self.write_notification(&caller, &entry).await?;
+        let changed = |ledger: &Ledger| ledger.outbox().alert(&alert.id).map(AlertView::from);
+        let changed = self.ledger(Consistency::Linearizable, changed).await?;
+        changed.ok_or_else(missing)
+    }
+
+    async fn silences(&self, consistency: Consistency) -> Result<Vec<Silence>, Problem> {
+        let mut silences = self.ledger(consistency, |l| l.silences(now())).await?;
+        silences.sort_by_key(|silence| silence.started_at);
+        Ok(silences)
+    }
+
+    async fn add_silence(
+        &self,
+        caller: Caller,
+        request: SilenceRequest,
+    ) -> Result<Silence, Problem> {
+        if let Some(host) = &request.host {
+            let is_member = |ledger: &Ledger| ledger.roster().any(|(_, h)| h == host);
+            if !self.ledger(Consistency::Linearizable, is_member).await? {
+                return Err(Problem::invalid(
+                    format!("cannot create a silence: host {host} is not in this cluster"),
+                    "`hale members` lists the hosts",
+                ));
+            }
+        }
+        let random = getrandom::u32()
+            .map_err(|e| Problem::internal(format!("cannot generate a silence ID: {e}")))?;
+        let (caller, started_at) = (caller.claiming(&request.by), now());
+        let silence = Silence {
+            id: format!("sil_{random:08x}"),
+            host: request.host,
+            service: request.service,
+            tags: request.tags,
+            by: caller.name(),
+            reason: redact::text(&request.reason).into_owned(),
+            started_at,
+            until: started_at.plus(Duration::from_secs(request.duration_seconds)),
+        };
+        let action = NotificationAction::Silence;
+        let entry = NotificationEntry {
+            reason: silence.reason.clone(),
+            silence: Some(silence.clone()),
+            ..entry(&caller, action, &silence.id, silence.scope())
+        };
+        self.write_notification(&caller, &entry).await?;
+        Ok(silence)
+    }
+
+    async fn end_silence(
+        &self,
+        caller: Caller,
+        id: String,
+        request: ByRequest,
+    ) -> Result<Silence, Problem> {
+        let active = self.silences(Consistency::Linearizable).await?;
+        let silence = active.into_iter().find(|silence| silence.id == id);
+        let silence =
+            silence.ok_or_else(|| Problem::not_found("active silence", &id, "hale silence ls"))?;
+        let caller = caller.claiming(&request.by);
+        let entry = NotificationEntry {
+            silence: Some(silence.clone()),
+            ..entry(&caller, NotificationAction::Unsilence, &id, silence.scope())
+        };
+        self.write_notification(&caller, &entry).await?;
+        Ok(silence)
+    }
+
+    async fn write_notification(
+        &self,
+        caller: &Caller,
+        body: &NotificationEntry,
+    ) -> Result<(), Problem> {
+        let entry = self.signed_as(caller, EntryKind::Notification, json!(body))?;
+        let command = Command::Notification { entry };
+        self.propose_as(caller, command).await.map(drop)
+    }
+}
+
+fn entry(
+    caller: &Caller,
+    action: NotificationAction,
+    id: &str,
+    title: String,
+) -> NotificationEntry {
+    NotificationEntry {
+        schema: NOTIFICATION_SCHEMA.into(),
+        action,
+        id: id.to_owned(),
+        title,
+        by: caller.name(),
+        reason: String::new(),
+        at: now(),
+        silence: None,
+    }
+}
+
+/// Adds the metrics of notifications.
+pub(super) fn families(n: &NodeState, out: &mut Vec<Family>) {
+    let status = n.notifier.status();
+    let mut queued = Family::new(
+        Kind::Gauge,
+        "hale_notifications_queued",
+        "Undelivered notifications. Every node reports the same cluster outbox.",
+    );
+    let mut sent = Family::new(
+        Kind::Counter,
+        "hale_notifications_sent_total",
+        "Notifications that this node delivered.",
+    );
+    let mut failed = Family::new(
+        Kind::Counter,
+        "hale_notifications_failed_total",
+        "Delivery attempts by this node that failed.",
+    );
+    for (name, receiver) in &status.receivers {
+        let notifier = ("notifier", name.as_str());
+        for (outbox, count) in [
+            ("cluster", receiver.queued_in_cluster),
+            ("local", receiver.queued_locally),
+        ] {
+            queued = queued.point([notifier, ("outbox", outbox)], count as f64);
+        }
+        sent = sent.point([notifier], receiver.sent as f64);
+        failed = failed.point([notifier], receiver.failed as f64);
+    }
+    let mut dropped = Family::new(
+        Kind::Counter,
+        "hale_notifications_dropped_total",
+        "Notifications that will never be delivered, by reason.",
+    );
+    let mut silenced = Family::new(
+        Kind::Counter,
+        "hale_notifications_silenced_total",
+        "Notifications that matched a silence.",
+    );
+    for (outbox, totals) in [("cluster", status.cluster), ("local", status.local)] {
+        let outbox = ("outbox", outbox);
+        for (reason, count) in [
+            ("overflow", totals.overflowed),
+            ("expired", totals.expired),
+            ("rejected", totals.rejected),
+        ] {
+            dropped = dropped.point([outbox, ("reason", reason)], count as f64);
+        }
+        silenced = silenced.point([outbox], totals.silenced as f64);
+    }
+    let unrouted = [("outbox", "local"), ("reason", "unrouted")];
+    dropped = dropped.point(unrouted, status.unrouted as f64);
+    out.extend([queued, sent, failed, dropped, silenced]);
+}
