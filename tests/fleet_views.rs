@@ -104,6 +104,7 @@ fn assert_history(node: &Member, live: &Value) {
         "id",
         "host",
         "service",
+        "severity",
         "state",
         "opened_at",
         "playbook",

@@ -77,6 +77,7 @@ fn context(incident: &Incident) -> IncidentContext {
         environment: incident.environment.clone(),
         tags,
         title: incident.title.clone(),
+        severity: Some(incident.severity),
         anomaly: anomalies.first().cloned(),
         anomalies,
         events: incident.events.iter().map(event).collect(),

@@ -61,6 +61,9 @@ pub struct IncidentContext {
     pub tags: BTreeMap<String, String>,
     /// In a line.
     pub title: String,
+    /// The incident's severity. Older records lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub severity: Option<crate::reading::Severity>,
     /// The gravest anomaly; none if events alone opened the incident.
     pub anomaly: Option<AnomalySummary>,
     /// All of them.

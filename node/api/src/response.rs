@@ -215,7 +215,7 @@ pub struct IncidentRow {
     /// The result, once there is one.
     pub outcome: Option<OutcomeStatus>,
     /// Whether the row was read from the audit log instead of the host. The state `open` then means
-    /// that no recovery is recorded, and the severity is that of the worst anomaly, or `warning`.
+    /// that no recovery is recorded.
     #[serde(default)]
     pub from_audit_log: bool,
 }

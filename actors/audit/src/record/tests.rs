@@ -85,6 +85,7 @@ fn a_healed_incident_is_told_in_the_shape_that_auditors_know() {
             ],
             "host": "prod-db-01.internal",
             "recurrence_30d": 3,
+            "severity": "critical",
             "tags": {
               "compliance": "hipaa,pci",
               "role": "primary",

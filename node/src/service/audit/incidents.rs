@@ -164,7 +164,7 @@ fn from_record(entry: &Entry) -> Option<IncidentView> {
             true => IncidentState::Resolved,
             false => IncidentState::Open,
         },
-        severity: worst.unwrap_or(Severity::Warning),
+        severity: context.severity.or(worst).unwrap_or(Severity::Warning),
         title: context.title,
         recurrence_30d: context.recurrence_30d,
         ..view.incident
