@@ -8,6 +8,7 @@ mod command;
 mod delegation;
 mod maintenance;
 mod policy;
+mod publication;
 mod refusal;
 
 pub use archive::Receipt;
@@ -16,6 +17,10 @@ pub use command::{Command, MAX_EDITIONS, MAX_SERVICES};
 pub use delegation::{Delegated, Proof};
 pub use maintenance::{MAINTENANCE_SCHEMA, MAX_WINDOW, Window, WindowEnd};
 pub use policy::{Budget, BudgetLimit, HOST_SHARE_BREAKER, Token, Waiting, WaitsFor};
+pub use publication::{
+    MAX_PUBLICATIONS, MAX_PUBLISHED_BYTES, MAX_PUBLISHED_PLAYBOOKS, PUBLICATION_SCHEMA,
+    Publication, PublishedPlaybook,
+};
 pub use refusal::{LedgerError, Refusal};
 
 use crate::chain::Entry;
@@ -107,6 +112,8 @@ pub enum EntryKind {
     Access,
     /// A silence was created or ended, or an alert was acknowledged or resolved.
     Notification,
+    /// A version of the playbooks was published or restored.
+    Playbooks,
 }
 
 impl EntryKind {
@@ -130,6 +137,7 @@ impl EntryKind {
             Self::User => 14,
             Self::Access => 15,
             Self::Notification => 16,
+            Self::Playbooks => 17,
         }
     }
 
@@ -153,6 +161,7 @@ impl EntryKind {
             14 => Self::User,
             15 => Self::Access,
             16 => Self::Notification,
+            17 => Self::Playbooks,
             _ => return None,
         })
     }
@@ -177,6 +186,7 @@ impl EntryKind {
             Self::User => "user",
             Self::Access => "access",
             Self::Notification => "notification",
+            Self::Playbooks => "playbooks",
         }
     }
 

@@ -65,6 +65,15 @@ pub trait Backend: Identities + Notifications + Send + Sync + 'static {
     /// Returns an incident as the audit log records it.
     fn recorded_incident(&self, id: IncidentId) -> Reply<IncidentView>;
 
+    /// Lists the retained versions of the published playbooks.
+    fn playbook_versions(&self, consistency: Consistency) -> Reply<crate::PlaybookVersions>;
+
+    /// Lints and publishes playbooks.
+    fn publish(&self, request: crate::PublishRequest) -> Reply<crate::Published>;
+
+    /// Restores an earlier version of the published playbooks.
+    fn revert(&self, request: crate::RevertRequest) -> Reply<crate::Published>;
+
     /// Summarizes the status of every host.
     fn cluster_summary(&self) -> Reply<ClusterSummary>;
 

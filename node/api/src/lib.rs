@@ -41,6 +41,7 @@ pub use request::{
     RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest, StatsQuery, TransferRequest,
     filter_query,
 };
+pub use request::{PublishRequest, RevertRequest};
 pub use response::{AlertView, NotifierTest, NotifierView};
 pub use response::{
     ApprovalView, ArchiveView, AuditStatus, BudgetLimitView, BudgetView, ChainProblem,
@@ -52,5 +53,6 @@ pub use response::{
     TrustView, Verification, VoterView, VotersView, WaitView, Why,
 };
 pub use response::{ClusterSummary, ConfigStatus, Incidents, RecordedDetails, UnhealthyHost};
+pub use response::{PlaybookVersions, Published, PublishedStatus};
 pub use server::{ApiConfig, Server, ServerError, bind};
 pub use tls::{Certificate, TlsError};

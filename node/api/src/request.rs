@@ -4,6 +4,7 @@ mod audit;
 mod cluster;
 mod maintenance;
 mod notifications;
+mod publish;
 
 pub use audit::{EntryQuery, ReportQuery, StatsQuery, filter_query};
 pub(crate) use cluster::validate_name;
@@ -13,6 +14,7 @@ pub use cluster::{
 };
 pub use maintenance::StartWindowRequest;
 pub use notifications::{AckRequest, NotifyTestRequest, SilenceRequest};
+pub use publish::{PublishRequest, RevertRequest};
 
 use crate::problem::Problem;
 use crate::response::IncidentRow;

@@ -6,6 +6,7 @@ mod cluster;
 pub(crate) mod envelopes;
 mod fleet;
 mod notifications;
+mod publish;
 mod series;
 pub(crate) mod untyped;
 
@@ -13,6 +14,7 @@ pub use audit::*;
 pub use cluster::*;
 pub use fleet::*;
 pub use notifications::*;
+pub use publish::*;
 pub use series::*;
 
 use hale_model::access::Actor;
@@ -64,7 +66,7 @@ pub struct Readiness {
 
 /// A summary of the node's state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(transform = Optional(&["mode", "mode_note", "maintenance", "audit", "config"]))]
+#[schemars(transform = Optional(&["mode", "mode_note", "maintenance", "audit", "config", "published"]))]
 pub struct Status {
     /// The Hale version.
     pub version: String,
@@ -119,6 +121,9 @@ pub struct Status {
     /// The configuration file and its last reload.
     #[serde(default)]
     pub config: ConfigStatus,
+    /// The published playbooks that this node has loaded.
+    #[serde(default)]
+    pub published: PublishedStatus,
 }
 
 const fn mode_of_0_5() -> NodeMode {

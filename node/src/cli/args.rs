@@ -141,7 +141,7 @@ pub(crate) enum ClientCommand {
     Approve(approvals::ApproveArgs),
     /// Deny a playbook run
     Deny(approvals::DenyArgs),
-    /// List, show, lint and run playbooks
+    /// List, show, lint, run and publish playbooks
     #[command(subcommand)]
     Playbook(playbook::PlaybookCommand),
     /// List exclusive and shared leases and running executions

@@ -5,12 +5,14 @@ use super::args::Globals;
 use super::out::{Out, Style};
 use crate::config::{Config, PlaybooksConfig};
 use crate::daemon::{self, ConfigSource, NodeError, Overrides};
-use crate::library::Library;
+use crate::library::{Library, PublishedFiles};
+use crate::storage::data_dir::default_data_dir;
 use clap::{Args, Subcommand};
 use hale_playbooks::Finding;
 use serde_json::json;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
@@ -36,6 +38,9 @@ pub(crate) struct CheckArgs {
     /// Configuration file, as for `hale node`
     #[arg(long, short, value_name = "FILE", env = "HALE_CONFIG")]
     config: Option<PathBuf>,
+    /// Treat the playbooks in this directory as published [default: those that this host last loaded]
+    #[arg(long, value_name = "DIR")]
+    published: Option<PathBuf>,
 }
 
 /// The file that the shipped systemd unit uses.
@@ -53,10 +58,12 @@ pub(super) fn run(
         data_dir: globals.data_dir.clone(),
         ..Overrides::default()
     });
+    let published = args.published.map(|dir| super::publish::read(&dir, out));
+    let published = published.transpose()?.map(|(_, linted)| linted);
     let checked = source
         .load()
         .map_err(NodeError::from)
-        .and_then(|c| check(&c));
+        .and_then(|c| check(&c, published));
     let findings = checked.map_err(|e| CliError::offline(e, ""))?;
     let warnings: Vec<String> = findings.iter().map(ToString::to_string).collect();
     out.value(&json!({"file": file.to_string_lossy(), "valid": true, "warnings": warnings}))?;
@@ -67,7 +74,15 @@ pub(super) fn run(
     Ok(ExitCode::SUCCESS)
 }
 
-fn check(config: &Config) -> Result<Vec<Finding>, NodeError> {
-    let (built_in, _) = Library::load(&PlaybooksConfig::default());
-    daemon::check(config, &built_in)
+fn check(config: &Config, published: Option<PublishedFiles>) -> Result<Vec<Finding>, NodeError> {
+    let data_dir = config
+        .node
+        .data_dir
+        .clone()
+        .unwrap_or_else(default_data_dir);
+    let published = published.or_else(|| PublishedFiles::read_copy(&data_dir));
+    let defaults = PlaybooksConfig::default();
+    let (built_in, _) = Library::load(&defaults);
+    let (library, _) = built_in.with_published(Arc::new(published.unwrap_or_default()), &defaults);
+    daemon::check(config, &library)
 }

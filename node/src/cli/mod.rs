@@ -29,6 +29,7 @@ mod period;
 mod plan;
 mod playbook;
 mod policy;
+mod publish;
 mod recover;
 mod restore;
 mod saved_login;

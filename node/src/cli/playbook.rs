@@ -2,7 +2,7 @@
 
 use super::client::part;
 use super::out::{Out, Style, Table, plain};
-use super::{CliError, Client, ok_unless, operator, plan};
+use super::{CliError, Client, ok_unless, operator, plan, publish};
 use crate::support::text;
 use clap::{Args, Subcommand};
 use hale_api::{PlaybookRow, PlaybookView, RunRequest, RunView};
@@ -58,6 +58,12 @@ Examples:
     Schema,
     /// Run a playbook manually, or preview it with --dry-run
     Run(RunArgs),
+    /// Publish a directory of playbooks to every host
+    Publish(publish::PublishArgs),
+    /// List the versions of the published playbooks
+    Versions(publish::VersionsArgs),
+    /// Restore an earlier version of the published playbooks
+    Revert(publish::RevertArgs),
 }
 
 #[derive(Debug, Args)]
@@ -145,6 +151,9 @@ pub(super) async fn run(
         PlaybookCommand::Ls => list(client, out).await,
         PlaybookCommand::Show { name } => show(&name, client, out).await,
         PlaybookCommand::Run(args) => start(args, client, out).await,
+        PlaybookCommand::Publish(args) => publish::publish(args, client, out).await,
+        PlaybookCommand::Versions(args) => publish::versions(args, client, out).await,
+        PlaybookCommand::Revert(args) => publish::revert(args, client, out).await,
         offline_command => offline(offline_command, out),
     }
 }

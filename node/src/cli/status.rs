@@ -168,7 +168,15 @@ fn facts(s: &Status, out: &Out) -> Result<(), CliError> {
             hint(n, "hale leases")
         ),
     )?;
-    out.fact("playbooks", &format!("{} loaded", count(s.playbooks)))?;
+    let mut playbooks = format!("{} loaded", count(s.playbooks));
+    if s.published.version > 0 {
+        playbooks += &format!(", published version {}", s.published.version);
+    }
+    if !s.published.overridden.is_empty() {
+        let names = super::publish::join(&s.published.overridden);
+        playbooks += &format!(", overridden by local files: {names}");
+    }
+    out.fact("playbooks", &playbooks)?;
     if let (Some(file), Some(at)) = (&s.config.file, s.config.loaded_at) {
         let text = format!("{file}, loaded {}", ago(at));
         out.fact("config", &out.paint(Style::Plain, &text))?;

@@ -13,7 +13,10 @@ pub(crate) fn check(config: &Config, library: &Library) -> Result<Vec<Finding>, 
     crate::audit::archives(&config.audit)?;
     let (_, report) = library.reload(&config.playbooks);
     check_playbook_settings(&report)?;
-    Ok(report.findings)
+    match report.conflicts.first() {
+        Some(conflict) => Err(invalid(conflict).into()),
+        None => Ok(report.findings),
+    }
 }
 
 /// Fails if `[playbooks]` names an unknown playbook or has an invalid parameter.

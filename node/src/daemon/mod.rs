@@ -3,6 +3,7 @@
 
 mod check;
 mod node;
+mod playbooks;
 mod reload;
 mod setup;
 

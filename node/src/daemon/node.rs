@@ -2,6 +2,7 @@
 
 use super::NodeError;
 use super::check::check_playbook_settings;
+use super::playbooks::add_published;
 use super::setup::{join_token, ledger_config, open_data_dir, resolve_mode, settings};
 use crate::audit::{AuditLog, Witnesses};
 use crate::cluster::join::{self, JoinParams};
@@ -54,10 +55,10 @@ impl Node {
         let shared_config = SharedConfig::new(config.clone(), config_file);
         let ballast = Ballast::start(&data_dir);
         let api_token = data.token()?;
-        let (library, report) = Library::load(&config.playbooks);
-        check_playbook_settings(&report)?;
-        for finding in &report.findings {
-            tracing::error!("playbook: {finding}");
+        let playbooks = Library::load(&config.playbooks);
+        if data.cluster()?.is_none() && settings(&config, &data)?.seeds.is_empty() {
+            // A new cluster has no published playbooks that the configuration could refer to.
+            check_playbook_settings(&playbooks.1)?;
         }
         // Bind first, so that an address conflict fails before anything else is opened.
         let token_path = data.join("api.token").to_string_lossy().into_owned();
@@ -145,6 +146,7 @@ impl Node {
             }
         };
 
+        let library = add_published(playbooks, &config.playbooks, &consensus, &data_dir).await?;
         let library = SharedLibrary::new(library);
         let segments = chain.segments().map_err(NodeError::Chain)?;
         let cache = Arc::new(Cache::from_audit_log(&segments));

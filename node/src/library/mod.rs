@@ -1,17 +1,22 @@
-//! The node's playbooks: the built-in ones, and custom ones from a directory.
+//! The node's playbooks: built-in, published and local ones. Of two with the same name, a local
+//! one replaces a published one, which replaces a built-in one.
 
 mod directory;
+mod published;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use directory::Listing;
+pub(crate) use published::{PublishedFiles, read_directory};
 
 use crate::config::PlaybooksConfig;
-use hale_api::FindingView;
+use hale_api::{FindingView, PublishedStatus};
 use hale_decision::autonomy::Origin;
 use hale_decision::catalogue::Entry;
+use hale_model::ledger::Publication;
 use hale_model::{Digest, PlaybookName};
 use hale_playbooks::{Finding, Playbook, Proof};
+use published::PUBLISHED_SOURCE;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,7 +29,7 @@ const BUILT_IN_SOURCE: &str = "library";
 #[derive(Debug, Clone)]
 pub(crate) struct LoadedPlaybook {
     pub(crate) playbook: Arc<Playbook>,
-    /// `library` or a file path.
+    /// `library`, `published` or a file path.
     pub(crate) source: String,
     pub(crate) text: Arc<str>,
 }
@@ -47,6 +52,10 @@ impl LoadedPlaybook {
             Proof::Linted if self.source == BUILT_IN_SOURCE => Origin::Linted,
             Proof::Linted => Origin::Own,
         }
+    }
+
+    fn is_local(&self) -> bool {
+        ![BUILT_IN_SOURCE, PUBLISHED_SOURCE].contains(&self.source.as_str())
     }
 
     fn new(playbook: Playbook, text: &str, source: &str) -> Self {
@@ -109,6 +118,11 @@ pub(crate) struct Library {
     built_in: Vec<LoadedPlaybook>,
     /// The listing of the custom directory when it was read.
     listing: Listing,
+    published: Arc<PublishedFiles>,
+    /// The published playbooks that a local file replaces.
+    overridden: Vec<PlaybookName>,
+    /// Why published playbooks are not loaded on this host.
+    problems: Vec<String>,
 }
 
 impl Library {
@@ -135,57 +149,125 @@ impl Library {
     /// unreadable, is invalid or rejects the configured parameters. An editing mistake therefore
     /// neither removes a playbook nor restores the built-in one that it overrides.
     pub(crate) fn reload(&self, config: &PlaybooksConfig) -> (Self, LoadReport) {
+        self.with_published(Arc::clone(&self.published), config)
+    }
+
+    /// Like [`Self::reload`], with other published playbooks.
+    pub(crate) fn with_published(
+        &self,
+        published: Arc<PublishedFiles>,
+        config: &PlaybooksConfig,
+    ) -> (Self, LoadReport) {
         let mut report = LoadReport::default();
-        let listing = config
-            .directory
-            .as_deref()
-            .map(Listing::of)
-            .unwrap_or_default();
-        let custom = self.custom(&listing, &mut report.findings);
-        let all = self.built_in.iter().cloned().chain(custom);
-        let mut all: BTreeMap<_, _> = all.map(|k| (k.playbook.name.clone(), k)).collect();
-        // A misspelled name must not silently drop a limit that the operator configured.
-        let with_params = config
-            .params
-            .keys()
-            .map(|n| (format!("[playbooks.params.{n}]"), n));
-        let disabled = config
-            .disabled
-            .iter()
-            .map(|n| ("[playbooks] disabled".to_owned(), n));
+        let directory = config.directory.as_deref();
+        let mut next = Self {
+            built_in: self.built_in.clone(),
+            listing: directory.map(Listing::of).unwrap_or_default(),
+            published,
+            ..Self::default()
+        };
+        let mut all = next.by_precedence(self.custom(&next.listing, &mut report.findings));
+        next.check_names(&all, config, &mut report);
+        if !report.config_errors.is_empty() {
+            // A new playbook may be the missing one under another name, without its configured
+            // limits.
+            for name in all.keys().filter(|name| !self.active.contains_key(*name)) {
+                let why = "`[playbooks]` names an unknown playbook; run `hale config check`";
+                let problem = next.published.contains(name).then(|| not_loaded(name, why));
+                next.problems.extend(problem);
+            }
+            all.retain(|name, _| self.active.contains_key(name));
+        }
+        for (name, loaded) in all {
+            let is_local = loaded.is_local();
+            let loaded = match loaded.with_configured_params(config) {
+                Ok(loaded) => Some(loaded),
+                // The previous version is no fallback here: it may just have been reverted.
+                Err(error) if !is_local && next.published.names.contains(&name) => {
+                    let why = format!("{}: {}", error.file, error.message);
+                    next.problems.push(not_loaded(&name, &why));
+                    report.conflicts.push(error);
+                    None
+                }
+                Err(error) => {
+                    report.config_errors.push(error);
+                    self.get(&name).cloned()
+                }
+            };
+            if !config.disabled.iter().any(|n| n == name.as_str()) {
+                next.active.extend(loaded.map(|loaded| (name, loaded)));
+            }
+        }
+        (next, report)
+    }
+
+    /// Returns the playbook with the highest precedence for each name.
+    fn by_precedence(
+        &mut self,
+        local: Vec<LoadedPlaybook>,
+    ) -> BTreeMap<PlaybookName, LoadedPlaybook> {
+        let named = |loaded: LoadedPlaybook| (loaded.playbook.name.clone(), loaded);
+        let mut all: BTreeMap<_, _> = self.built_in.iter().cloned().map(named).collect();
+        let local: BTreeMap<_, _> = local.into_iter().map(named).collect();
+        for (name, parsed) in self.published.parse() {
+            all.remove(name);
+            match parsed {
+                _ if local.contains_key(name) => self.overridden.push(name.clone()),
+                Ok(loaded) => all.extend([named(loaded)]),
+                Err(why) => self.problems.push(not_loaded(name, &why)),
+            }
+        }
+        all.extend(local);
+        all
+    }
+
+    /// Reports unknown names in the configuration, because a misspelled one must not silently drop
+    /// a limit. A playbook that is no longer published must not keep the node from starting.
+    fn check_names(
+        &self,
+        all: &BTreeMap<PlaybookName, LoadedPlaybook>,
+        config: &PlaybooksConfig,
+        report: &mut LoadReport,
+    ) {
+        let with_params = config.params.keys();
+        let with_params = with_params.map(|n| (format!("[playbooks.params.{n}]"), n));
+        let disabled = config.disabled.iter();
+        let disabled = disabled.map(|n| ("[playbooks] disabled".to_owned(), n));
         for (section, name) in with_params.chain(disabled) {
-            if !all.keys().any(|loaded| loaded.as_str() == name) {
-                let instead = "`hale playbook ls` lists the playbooks".into();
+            let is_named = |known: &PlaybookName| known.as_str() == name;
+            if all.keys().any(is_named) {
+                continue;
+            }
+            let instead = "`hale playbook ls` lists the playbooks".into();
+            if self.published.names.iter().any(is_named) {
+                let why = format!("playbook `{name}` was published, but is not loaded now");
+                report.findings.push(Finding {
+                    severity: hale_playbooks::FindingSeverity::Warning,
+                    ..error_finding(&section, why, instead)
+                });
+            } else {
                 let why = format!("unknown playbook `{name}`");
                 report
                     .config_errors
                     .push(error_finding(&section, why, instead));
             }
         }
-        if !report.config_errors.is_empty() {
-            // A new playbook may be the missing one under another name, without its configured
-            // limits.
-            all.retain(|name, _| self.active.contains_key(name));
+    }
+
+    /// Returns the published version that this library contains.
+    pub(crate) fn publication(&self) -> Option<&Publication> {
+        self.published.publication.as_ref()
+    }
+
+    pub(crate) fn published_status(&self) -> PublishedStatus {
+        PublishedStatus {
+            version: self.publication().map_or(0, |p| p.version),
+            overridden: self.overridden.clone(),
         }
-        let mut active = BTreeMap::new();
-        for (name, loaded) in all {
-            let resolved = loaded
-                .with_configured_params(config)
-                .map_err(|m| report.config_errors.push(m));
-            let loaded = resolved.ok().or_else(|| self.get(&name).cloned());
-            if !config.disabled.iter().any(|n| n == name.as_str()) {
-                active.extend(loaded.map(|loaded| (name, loaded)));
-            }
-        }
-        let built_in = self.built_in.clone();
-        (
-            Self {
-                active,
-                built_in,
-                listing,
-            },
-            report,
-        )
+    }
+
+    pub(crate) fn problems(&self) -> &[String] {
+        &self.problems
     }
 
     /// Parses the custom playbooks. If two have the same name, the later one wins.
@@ -208,7 +290,9 @@ impl Library {
                 Ok(loaded) => custom.push(loaded),
                 Err(errors) => {
                     findings.extend(errors);
-                    let is_from_path = |k: &&LoadedPlaybook| Path::new(&k.source).starts_with(path);
+                    let is_from_path = |k: &&LoadedPlaybook| {
+                        k.is_local() && Path::new(&k.source).starts_with(path)
+                    };
                     custom.extend(self.active.values().filter(is_from_path).cloned());
                 }
             }
@@ -252,6 +336,13 @@ pub(crate) struct LoadReport {
     pub(crate) findings: Vec<Finding>,
     /// Errors in the configuration. They prevent the node from starting.
     pub(crate) config_errors: Vec<Finding>,
+    /// Parameters that do not fit a published playbook, which is then not loaded. They do not
+    /// prevent a start, because a publication could otherwise keep every node down.
+    pub(crate) conflicts: Vec<Finding>,
+}
+
+fn not_loaded(name: &PlaybookName, why: &str) -> String {
+    format!("published playbook `{name}` is not loaded on this host: {why}")
 }
 
 fn error_finding(section: &str, message: String, instead: String) -> Finding {

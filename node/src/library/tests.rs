@@ -105,3 +105,46 @@ fn renaming_a_playbook_does_not_drop_its_configured_parameters() {
     let (library, report) = fixture.library.reload(&fixture.config);
     assert_eq!((library.all().len(), report.config_errors.len()), (0, 1));
 }
+
+fn published(text: String) -> Arc<PublishedFiles> {
+    Arc::new(PublishedFiles::lint(&[("repair.yaml".into(), text)].into()).unwrap())
+}
+
+fn version_of_repair(library: &Library) -> Option<&str> {
+    let loaded = library.get(&"repair".parse().unwrap())?;
+    Some(&loaded.playbook.version)
+}
+
+#[test]
+fn a_local_playbook_replaces_a_published_one_which_replaces_a_built_in_one() {
+    let Fixture {
+        dir,
+        config,
+        library,
+    } = Fixture::new();
+    let (library, _) = library.with_published(published(text("3.0.0", "limit")), &config);
+    assert_eq!(version_of_repair(&library), Some("2.0.0"));
+    assert_eq!(library.published_status().overridden.len(), 1);
+    for file in fs::read_dir(dir.path()).unwrap() {
+        fs::remove_file(file.unwrap().path()).unwrap();
+    }
+    let (library, _) = library.reload(&config);
+    assert_eq!(version_of_repair(&library), Some("3.0.0"));
+    assert_eq!(library.published_status().overridden, []);
+    let (library, _) = library.with_published(Arc::default(), &config);
+    assert_eq!(version_of_repair(&library), Some("1.0.0"));
+}
+
+#[test]
+fn a_published_playbook_that_rejects_local_parameters_is_unloaded_but_not_fatal() {
+    let Fixture {
+        mut config,
+        library,
+        ..
+    } = Fixture::new();
+    config.directory = None;
+    let (library, report) = library.with_published(published(text("3.0.0", "other")), &config);
+    assert_eq!(version_of_repair(&library), None);
+    assert_eq!((report.config_errors.len(), report.conflicts.len()), (0, 1));
+    assert!(library.problems()[0].contains("`limit`"));
+}

@@ -2,7 +2,7 @@
 //! is built, and a run in progress keeps the revision that it started with.
 
 use super::Context;
-use crate::library::{Library, Listing};
+use crate::library::{Library, Listing, PublishedFiles};
 use crate::support::now;
 use hale_model::{PlaybookName, Timestamp};
 use std::collections::BTreeMap;
@@ -18,11 +18,20 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) type ChangedAt = BTreeMap<PlaybookName, Timestamp>;
 
 impl Context {
-    /// Watches the directory of custom playbooks for as long as the node runs.
+    /// Watches the published playbooks and the directory of local ones for as long as the node runs.
     pub(super) async fn watch_playbooks(self: Arc<Self>) {
         let mut before = None;
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
+            let loaded = self.deps.library.snapshot();
+            if self
+                .deps
+                .consensus
+                .read_stale(|l| l.publication() != loaded.publication())
+            {
+                self.reload_playbooks().await;
+            }
+            drop(loaded);
             let Some(directory) = self.deps.config.current().playbooks.directory.clone() else {
                 continue;
             };
@@ -39,11 +48,25 @@ impl Context {
         let _rebuilding = self.rebuilding.lock().await;
         let previous = self.deps.library.snapshot();
         let config = self.deps.config.current().playbooks.clone();
-        let Ok((library, report)) = spawn_blocking(move || previous.reload(&config)).await else {
+        let published = Arc::new(self.deps.consensus.read_stale(PublishedFiles::of));
+        let data_dir = self.deps.data_dir.clone();
+        let rebuilt = spawn_blocking(move || {
+            let (library, report) = previous.with_published(Arc::clone(&published), &config);
+            if library.publication() != previous.publication() {
+                published.write_copy(&data_dir);
+                let version = library.published_status().version;
+                tracing::info!(version, "loading published playbooks");
+            }
+            (library, report)
+        });
+        let Ok((library, report)) = rebuilt.await else {
             return tracing::error!("failed to reload playbooks; keeping the current ones");
         };
         for finding in &report.findings {
             tracing::error!("playbook: {finding}");
+        }
+        for problem in library.problems() {
+            tracing::error!("{problem}");
         }
         for error in &report.config_errors {
             tracing::error!(

@@ -225,6 +225,20 @@ impl Backend for NodeBackend {
         self.with_audit_log(path, |n| async move { n.recorded_incident(id).await })
     }
 
+    fn playbook_versions(&self, consistency: Consistency) -> Reply<hale_api::PlaybookVersions> {
+        boxed(&self.node, |n| async move {
+            n.playbook_versions(consistency).await
+        })
+    }
+
+    fn publish(&self, request: hale_api::PublishRequest) -> Reply<hale_api::Published> {
+        self.on_behalf(|n, caller| async move { n.publish(caller, request).await })
+    }
+
+    fn revert(&self, request: hale_api::RevertRequest) -> Reply<hale_api::Published> {
+        self.on_behalf(|n, caller| async move { n.revert(caller, request).await })
+    }
+
     fn cluster_summary(&self) -> Reply<ClusterSummary> {
         let may_forward = self.may_forward;
         boxed(&self.node, move |n| async move {

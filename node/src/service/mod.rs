@@ -21,6 +21,7 @@ mod notifications;
 mod oidc;
 pub(crate) mod peer_baselines;
 mod playbooks;
+mod publish;
 mod status;
 mod tokens;
 mod views;

@@ -84,6 +84,11 @@ fn process(out: &mut Vec<Family>) {
 fn configuration(n: &NodeState, out: &mut Vec<Family>) {
     let status = n.config.status();
     out.push(Family::gauge(
+        "hale_playbooks_published_version",
+        "The version of the published playbooks that this node has loaded; 0 for none.",
+        n.library.snapshot().published_status().version as f64,
+    ));
+    out.push(Family::gauge(
         "hale_config_last_reload_successful",
         "0 if the last configuration reload was rejected, otherwise 1.",
         f64::from(u8::from(status.error.is_none())),

@@ -94,7 +94,13 @@ impl NodeState {
                  {error}; correct the file and reload again"
             )
         });
-        let problems = [readiness.reasons, self.audit_problems(), rejected.collect()];
+        let library = self.library.snapshot();
+        let problems = [
+            readiness.reasons,
+            self.audit_problems(),
+            rejected.collect(),
+            library.problems().to_vec(),
+        ];
         Ok(Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             host: self.host.clone(),
@@ -114,12 +120,13 @@ impl NodeState {
             incidents_open: count_open(&incidents) as u64,
             approvals_waiting: approvals,
             executions_running: self.executions().await.unwrap_or_default().len() as u64,
-            playbooks: self.library.snapshot().all().len() as u64,
+            playbooks: library.all().len() as u64,
             freeze,
             maintenance,
             ledger: self.ledger_status().await,
             audit: self.audit_status(),
             config: reload,
+            published: library.published_status(),
         })
     }
 

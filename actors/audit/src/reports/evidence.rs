@@ -60,9 +60,13 @@ fn topics(entry: &Entry, has_operator: bool) -> Vec<Topic> {
     let mut topics = vec![Topic::Everything];
     topics.extend(has_operator.then_some(Topic::Administration));
     match entry.kind {
-        K::Intent | K::Approval | K::Level | K::Budget | K::Freeze | K::Maintenance => {
-            topics.push(Topic::Changes)
-        }
+        K::Intent
+        | K::Approval
+        | K::Level
+        | K::Budget
+        | K::Freeze
+        | K::Maintenance
+        | K::Playbooks => topics.push(Topic::Changes),
         K::Enrolment | K::Removal | K::Token | K::User | K::Access => topics.push(Topic::Access),
         K::Voters | K::Handover | K::Recovery => topics.push(Topic::Custody),
         K::Note | K::Notification => topics.push(Topic::Responses),

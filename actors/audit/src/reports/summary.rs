@@ -142,6 +142,17 @@ fn action(kind: EntryKind, body: &Value) -> String {
             let hosts: Vec<_> = voters.filter_map(|voter| voter["host"].as_str()).collect();
             format!("Voters proposed: {}", hosts.join(", "))
         }
+        EntryKind::Playbooks => match body["reverts_to"].as_u64() {
+            Some(earlier) => format!(
+                "Playbooks reverted to version {earlier} ({})",
+                text("/reason")
+            ),
+            None => format!(
+                "Playbooks published as version {} ({})",
+                body["version"].as_u64().unwrap_or(0),
+                text("/reason")
+            ),
+        },
         EntryKind::Handover => "The proposed voters took over".into(),
         EntryKind::User | EntryKind::Access => {
             let details = [

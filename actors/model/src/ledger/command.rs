@@ -317,6 +317,13 @@ pub enum Command {
         /// The audit log entry: a [`crate::notify::NotificationEntry`].
         entry: Signed,
     },
+    /// Publishes the next version of the playbooks.
+    Publish {
+        /// The audit log entry: a [`super::Publication`].
+        entry: Signed,
+        /// The files that the entry lists. Those that the ledger already has may be omitted.
+        texts: Vec<String>,
+    },
 }
 
 impl Command {
@@ -357,6 +364,7 @@ impl Command {
             | Self::Note { entry }
             | Self::Notification { entry }
             | Self::Maintenance { entry }
+            | Self::Publish { entry, .. }
             | Self::Voters { entry }
             | Self::Handover { entry }
             | Self::Answer { entry, .. }

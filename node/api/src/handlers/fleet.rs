@@ -1,4 +1,4 @@
-//! Handlers of the routes that combine several hosts.
+//! Handlers of the routes that concern all hosts: summaries and published playbooks.
 
 use super::{Answered, size};
 use crate::call::Call;
@@ -55,4 +55,16 @@ fn incident_query(c: &Call) -> Result<IncidentQuery, Problem> {
         limit: size(c, 50),
         consistency: c.consistency(),
     })
+}
+
+pub(crate) async fn playbook_versions(c: Call) -> Answered {
+    c.json(&c.backend().playbook_versions(c.consistency()).await?)
+}
+
+pub(crate) async fn publish(c: Call) -> Answered {
+    c.json(&c.backend().publish(c.body()?).await?)
+}
+
+pub(crate) async fn revert(c: Call) -> Answered {
+    c.json(&c.backend().revert(c.body()?).await?)
 }

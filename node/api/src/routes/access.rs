@@ -44,6 +44,8 @@ impl Route {
             | "voters"
             | "checkpoint"
             | "trust" => (Viewer, Any),
+            "playbook_versions" => (Viewer, Any),
+            "publish_playbooks" | "revert_playbooks" => (Admin, Cluster),
             "telemetry" | "baselines" | "series" | "states" => (Viewer, Host),
             "events" => (Viewer, Node),
             "entries" | "entry" | "export" | "verify" | "verify_now" | "proof" | "report"

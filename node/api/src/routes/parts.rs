@@ -100,6 +100,7 @@ const KIND: Parameter = parameter(
         "user",
         "access",
         "notification",
+        "playbooks",
     ]),
     "Filters by entry type.",
 );

@@ -73,6 +73,7 @@ impl Backend for Fake {
     }
     fn status(&self, _: Consistency) -> Reply<Status> {
         now(Status {
+            published: hale_api::PublishedStatus::default(),
             config: hale_api::ConfigStatus::default(),
             mode: hale_model::NodeMode::Safe,
             audit: AuditStatus::default(),
@@ -200,6 +201,15 @@ impl Backend for Fake {
     }
     fn recorded_incident(&self, id: IncidentId) -> Reply<IncidentView> {
         self.incident(id, Consistency::Stale)
+    }
+    fn playbook_versions(&self, _: Consistency) -> Reply<hale_api::PlaybookVersions> {
+        now(hale_api::PlaybookVersions::default())
+    }
+    fn publish(&self, _: hale_api::PublishRequest) -> Reply<hale_api::Published> {
+        now(hale_api::Published::default())
+    }
+    fn revert(&self, _: hale_api::RevertRequest) -> Reply<hale_api::Published> {
+        now(hale_api::Published::default())
     }
     fn cluster_summary(&self) -> Reply<hale_api::ClusterSummary> {
         now(hale_api::ClusterSummary::default())

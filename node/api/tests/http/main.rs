@@ -99,6 +99,8 @@ fn body_for(schema: &str) -> &'static str {
         "StartWindowRequest" | "SilenceRequest" => {
             r#"{"by":"ana","reason":"tested","duration_seconds":60}"#
         }
+        "PublishRequest" => r#"{"by":"ana","files":{"a.yaml":"name: a"}}"#,
+        "RevertRequest" => r#"{"by":"ana","version":1}"#,
         "ByRequest" => r#"{"by":"ana"}"#,
         "TransferRequest" => r#"{"by":"ana","to":"db-01"}"#,
         "CreateTokenRequest" => r#"{"by":"ana","ttl_seconds":60,"uses":3}"#,

@@ -95,3 +95,5 @@ pub const MAX_TAG_BYTES: usize = 4096;
 pub const MAX_ACCESS_ENTRY_BYTES: usize = 40 << 10;
 /// The number of commands signed by tokens that are remembered. Older ones are refused.
 pub const MAX_APPLIED_PROOFS: usize = 1024;
+/// Names of playbooks that were ever published. Further names are not remembered.
+pub const MAX_PUBLISHED_NAMES: usize = 4096;

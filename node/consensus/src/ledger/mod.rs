@@ -18,6 +18,7 @@ mod notes;
 mod notifications;
 pub mod outbox;
 mod permissions;
+mod publications;
 mod queue;
 mod record;
 mod recovery;
@@ -148,6 +149,7 @@ pub fn rules_for(command: &Command) -> u32 {
             what: Sighting::Resolved,
             ..
         } => RULES_WITH_SAFETY,
+        Command::Publish { .. } => RULES_WITH_USERS,
         Command::Editions { .. } | Command::Seen { .. } => RULES_WITH_EDITIONS,
         Command::Look(_) | Command::EndLook { .. } | Command::ExpireLook { .. } => RULES_WITH_LOOKS,
         Command::Environment { .. } | Command::SetLevel { .. } | Command::Note { .. } => {
@@ -202,6 +204,7 @@ pub struct Ledger {
     access: access_state::AccessState,
     /// By archive, then by first entry.
     receipts: BTreeMap<String, BTreeMap<u64, Receipt>>,
+    published: publications::Published,
     /// Zero until the ledger is told any.
     rules: u32,
     /// Who restored this state from a backup, on which host, until its entry says so.
@@ -333,6 +336,7 @@ impl Ledger {
             Command::Maintenance { entry } => self.set_window(entry),
             Command::Outbox { node, change } => self.change_outbox(node, change),
             Command::Notification { entry } => self.apply_notification_entry(entry),
+            Command::Publish { entry, texts } => self.publish(entry, texts),
             Command::Voters { entry } => self.propose_voters(entry),
             Command::Handover { entry } => self.hand_over(entry),
             Command::Checkpoint { note } => self.publish_checkpoint(note),

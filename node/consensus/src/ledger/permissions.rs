@@ -70,6 +70,7 @@ impl Ledger {
             }
             Command::CreateToken { .. }
             | Command::RevokeToken { .. }
+            | Command::Publish { .. }
             | Command::SetBudget { .. }
             | Command::DropBudget { .. } => cluster(Role::Admin),
             Command::Access { entry } if entry.kind == EntryKind::Access => Requirement::Anyone,

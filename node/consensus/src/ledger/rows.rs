@@ -74,6 +74,12 @@ pub enum Row {
     Silence(String),
     /// The notifiers of a node.
     Receivers(NodeId),
+    /// A version of the published playbooks.
+    Publication(u64),
+    /// A published file, by its SHA-256.
+    PublishedText(Digest),
+    /// The name of a playbook that was published.
+    PublishedName(PlaybookName),
 }
 
 /// Why bytes are not a ledger's state.
@@ -142,6 +148,9 @@ enum Content {
     Outbox(OutboxContent),
     Silence(Silence),
     Receivers(NodeId, BTreeSet<Receiver>),
+    Publication(hale_model::ledger::Publication),
+    PublishedText(String),
+    PublishedName(PlaybookName),
 }
 
 impl Ledger {
@@ -205,6 +214,15 @@ impl Ledger {
         names.extend(self.outbox.rows().map(Row::Outbox));
         names.extend(self.silences.keys().cloned().map(Row::Silence));
         names.extend(self.receivers.keys().map(|n| Row::Receivers(*n)));
+        names.extend(
+            self.published
+                .versions
+                .keys()
+                .copied()
+                .map(Row::Publication),
+        );
+        names.extend(self.published.texts.keys().copied().map(Row::PublishedText));
+        names.extend(self.published.names.iter().cloned().map(Row::PublishedName));
         let with_content = |row: Row| {
             let content = self.content(&row);
             content
@@ -267,6 +285,24 @@ impl Ledger {
             Row::Silence(id) => self.silences.get(id).cloned().map(Content::Silence),
             Row::Receivers(n) => (self.receivers.get(n)).map(|r| Content::Receivers(*n, r.clone())),
             Row::Window(id) => self.windows.get(id).cloned().map(Content::Window),
+            Row::Publication(v) => self
+                .published
+                .versions
+                .get(v)
+                .cloned()
+                .map(Content::Publication),
+            Row::PublishedText(d) => self
+                .published
+                .texts
+                .get(d)
+                .cloned()
+                .map(Content::PublishedText),
+            Row::PublishedName(n) => self
+                .published
+                .names
+                .get(n)
+                .cloned()
+                .map(Content::PublishedName),
             // Without this row, a binary with older rules can still read the state.
             Row::Cosigning => Some(self.cosigning.clone())
                 .filter(|c| *c != Cosigning::default())
@@ -361,6 +397,18 @@ impl Ledger {
                 }
                 Content::Window(window) => {
                     ledger.windows.insert(window.id.clone(), window);
+                }
+                Content::Publication(version) => {
+                    ledger.published.versions.insert(version.version, version);
+                }
+                Content::PublishedText(text) => {
+                    ledger
+                        .published
+                        .texts
+                        .insert(Digest::of(text.as_bytes()), text);
+                }
+                Content::PublishedName(name) => {
+                    ledger.published.names.insert(name);
                 }
                 Content::Cosigning(cosigning) => ledger.cosigning = cosigning,
                 Content::Receipt(receipt) => {

@@ -10,6 +10,7 @@ mod levels;
 mod maintenance;
 mod notes;
 mod notifications;
+mod publications;
 mod queue;
 mod random;
 mod record;

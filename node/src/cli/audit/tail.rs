@@ -131,6 +131,13 @@ fn gist(body: &Value) -> String {
             let hosts: Vec<_> = voters.iter().filter_map(|v| v["host"].as_str()).collect();
             clean(&hosts.join(", "))
         }),
+        body["playbooks"].as_array().map(|all| {
+            format!(
+                "version {}, {} playbooks",
+                body["version"].as_u64().unwrap_or(0),
+                all.len()
+            )
+        }),
         text("/from")
             .zip(text("/to"))
             .map(|(from, to)| format!("{from} → {to}")),

@@ -49,13 +49,14 @@ fn may(command: &Command) -> (&'static str, May) {
         Command::Maintenance { .. } => ("maintenance", May::Itself),
         Command::Outbox { .. } => ("outbox", May::Itself),
         Command::Notification { .. } => ("notification", May::Itself),
+        Command::Publish { .. } => ("publish", May::Itself),
         Command::Voters { .. } => ("voters", May::Nobody),
         Command::Handover { .. } => ("handover", May::Nobody),
         Command::Checkpoint { .. } => ("checkpoint", May::Nobody),
         Command::Archived { .. } => ("archived", May::Itself),
     }
 }
-const VARIANTS: usize = 40;
+const VARIANTS: usize = 41;
 
 /// One of each, by node 0.
 fn all() -> Vec<Command> {
@@ -148,6 +149,7 @@ fn all() -> Vec<Command> {
         Command::ExpireLook { fence: Fence(1) },
         levels::environment(0, "staging"),
         levels::set(0, &levels::promotion()),
+        publications::publish(1, &["a"]),
         notes::tell(0, &notes::open(0, 0)),
         maintenance::set(0, &maintenance::window(1)),
         notifications::change(0, OutboxChange::Receivers([].into())),
