@@ -20,10 +20,9 @@ pub(super) async fn fetch(client: &Client) -> Result<Option<ClusterSummary>, Cli
 }
 
 pub(super) fn print(c: &ClusterSummary, own: &Status, out: &Out) -> Result<(), CliError> {
-    let responding = c.hosts.saturating_sub(c.silent.len() as u64);
     let text = format!(
         "{} of {} hosts responded, {} open, {} running",
-        count(responding),
+        count(c.responding),
         count(c.hosts),
         many(c.incidents_open, "incident", "incidents"),
         many(c.executions_running, "playbook", "playbooks"),

@@ -61,7 +61,7 @@ pub(super) async fn run(
         cluster: cluster.as_ref(),
     })?;
     let is_degraded = match &cluster {
-        Some(c) => !c.silent.is_empty() || !c.unhealthy.is_empty(),
+        Some(c) => c.responding < c.hosts || !c.unhealthy.is_empty(),
         None => s.ledger.members_alive < s.ledger.members_known,
     };
     let has_incidents_elsewhere = cluster.as_ref().is_some_and(|c| c.incidents_open > 0);

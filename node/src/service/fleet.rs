@@ -34,6 +34,7 @@ impl NodeState {
         let voters = own.ledger.voters.clone();
         let mut summary = ClusterSummary {
             hosts: own.ledger.members_known,
+            responding: statuses.len() as u64 + 1,
             silent,
             quorum: matches!(confirmed, Ok(Ok(()))),
             voters: voters.len() as u64,

@@ -26,7 +26,9 @@ pub struct ConfigStatus {
 pub struct ClusterSummary {
     /// The number of registered hosts.
     pub hosts: u64,
-    /// The hosts that did not respond, sorted. The other fields do not cover them.
+    /// The number of hosts that responded.
+    pub responding: u64,
+    /// The hosts in the caller's scope that did not respond, sorted. The other fields do not cover them.
     pub silent: Vec<HostName>,
     /// Whether a Raft quorum confirmed a read through this node.
     pub quorum: bool,
