@@ -1,7 +1,7 @@
 //! `hale audit tail`: shows the latest entries and follows incident events.
 
 use crate::cli::client::{Lines, part};
-use crate::cli::out::{Out, Style, ago};
+use crate::cli::out::{Out, Style, ago, many};
 use crate::cli::{CliError, Client};
 use crate::support::display::step_status;
 use crate::support::text::clean;
@@ -133,9 +133,9 @@ fn gist(body: &Value) -> String {
         }),
         body["playbooks"].as_array().map(|all| {
             format!(
-                "version {}, {} playbooks",
+                "version {}, {}",
                 body["version"].as_u64().unwrap_or(0),
-                all.len()
+                many(all.len() as u64, "playbook", "playbooks")
             )
         }),
         text("/from")
