@@ -194,18 +194,20 @@ impl HostBaselines {
         self.jobs.started(jobs_started(&snapshot), now);
         self.surprised.forget(at);
         let mut cleared = BTreeSet::new();
+        let mut values = Vec::with_capacity(samples.len());
         for sample in samples {
             if sample.series.is_within_limits() {
-                self.observe_one(sample, now, &mut cleared);
+                self.observe_one(sample, now, &mut cleared, &mut values);
             }
         }
-        self.clear_the_silent(at, &mut cleared);
+        self.clear_the_silent(at, &mut cleared, &mut values);
         let cleared = cleared.into_iter().collect();
         Observed {
             at,
             host,
             anomalies: self.anomalies(),
             cleared,
+            values,
             events,
             snapshot,
         }
@@ -249,7 +251,13 @@ impl HostBaselines {
         }
     }
 
-    fn observe_one(&mut self, sample: Sample, now: Moment, cleared: &mut BTreeSet<SeriesKey>) {
+    fn observe_one(
+        &mut self,
+        sample: Sample,
+        now: Moment,
+        cleared: &mut BTreeSet<SeriesKey>,
+        values: &mut Vec<(SeriesKey, f64)>,
+    ) {
         let most_points = self.most_points();
         if !self.series.contains_key(&sample.series) {
             self.admit(&sample, now.at);
@@ -266,11 +274,12 @@ impl HostBaselines {
         if now.at.since(series.seen_at) > series.patience() {
             series.state.after_silence();
         }
-        series.sample = sample;
+        let previous = std::mem::replace(&mut series.sample, sample);
         series.seen_at = now.at;
         let Some(mut measured) = series.baseline.measure(&series.sample, now) else {
             return;
         };
+        values.push((previous.series, measured.value));
         series.advance_trial(now);
         let is_alone = measured.surprise < LEAST_SURPRISED
             || series.sensitivity.is_none()
@@ -405,7 +414,12 @@ impl HostBaselines {
         }
     }
 
-    fn clear_the_silent(&mut self, at: Timestamp, cleared: &mut BTreeSet<SeriesKey>) {
+    fn clear_the_silent(
+        &mut self,
+        at: Timestamp,
+        cleared: &mut BTreeSet<SeriesKey>,
+        values: &mut Vec<(SeriesKey, f64)>,
+    ) {
         let series = &mut self.series;
         self.active.retain(|key| {
             let Some(s) = series.get_mut(key) else {
@@ -416,6 +430,8 @@ impl HostBaselines {
             if is_silent {
                 s.state.clear(at);
                 s.history.note(at, None);
+                // Such a series is 0 while it is absent, like the CPU usage of a program that ended.
+                values.extend(s.sample.from_zero.then(|| (key.clone(), 0.0)));
                 cleared.insert(key.clone());
             }
             !is_silent

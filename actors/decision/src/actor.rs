@@ -72,6 +72,8 @@ pub struct Ports {
     /// Receives every change of an incident before it is evaluated. A resolved incident must not
     /// start a run.
     pub changed: Port<Change>,
+    /// Receives an incident that nobody was notified of in time. See [`Effect::Escalate`].
+    pub escalate: Port<(Incident, String)>,
     /// Returns the verified outcomes of a playbook on a service.
     pub history: Port<(PlaybookName, Option<ServiceName>), History>,
     /// Returns the thresholds, the permitted level, and whether the cluster is frozen.
@@ -130,6 +132,12 @@ pub enum Message {
     Answered(IncidentId),
     /// See [`Event::Succeeded`].
     Succeeded(IncidentId),
+    /// See [`Event::Verified`].
+    Verified(IncidentId),
+    /// See [`Event::Skipped`].
+    Skipped(IncidentId),
+    /// See [`Event::Notified`].
+    Notified(IncidentId),
     /// Internal: the index of this generation is built.
     Built(u64, Arc<Ranker>),
     /// Internal: a timer expired or an evaluation ended.
@@ -199,6 +207,9 @@ impl Actor for DecisionActor {
             Message::Ineffective(id) => state.on(Event::Ineffective(id)),
             Message::Answered(id) => state.on(Event::Answered(id)),
             Message::Succeeded(id) => state.on(Event::Succeeded(id)),
+            Message::Verified(id) => state.on(Event::Verified(id)),
+            Message::Skipped(id) => state.on(Event::Skipped(id)),
+            Message::Notified(id) => state.on(Event::Notified(id)),
             Message::Completed(event) => state.on(event),
             Message::Reload(playbooks) => {
                 state.generation += 1;
@@ -241,8 +252,9 @@ impl State {
                 Effect::ReportChange(change) => (self.ports.changed)(*change).await,
                 Effect::ReportDecision(decided) => (self.ports.decided)(*decided).await,
                 Effect::ReportStillFailing(id) => {
-                    tracing::warn!(incident = %id, "playbook succeeded, but the check still fails");
+                    tracing::warn!(incident = %id, "playbook succeeded, but the fault persists or has returned");
                 }
+                Effect::Escalate(incident, why) => (self.ports.escalate)((*incident, why)).await,
                 Effect::Evaluate(incident, attempts) => self.evaluate(myself, *incident, attempts),
                 Effect::QueryWindow(service, query) => {
                     let window = (self.ports.maintenance)(service).await;

@@ -2,6 +2,7 @@
 //! resource of the host. Pure: a round of observations in, changes out.
 
 mod memory;
+mod recovery;
 mod subject;
 
 use hale_model::{
@@ -10,6 +11,8 @@ use hale_model::{
 };
 use memory::Memory;
 pub use memory::{Remembered, Saved};
+use recovery::Recovery;
+pub use recovery::{Doubt, Levels};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -64,13 +67,35 @@ pub enum Change {
     Updated(Incident),
     /// Its signals are normal again.
     Resolved(Incident),
+    /// It ended without a measured recovery. Only the scheduler reports this.
+    Closed(Incident, Doubt),
+}
+
+/// An incident whose signals have stopped.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Quiet {
+    /// The reason why that is not a recovery, if it is not.
+    pub doubt: Option<Doubt>,
+    /// The time since the incident could first have ended.
+    pub lasted: Duration,
+}
+
+/// The signs of an incident's fault in one collection cycle.
+#[derive(Debug)]
+pub struct Symptoms<'a> {
+    /// One of its checks fails.
+    pub check_fails: bool,
+    /// The error events of its service or resource.
+    pub errors: Vec<&'a Event>,
+    /// The state of its series.
+    pub levels: Levels,
 }
 
 impl Change {
     /// The incident.
     pub fn incident(&self) -> &Incident {
         match self {
-            Self::Opened(i) | Self::Updated(i) | Self::Resolved(i) => i,
+            Self::Opened(i) | Self::Updated(i) | Self::Resolved(i) | Self::Closed(i, _) => i,
         }
     }
 }
@@ -105,6 +130,11 @@ struct Open {
     /// A check that spoke of it failed in the last round.
     #[serde(skip)]
     fails: bool,
+    #[serde(default)]
+    recovery: Recovery,
+    /// Since when it has no signals, and why it has not recovered.
+    #[serde(skip)]
+    quiet: Option<(Timestamp, Option<Doubt>)>,
 }
 
 impl Correlator {
@@ -140,9 +170,20 @@ impl Correlator {
         self.open.iter().any(|o| o.incident.id == *id && o.passes)
     }
 
-    /// Whether a check that spoke of an incident failed in the last round.
-    pub fn fails(&self, id: &IncidentId) -> bool {
-        self.open.iter().any(|o| o.incident.id == *id && o.fails)
+    /// Returns the symptoms of an open incident in `observed`, which must be the last round.
+    pub fn symptoms<'a>(&self, id: &IncidentId, observed: &'a Observed) -> Option<Symptoms<'a>> {
+        let open = self.open.iter().find(|o| o.incident.id == *id)?;
+        Some(Symptoms {
+            check_fails: open.fails,
+            errors: open.errors(observed).collect(),
+            levels: open.recovery.levels(),
+        })
+    }
+
+    /// Returns why an incident that has no signals is still open.
+    pub fn doubt(&self, id: &IncidentId) -> Option<&Doubt> {
+        let open = self.open.iter().find(|o| o.incident.id == *id)?;
+        open.quiet.as_ref()?.1.as_ref()
     }
 
     /// Incidents of these signatures that opened until these times do not count as recurrences.
@@ -150,13 +191,23 @@ impl Correlator {
         self.memory.count_anew(since);
     }
 
-    /// One round of observations.
+    /// One round of observations. Every incident whose signals have stopped ends.
     pub fn on(&mut self, now: Timestamp, observed: &Observed) -> Vec<Change> {
+        self.on_guarded(now, observed, |_, _| true)
+    }
+
+    /// Like [`Self::on`], but an incident stays open until `may_end` returns true.
+    pub fn on_guarded(
+        &mut self,
+        now: Timestamp,
+        observed: &Observed,
+        may_end: impl FnMut(&IncidentId, &Quiet) -> bool,
+    ) -> Vec<Change> {
         self.follow(observed);
         self.remember_events(now, observed);
         let mut changes = self.join(now, observed);
         changes.extend(self.open_new(now, observed));
-        changes.extend(self.end_quiet(now, observed));
+        changes.extend(self.end_quiet(now, observed, may_end));
         changes
     }
 
@@ -356,6 +407,8 @@ impl Correlator {
             last_event: None,
             passes: false,
             fails: false,
+            recovery: Recovery::default(),
+            quiet: None,
         };
         // Events first: whether a host's series belongs to a service shows in what it logs.
         for (of, event) in &self.recent {
@@ -387,16 +440,18 @@ impl Correlator {
         open
     }
 
-    fn end_quiet(&mut self, now: Timestamp, observed: &Observed) -> Vec<Change> {
+    fn end_quiet(
+        &mut self,
+        now: Timestamp,
+        observed: &Observed,
+        mut may_end: impl FnMut(&IncidentId, &Quiet) -> bool,
+    ) -> Vec<Change> {
         let window = self.settings.window;
         let mut changes = vec![];
         let mut still_open = vec![];
         for mut open in std::mem::take(&mut self.open) {
-            let told = observed
-                .events
-                .iter()
-                .any(|e| e.level >= Level::Error && Subject::of_event(e) == open.subject);
-            let is_quiet = open.active.is_empty() && !told;
+            open.recovery.observe(&open.incident, observed);
+            let is_quiet = open.active.is_empty() && open.errors(observed).next().is_none();
             open.quiet_rounds = if is_quiet {
                 open.quiet_rounds.saturating_add(1)
             } else {
@@ -406,7 +461,9 @@ impl Correlator {
             let only_events = open.incident.anomalies.is_empty();
             let is_silent =
                 !only_events || open.last_event.is_none_or(|at| now.since(at) >= window);
-            if open.quiet_rounds >= self.settings.quiet_rounds && is_silent {
+            let has_stopped = open.quiet_rounds >= self.settings.quiet_rounds && is_silent;
+            let quiet = open.note_quiet(now, has_stopped, observed);
+            if quiet.is_some_and(|quiet| may_end(&open.incident.id, &quiet)) {
                 self.memory
                     .ended(open.incident.signature, open.incident.opened_at, now);
                 // Its lines must not open it again.
@@ -422,6 +479,28 @@ impl Correlator {
 }
 
 impl Open {
+    fn errors<'a>(&self, observed: &'a Observed) -> impl Iterator<Item = &'a Event> {
+        let events = observed.events.iter();
+        events.filter(|e| e.level >= Level::Error && Subject::of_event(e) == self.subject)
+    }
+
+    /// Records whether the signals have stopped, and returns what that means if they have.
+    fn note_quiet(
+        &mut self,
+        now: Timestamp,
+        has_stopped: bool,
+        observed: &Observed,
+    ) -> Option<Quiet> {
+        let since = self.quiet.take().map_or(now, |(since, _)| since.min(now));
+        if !has_stopped {
+            return None;
+        }
+        let doubt = self.recovery.doubt(&self.incident, &observed.snapshot);
+        self.quiet = Some((since, doubt.clone()));
+        let lasted = now.since(since);
+        Some(Quiet { doubt, lasted })
+    }
+
     fn takes_anomaly(&self, anomaly: &Anomaly) -> bool {
         let of = Subject::of_series(&anomaly.reading);
         of.is_same_place(&self.subject)

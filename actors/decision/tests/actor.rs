@@ -107,6 +107,7 @@ async fn house_that_shows(
             let to = decided_in.clone();
             async move { to.send(d).await.unwrap_or_default() }
         }),
+        escalate: port(|_| async {}),
         maintenance: port(|_| async { None }),
         changed: port(move |c| {
             let to = changed_in.clone();
@@ -222,6 +223,7 @@ async fn signals_become_one_decision_that_can_be_asked_for() {
         0
     );
 
+    house.actor.cast(Message::Verified(id.clone())).unwrap();
     for second in 4..10 {
         house.observe(round(second, vec![], vec![])).await;
     }
@@ -314,6 +316,9 @@ async fn a_playbook_that_declined_is_chosen_again_when_something_else_was_mended
     let pool = both.iter().find(is_of_the_pool).unwrap();
     let id = pool.incident.id.clone();
     house.actor.cast(Message::Declined(id.clone())).unwrap();
+    let fixed = both.iter().find(|d| !is_of_the_pool(d)).unwrap();
+    let verified = Message::Verified(fixed.incident.id.clone());
+    house.actor.cast(verified).unwrap();
     // The other service is well again; its last words are older than what ends an incident.
     for second in 90..95 {
         house

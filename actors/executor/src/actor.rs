@@ -91,6 +91,8 @@ pub enum Message {
     ApprovalChanged(Box<Approval>),
     /// An incident's signals are normal again.
     IncidentResolved(IncidentId),
+    /// Escalates an incident that nobody was notified of, for this reason.
+    Unattended(Box<Incident>, String),
     /// The cluster was frozen or thawed.
     Frozen(bool),
     /// A human starts a playbook, or asks what it would do.
@@ -212,6 +214,7 @@ impl Actor for Executor {
             Message::ApprovalSubmitted(id, put) => state.approval_submitted(&id, put),
             Message::Approved(asked, setup) => state.approved(&myself, *asked, setup),
             Message::IncidentResolved(id) => state.take(&myself, Early::Resolved(id)).await,
+            Message::Unattended(incident, why) => state.unattended(*incident, why),
             Message::Frozen(frozen) => {
                 state.is_frozen = Some(frozen);
                 for run in state.running.values() {
@@ -281,6 +284,9 @@ impl State {
         if self.waiting.len() >= self.shared.config.max_waiting {
             return Err(self.waiting.len());
         }
+        // If the fault outlasts this run, it is escalated again.
+        let incident = &setup.intent.plan.incident;
+        self.escalated.retain(|id| id != incident);
         self.waiting.push_back(setup);
         self.start_waiting(myself);
         Ok(())

@@ -153,8 +153,11 @@ pub struct Observed {
     pub host: HostName,
     /// Every series that is anomalous now.
     pub anomalies: Vec<Anomaly>,
-    /// The series that were anomalous in the previous cycle and are normal again.
+    /// The series that were anomalous in the previous cycle and are normal or silent now.
     pub cleared: Vec<SeriesKey>,
+    /// The evaluated value of each series that was measured in this cycle.
+    #[serde(default)]
+    pub values: Vec<(SeriesKey, f64)>,
     /// The events since the previous cycle.
     pub events: Vec<Event>,
     /// The host's telemetry snapshot.

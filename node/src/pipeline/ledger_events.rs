@@ -179,7 +179,10 @@ impl Context {
             S::Approved => format!("{id} approved by {by}"),
             S::Denied => format!("{id} denied by {by}"),
             S::Expired => format!("{id} expired without a response"),
-            S::Superseded => format!("{id} withdrawn: the plan changed or the incident resolved"),
+            S::Superseded => {
+                self.follow_up_withdrawal(approval);
+                format!("{id} withdrawn: the plan changed or the incident resolved")
+            }
         };
         let detail = serde_json::json!({"approval": approval.id, "state": approval.state});
         self.deps

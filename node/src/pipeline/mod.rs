@@ -2,6 +2,7 @@
 //! order of the actors. `wiring` gives each actor its ports, and `routing` passes each actor's
 //! output to the next.
 
+mod attention;
 pub(crate) mod autonomy;
 pub(crate) mod cache;
 mod ledger_events;

@@ -79,6 +79,7 @@ impl Context {
                 self.deps.feed.publish(timeline::detected(&incident));
             }
             Change::Updated(_) => {}
+            Change::Closed(incident, doubt) => self.on_closed(incident, doubt).await,
             Change::Resolved(incident) => {
                 tracing::info!(incident = %incident.id, "incident resolved");
                 self.deps.feed.publish(timeline::resolved(&incident));
@@ -189,6 +190,7 @@ impl Context {
     pub(super) async fn on_finished(self: Arc<Self>, finished: Finished) -> Result<(), String> {
         let evidence = self.evidence_from(&finished.report).await;
         let id = finished.report.incident.id.clone();
+        self.report_attention(&finished.report);
         match finished.report.outcome.status {
             _ if finished.report.continues_as_approval() => {}
             OutcomeStatus::Success => {

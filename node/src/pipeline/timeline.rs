@@ -1,6 +1,7 @@
 //! Builds the timeline events of an incident. The text of an event is one short line; `detail`
 //! has the exact values.
 
+use hale_decision::incident::Doubt;
 use hale_model::decision::format_confidence;
 use hale_model::ledger::EntryRef;
 use hale_model::record::Record;
@@ -86,6 +87,14 @@ pub(super) fn resolved(incident: &Incident) -> TimelineEvent {
         human_duration(seconds)
     );
     let detail = json!({"seconds_open": seconds});
+    Subject::of(incident).event(incident.updated_at, Stage::Resolved, text, detail)
+}
+
+/// Returns the event for an incident that ended without a measured recovery.
+pub(super) fn closed(incident: &Incident, doubt: &Doubt) -> TimelineEvent {
+    let seconds = incident.updated_at.since(incident.opened_at).as_secs_f64();
+    let text = format!("closed without a measured recovery: {doubt}");
+    let detail = json!({"seconds_open": seconds, "recovered": false});
     Subject::of(incident).event(incident.updated_at, Stage::Resolved, text, detail)
 }
 

@@ -67,6 +67,7 @@ impl Context {
                 let ports = hale_decision::actor::Ports {
                     decided: context_port(&context, Self::on_decided),
                     changed: context_port(&context, Self::on_incident_change),
+                    escalate: context_port(&context, Self::on_unattended),
                     history: context_port(
                         &context,
                         |context, request: HistoryRequest| async move {

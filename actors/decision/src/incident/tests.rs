@@ -53,6 +53,7 @@ fn round(second: i64, anomalies: &[Anomaly], events: &[Event]) -> Observed {
         host: "db-01".parse().unwrap(),
         anomalies: anomalies.to_vec(),
         cleared: vec![],
+        values: vec![],
         events: events
             .iter()
             .map(|e| Event {
@@ -73,7 +74,7 @@ fn play(correlator: &mut Correlator, rounds: impl IntoIterator<Item = Observed>)
             let what = match &change {
                 Change::Opened(_) => "opened",
                 Change::Updated(_) => "updated",
-                Change::Resolved(_) => "resolved",
+                Change::Resolved(_) | Change::Closed(..) => "resolved",
             };
             let i = change.incident();
             let of = i.service.as_ref().map_or("host", |s| s.as_str());

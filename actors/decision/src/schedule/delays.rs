@@ -14,10 +14,13 @@ pub enum Timer {
     Reevaluate,
     /// Gives a playbook whose pre-checks failed its single retry.
     DeclinedRetry,
-    /// Searches for another playbook after one escalated before its first step.
+    /// Searches for another playbook after one escalated before its first step, or repeats an
+    /// evaluation that failed.
     Fallback,
     /// Checks whether the maintenance window that holds the incident is over.
     Window,
+    /// Escalates an incident that nobody was notified of.
+    Escalate,
 }
 
 const fn secs(seconds: u64) -> Duration {
@@ -68,6 +71,20 @@ pub(super) const WINDOW_POLL_INTERVAL: Duration = secs(1);
 
 /// Start-up time that a service is given after a successful run.
 pub(super) const POST_CHECK_DELAY: Duration = secs(15);
+/// Time after a successful run in which at least one of the incident's series must improve.
+pub(super) const NO_IMPROVEMENT_TIMEOUT: Duration = secs(300);
+/// Time within which error lines after a run add up.
+pub(super) const LOG_BURST_WINDOW: Duration = secs(60);
+/// Time after which an open incident that nobody was notified of is escalated. It exceeds the
+/// longest deferral.
+pub(super) const UNATTENDED_TIMEOUT: Duration = secs(600);
+/// The same for a fault that has returned.
+pub(super) const RELAPSE_TIMEOUT: Duration = secs(60);
+/// Interval at which that escalation is repeated until a notification is confirmed.
+pub(super) const ESCALATION_RETRY_DELAY: Duration = secs(60);
+/// Time for which an incident without a measured recovery stays open after its signals stop. After
+/// a restart, anomalies take a while to be detected again.
+pub(super) const POST_SILENCE_DELAY: Duration = secs(60);
 /// Shortest interval between two runs of pending probes.
 pub(super) const MIN_RECHECK_INTERVAL: Duration = secs(2);
 /// Longest interval between two runs of pending probes.

@@ -1,8 +1,8 @@
 //! Starts evaluations, and discards, defers or publishes their results.
 
 use super::delays::{
-    CONCURRENT_RUN_DELAY, ESCALATION_DELAY, FILLING_DELAY, MAX_RECOVERY_WAIT, PENDING_PROBE_DELAY,
-    RECHECK_SCHEDULE, RECOVERY_POLL_INTERVAL, TRANSIENT_DELAY,
+    CONCURRENT_RUN_DELAY, ESCALATION_DELAY, FALLBACK_DELAY, FILLING_DELAY, MAX_RECOVERY_WAIT,
+    PENDING_PROBE_DELAY, RECHECK_SCHEDULE, RECOVERY_POLL_INTERVAL, TRANSIENT_DELAY,
 };
 use super::transient::{is_filling, is_only_logged, is_transient};
 use super::{Decided, Deferred, Effect, Evaluation, Recheck, RecheckState, Scheduler, Timer};
@@ -13,6 +13,14 @@ use std::time::{Duration, Instant};
 /// Limit on consecutive results that are discarded because the incident changed. An incident that
 /// changes constantly still gets a decision.
 const MAX_DISCARDED: u32 = 2;
+/// An incident is escalated after this many consecutive evaluations have failed.
+pub(super) const MAX_FAILURES: u32 = 3;
+
+/// Returns whether nothing on the host confirms that the incident is a fault.
+fn is_unconfirmed(decided: &Decided, probes: &RecheckState) -> bool {
+    is_transient(&decided.incident) && confidence::is_a_guess(&decided.decision)
+        || probes.is_contradicted && is_only_logged(&decided.incident)
+}
 
 impl Scheduler {
     /// Starts an evaluation if the incident may have one. Marks one in progress as stale.
@@ -60,6 +68,7 @@ impl Scheduler {
         let id = decided.incident.id.clone();
         let state = self.state(&id);
         let evaluation = state.evaluation.take().unwrap_or_default();
+        state.failures = 0;
         let mut recheck = state.recheck.take().unwrap_or_else(|| Recheck::new(now));
         let is_condition_met = recheck.record(now, probes);
         state.recheck = recheck.is_pending().then_some(recheck);
@@ -86,11 +95,21 @@ impl Scheduler {
 
     pub(super) fn on_evaluation_failed(&mut self, id: &IncidentId) {
         let state = self.state(id);
-        state.evaluation = None;
+        let evaluation = state.evaluation.take().unwrap_or_default();
         state.discarded = 0;
         state.started_at = None;
         if let Some(decided) = state.superseded.take() {
-            self.publish(decided, false);
+            return self.publish(decided, false);
+        }
+        if evaluation.is_recheck && !evaluation.is_stale || !self.is_open(id) {
+            return;
+        }
+        let state = self.state(id);
+        state.failures = state.failures.saturating_add(1);
+        if state.failures < MAX_FAILURES {
+            self.start_timer(id, Timer::Fallback, FALLBACK_DELAY);
+        } else {
+            self.request_escalation(id);
         }
     }
 
@@ -127,7 +146,11 @@ impl Scheduler {
         if !may_defer || runs || remaining.is_zero() {
             return self.publish(decided, is_stale);
         }
-        self.state(&id).deferred = Some(Deferred { deadline, decided });
+        self.state(&id).deferred = Some(Deferred {
+            deadline,
+            is_unconfirmed: is_unconfirmed(&decided, probes),
+            decided,
+        });
         self.start_timer(&id, Timer::Publish, remaining);
         let elapsed = now.saturating_duration_since(started_at);
         if let Some(next) = RECHECK_SCHEDULE.into_iter().find(|at| *at > elapsed) {
@@ -141,10 +164,7 @@ impl Scheduler {
     /// Returns how long a decision that starts no run waits for more evidence.
     fn deferral(&self, decided: &Decided, probes: &RecheckState) -> Duration {
         let (incident, decision) = (&decided.incident, &decided.decision);
-        let is_transient = is_transient(incident);
-        let is_unconfirmed = is_transient && confidence::is_a_guess(decision)
-            || probes.is_contradicted && is_only_logged(incident);
-        if is_unconfirmed {
+        if is_unconfirmed(decided, probes) {
             return TRANSIENT_DELAY;
         }
         let mut others = self.correlator.open().filter(|i| i.id != incident.id);
@@ -152,7 +172,7 @@ impl Scheduler {
             CONCURRENT_RUN_DELAY
         } else if probes.is_top_candidate_pending {
             PENDING_PROBE_DELAY
-        } else if is_transient || is_filling(incident) {
+        } else if is_transient(incident) || is_filling(incident) {
             FILLING_DELAY
         } else {
             ESCALATION_DELAY
@@ -182,8 +202,14 @@ impl Scheduler {
     }
 
     /// Records a decision that no maintenance window holds, and reports it if it is new.
-    pub(super) fn commit(&mut self, decided: Box<Decided>) {
+    pub(super) fn commit(&mut self, mut decided: Box<Decided>) {
         let id = decided.incident.id.clone();
+        if let Some(playbook) = self.store.unreported(&id) {
+            let rationale = &mut decided.decision.rationale;
+            *rationale = format!(
+                "The fault persists or has returned after `{playbook}` succeeded. {rationale}"
+            );
+        }
         self.state(&id).is_held = false;
         let is_new = self.store.record_decision(&decided);
         self.save_record(&decided);

@@ -1,5 +1,6 @@
 //! The bounded, persisted history of incidents and their decisions.
 
+use super::attention::Attention;
 use super::delays::RUN_GRACE_PERIOD;
 use super::{Attempts, Decided, Kept};
 use hale_model::{Decision, Incident, IncidentId, IncidentState, PlaybookName, Route, Timestamp};
@@ -16,6 +17,9 @@ pub(super) const MAX_DECISIONS: usize = 8;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Record {
     incident: Incident,
+    /// Absent in the records of earlier versions.
+    #[serde(default)]
+    attention: Option<Attention>,
     decisions: Vec<Decision>,
     /// The last chosen playbook failed its pre-checks and changed nothing.
     #[serde(default)]
@@ -46,6 +50,7 @@ impl Record {
     fn new(incident: &Incident) -> Self {
         Self {
             incident: incident.clone(),
+            attention: Some(Attention::starting(incident.updated_at)),
             decisions: vec![],
             is_declined: false,
             extent_at_decline: 0,
@@ -110,6 +115,14 @@ impl Record {
             || was_held && self.is_declined && route != Route::Escalate;
         if is_new {
             self.is_declined = false;
+            // A new plan needs an outcome of its own.
+            let is_superseded = match self.attention {
+                Some(Attention::Notified) => route != Route::Escalate,
+                attention => attention == Some(Attention::Verified),
+            };
+            if is_superseded {
+                self.attention = Some(Attention::starting(decision.at));
+            }
             // Once an ineffective run has been reported, the same playbook is not tried again.
             self.is_escalated = was_unreported && route != Route::Execute;
         }
@@ -160,6 +173,11 @@ impl IncidentStore {
     fn record(&mut self, incident: &Incident) -> &mut Record {
         let entry = self.0.entry(incident.id.clone());
         entry.or_insert_with(|| Record::new(incident))
+    }
+
+    /// Creates the record of an open incident if it is missing.
+    pub(super) fn adopt(&mut self, incident: &Incident) {
+        self.record(incident);
     }
 
     /// Stores the current form of an incident, and returns the keys to write and delete.
@@ -245,11 +263,38 @@ impl IncidentStore {
         }
     }
 
-    /// Records that a check still fails although the chosen playbook succeeded.
+    /// Records that the fault shows although the chosen playbook succeeded.
     pub(super) fn mark_still_failing(&mut self, id: &IncidentId) {
         if let Some(record) = self.0.get_mut(id) {
             record.attempts.is_unreported = true;
             record.attempts.ineffective.extend(record.last_chosen());
+        }
+    }
+
+    /// Records that the fault shows again after its run was skipped. The playbook may run now.
+    pub(super) fn mark_needed_after_all(&mut self, id: &IncidentId) {
+        if let Some(record) = self.0.get_mut(id) {
+            record.is_declined = true;
+            record.may_retry = true;
+        }
+    }
+
+    /// Returns the playbook whose success the operator still believes in, although it is disproved.
+    pub(super) fn unreported(&self, id: &IncidentId) -> Option<&PlaybookName> {
+        let attempts = &self.0.get(id)?.attempts;
+        attempts
+            .ineffective
+            .last()
+            .filter(|_| attempts.is_unreported)
+    }
+
+    pub(super) fn attention(&self, id: &IncidentId) -> Option<Attention> {
+        self.0.get(id)?.attention
+    }
+
+    pub(super) fn set_attention(&mut self, id: &IncidentId, attention: Attention) {
+        if let Some(record) = self.0.get_mut(id) {
+            record.attention = Some(attention);
         }
     }
 
@@ -292,7 +337,8 @@ impl IncidentStore {
 
     pub(super) fn is_out_of_decisions(&self, id: &IncidentId) -> bool {
         let record = self.0.get(id);
-        record.is_some_and(|r| r.decisions.len() >= MAX_DECISIONS && r.held.is_none())
+        let is_exempt = |r: &Record| r.held.is_some() || r.attempts.is_unreported;
+        record.is_some_and(|r| r.decisions.len() >= MAX_DECISIONS && !is_exempt(r))
     }
 
     /// Returns whether the last decision started a run that is not known to have failed.

@@ -28,6 +28,7 @@ enum Purpose {
         then_evaluate: bool,
     },
     Poll(IncidentId),
+    Escalate(IncidentId),
 }
 
 impl Scheduler {
@@ -55,6 +56,14 @@ impl Scheduler {
         }
     }
 
+    /// Starts escalating an incident. Nothing happens if the lookup finds a window.
+    pub(super) fn request_escalation(&mut self, id: &IncidentId) {
+        if let Some(service) = self.open_incident(id).map(|i| i.service.clone()) {
+            let query = WindowQuery(Purpose::Escalate(id.clone()));
+            self.effects.push(Effect::QueryWindow(service, query));
+        }
+    }
+
     pub(super) fn on_window(&mut self, now: Instant, query: WindowQuery, window: Option<&Window>) {
         match query.0 {
             Purpose::Publish {
@@ -70,6 +79,8 @@ impl Scheduler {
                     self.evaluate(now, &id);
                 }
             }
+            Purpose::Escalate(id) if window.is_none() => self.escalate(&id),
+            Purpose::Escalate(_) => {}
             Purpose::Poll(id) => {
                 let held_by = self.store.held(&id).and_then(|held| held.gates.last());
                 if window.is_some_and(|window| held_by == Some(&gate(window))) {

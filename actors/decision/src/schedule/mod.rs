@@ -10,16 +10,20 @@
 //! | evaluation ends, incident changed | Discard the result and evaluate again, at most twice. |
 //! | evaluation ends, a run can start | Publish. |
 //! | evaluation ends, no run | Defer if it is the first decision or follows a decline; else publish. |
-//! | evaluation fails | Publish the deferred decision that it was to replace, if any. |
+//! | evaluation fails | Publish the decision that it was to replace; else retry twice, then escalate. |
 //! | publishing in a maintenance window | Hold the decision; evaluate again after the window. |
 //! | playbook declined | Evaluate now, and once more on [`Timer::DeclinedRetry`]. |
 //! | playbook gave up | Evaluate on [`Timer::Fallback`]. |
 //! | run was ineffective | Evaluate, preferring another playbook. |
-//! | run succeeded, check still fails | Evaluate, and report the result in any case. |
+//! | run succeeded, fault persists or returns | Evaluate, and report the result in any case. |
+//! | run was skipped, fault returns | Evaluate; the same playbook may run. |
+//! | signals stop, recovery not measured | Stay open until a person is notified, then close. |
+//! | nobody is notified in time | Escalate on [`Timer::Escalate`]. |
 //! | pending probe is due | Evaluate; use the result only if that probe now matches. |
 //! | operator responded | Stop running pending probes. |
 
 pub(crate) mod attempts;
+mod attention;
 mod delays;
 mod evaluation;
 mod incident_store;
@@ -37,6 +41,7 @@ pub use maintenance::{WindowQuery, is_held};
 pub use recheck::RecheckState;
 
 use crate::incident::{Change, Correlator};
+use attention::Attention;
 use delays::{DECLINED_RETRY_DELAY, FALLBACK_DELAY};
 use hale_model::ledger::Window;
 use hale_model::{Decision, Digest, Incident, IncidentId, Observed, ServiceName, Timestamp};
@@ -84,8 +89,15 @@ pub enum Event {
     GaveUp(IncidentId),
     /// The chosen playbook ran without effect.
     Ineffective(IncidentId),
-    /// The chosen playbook ran and passed its verification.
+    /// The chosen playbook ran and succeeded.
     Succeeded(IncidentId),
+    /// Follows [`Event::Succeeded`] if the playbook has a verification, which then passed.
+    Verified(IncidentId),
+    /// The run changed nothing, because the service seemed to have recovered.
+    Skipped(IncidentId),
+    /// A person was notified that the incident needs them, or denied its plan. An approval request
+    /// counts only once it has ended.
+    Notified(IncidentId),
     /// An operator approved or denied a request.
     Answered(IncidentId),
 }
@@ -99,8 +111,10 @@ pub enum Effect {
     ReportChange(Box<Change>),
     /// Reports a decision.
     ReportDecision(Box<Decided>),
-    /// Logs that a check still fails after a successful run.
+    /// Logs that the fault persists or has returned after a successful run.
     ReportStillFailing(IncidentId),
+    /// Escalates an incident for this reason, unless its run or approval request is in progress.
+    Escalate(Box<Incident>, String),
     /// Starts an evaluation in the background. It ends in [`Event::Evaluated`] or
     /// [`Event::EvaluationFailed`].
     Evaluate(Box<Incident>, Attempts),
@@ -119,6 +133,8 @@ pub struct Scheduler {
     /// Has an entry only for incidents that wait for something.
     states: BTreeMap<IncidentId, IncidentState>,
     has_index: bool,
+    /// Stored incidents that are open but unknown to the correlator. The first cycle closes them.
+    lost: Vec<Incident>,
     /// The effects of the event being handled.
     effects: Vec<Effect>,
 }
@@ -132,6 +148,8 @@ struct IncidentState {
     evaluation: Option<Evaluation>,
     /// Consecutive results that were discarded because the incident had changed.
     discarded: u32,
+    /// Consecutive evaluations that failed.
+    failures: u32,
     /// Start of the first evaluation since the last published decision.
     started_at: Option<Instant>,
     /// A decision that starts no run and waits for more evidence.
@@ -155,6 +173,8 @@ struct Evaluation {
 #[derive(Debug, PartialEq)]
 struct Deferred {
     deadline: Instant,
+    /// Nothing on the host confirms that the incident is a fault.
+    is_unconfirmed: bool,
     decided: Box<Decided>,
 }
 
@@ -162,11 +182,17 @@ impl Scheduler {
     /// Creates a scheduler from persisted state. Open incidents that are undecided or held are
     /// evaluated once an index is ready; the others are probed once for pending conditions.
     pub(crate) fn new(now: Instant, correlator: Correlator, records: Vec<Record>) -> Self {
-        let store = IncidentStore::new(records);
+        let mut store = IncidentStore::new(records);
+        let mut lost = store.list(std::iter::empty());
+        lost.retain(|i| i.resolved_at.is_none() && correlator.open().all(|open| open.id != i.id));
+        correlator.open().for_each(|open| store.adopt(open));
         let restored = |incident: &Incident| {
             let id = &incident.id;
+            let is_verified = store.attention(id) == Some(Attention::Verified);
+            let is_pending = store.held(id).is_some() || store.unreported(id).is_some();
             let state = IncidentState {
-                awaits_index: !store.is_decided(id) || store.held(id).is_some(),
+                awaits_index: !store.is_decided(id) || is_pending,
+                post_check: is_verified.then(|| PostCheck::new(now, false)),
                 recheck: Some(Recheck::new(now)),
                 ..IncidentState::default()
             };
@@ -177,6 +203,7 @@ impl Scheduler {
             correlator,
             store,
             has_index: false,
+            lost,
             effects: vec![],
         }
     }
@@ -208,7 +235,10 @@ impl Scheduler {
                 self.store.mark_ineffective(&id);
                 self.evaluate(now, &id);
             }
-            Event::Succeeded(id) => self.state(&id).post_check = Some(PostCheck::new(now)),
+            Event::Succeeded(id) => self.state(&id).post_check = Some(PostCheck::new(now, false)),
+            Event::Skipped(id) => self.state(&id).post_check = Some(PostCheck::new(now, true)),
+            Event::Verified(id) => self.set_attention(&id, Attention::Verified),
+            Event::Notified(id) => self.set_attention(&id, Attention::Notified),
             Event::Answered(id) => {
                 let writes = self.store.mark_answered(&id);
                 self.save(writes);
@@ -239,7 +269,7 @@ impl Scheduler {
     }
 
     fn on_cycle(&mut self, now: Instant, observed: &Observed) {
-        let changes = self.correlator.on(observed.at, observed);
+        let changes = self.correlate(observed);
         if !changes.is_empty() {
             let writes = changes.iter().flat_map(|c| self.store.put(c.incident()));
             let writes = writes.collect();
@@ -247,7 +277,7 @@ impl Scheduler {
         }
         for change in changes {
             let id = change.incident().id.clone();
-            let is_resolved = matches!(change, Change::Resolved(_));
+            let is_resolved = matches!(change, Change::Resolved(_) | Change::Closed(..));
             self.effects.push(Effect::ReportChange(Box::new(change)));
             if is_resolved {
                 self.on_resolved(now, &id);
@@ -255,8 +285,9 @@ impl Scheduler {
                 self.evaluate(now, &id);
             }
         }
-        self.run_post_checks(now);
+        self.run_post_checks(now, observed);
         self.run_rechecks(now);
+        self.run_escalations(observed.at);
     }
 
     fn on_resolved(&mut self, now: Instant, id: &IncidentId) {
@@ -303,25 +334,7 @@ impl Scheduler {
             }
             Timer::Fallback => self.evaluate(now, id),
             Timer::Window => self.poll_window(id),
-        }
-    }
-
-    /// Evaluates the incidents whose check still fails after a successful run, once per run.
-    fn run_post_checks(&mut self, now: Instant) {
-        for id in self.tracked_ids() {
-            let Some(mut check) = self.state(&id).post_check.take() else {
-                continue;
-            };
-            if !self.is_open(&id) {
-                continue;
-            }
-            if check.record_cycle(now, self.correlator.fails(&id)) {
-                self.effects.push(Effect::ReportStillFailing(id.clone()));
-                self.store.mark_still_failing(&id);
-                self.evaluate(now, &id);
-            } else {
-                self.state(&id).post_check = Some(check);
-            }
+            Timer::Escalate => self.request_escalation(id),
         }
     }
 

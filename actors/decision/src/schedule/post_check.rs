@@ -1,34 +1,110 @@
-//! Detects runs that succeeded without fixing the incident. A playbook verifies only the symptoms
-//! it knows, so a check that keeps failing overrides its result.
+//! Detects a fault that persists or returns after its run. A playbook verifies only the symptoms it
+//! knows, and only for a few seconds, so later signals override its result.
 
-use super::delays::POST_CHECK_DELAY;
+use super::delays::{LOG_BURST_WINDOW, NO_IMPROVEMENT_TIMEOUT, POST_CHECK_DELAY};
+use super::transient::only_disconnects;
+use crate::incident::Symptoms;
+use hale_model::{Event, EventSource};
 use std::time::Instant;
 
-/// Consecutive collection cycles in which a check must fail.
+/// Collection cycles in which the fault must be measured.
 const MIN_FAILED_CYCLES: u32 = 3;
+/// Error lines within [`LOG_BURST_WINDOW`] that show the fault, as they would open an incident.
+const MIN_ERROR_LINES: u64 = 3;
+/// A series has improved once no more than this share of its worst deviation remains.
+const IMPROVED_SHARE: f64 = 0.5;
+/// From this share on it is as bad as before.
+const UNIMPROVED_SHARE: f64 = 0.8;
 
-/// Watches an incident after a successful run.
+/// What a collection cycle says about a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Finding {
+    /// Nothing contradicts the run.
+    Holds,
+    /// The fault was measured, but not often enough to be sure.
+    Suspect,
+    /// The fault persists or has returned.
+    Faulty,
+}
+
+/// Watches an incident after a run that succeeded or was not needed.
 #[derive(Debug, PartialEq)]
 pub(super) struct PostCheck {
-    succeeded_at: Instant,
+    /// The run changed nothing, because the service seemed to have recovered.
+    pub(super) was_skipped: bool,
+    ended_at: Instant,
     failed_cycles: u32,
+    /// The start of the current burst of error lines, and their number.
+    burst: Option<(Instant, u64)>,
+    has_lead_improved: bool,
+    has_any_improved: bool,
 }
 
 impl PostCheck {
-    pub(super) fn new(now: Instant) -> Self {
+    pub(super) fn new(now: Instant, was_skipped: bool) -> Self {
         Self {
-            succeeded_at: now,
+            was_skipped,
+            ended_at: now,
             failed_cycles: 0,
+            burst: None,
+            has_lead_improved: false,
+            has_any_improved: false,
         }
     }
 
-    /// Records a collection cycle, and returns whether the run now counts as ineffective.
-    pub(super) fn record_cycle(&mut self, now: Instant, check_fails: bool) -> bool {
-        self.failed_cycles = match check_fails {
-            true => self.failed_cycles.saturating_add(1),
-            false => 0,
+    /// Records a collection cycle.
+    pub(super) fn record_cycle(&mut self, now: Instant, symptoms: &Symptoms<'_>) -> Finding {
+        let elapsed = now.saturating_duration_since(self.ended_at);
+        let is_failing = self.is_failing(symptoms);
+        self.failed_cycles = self.failed_cycles.saturating_add(is_failing.into());
+        if elapsed < POST_CHECK_DELAY {
+            // Later, failures need not be consecutive, so that an intermittent fault counts too.
+            if !is_failing {
+                self.failed_cycles = 0;
+            }
+            return Finding::Holds;
+        }
+        let is_unimproved = symptoms.levels.least_share.is_some() && !self.has_any_improved;
+        if self.failed_cycles >= MIN_FAILED_CYCLES
+            || self.count_lines(now, &symptoms.errors) >= MIN_ERROR_LINES
+            || is_unimproved && elapsed >= NO_IMPROVEMENT_TIMEOUT
+        {
+            Finding::Faulty
+        } else if is_failing {
+            Finding::Suspect
+        } else {
+            Finding::Holds
+        }
+    }
+
+    fn is_failing(&mut self, symptoms: &Symptoms<'_>) -> bool {
+        let levels = symptoms.levels;
+        self.has_any_improved |= levels.least_share.is_some_and(|s| s < UNIMPROVED_SHARE);
+        self.has_lead_improved |= levels.lead_share.is_some_and(|s| s <= IMPROVED_SHARE);
+        let has_relapsed =
+            self.has_lead_improved && levels.lead_share.is_some_and(|s| s >= UNIMPROVED_SHARE);
+        let is_polled = |e: &&Event| matches!(e.source, EventSource::Unit | EventSource::Sensor);
+        symptoms.check_fails
+            || levels.is_at_limit
+            || has_relapsed
+            || symptoms.errors.iter().any(is_polled)
+    }
+
+    /// Adds a cycle's error lines to the current burst, and returns its size.
+    fn count_lines(&mut self, now: Instant, errors: &[&Event]) -> u64 {
+        let weight = |event: &Event| match event.source {
+            EventSource::Log => event.count,
+            EventSource::Kernel => MIN_ERROR_LINES,
+            _ => 0,
         };
-        self.failed_cycles >= MIN_FAILED_CYCLES
-            && now.saturating_duration_since(self.succeeded_at) >= POST_CHECK_DELAY
+        let logged = || errors.iter().filter(|event| weight(event) > 0);
+        if only_disconnects(&logged().map(|e| &*e.message).collect::<Vec<_>>()) {
+            return 0;
+        }
+        let current = self.burst.filter(|(at, _)| now - *at < LOG_BURST_WINDOW);
+        let (since, before) = current.unwrap_or((now, 0));
+        let lines = logged().fold(before, |sum, event| sum.saturating_add(weight(event)));
+        self.burst = Some((since, lines));
+        lines
     }
 }

@@ -1,6 +1,7 @@
 //! Scenarios on a virtual clock. `eval@2` is an evaluation at second 2, and `ask:a@6` is a reported
 //! decision to request approval for playbook `a` at second 6.
 
+mod attention;
 mod simulation;
 
 use super::incident_store::{MAX_DECISIONS, MAX_INCIDENTS};
@@ -335,7 +336,8 @@ proptest! {
             prop_assert!(why.decisions.len() <= MAX_DECISIONS + 1);
         }
         SERVICES.into_iter().for_each(|service| simulation.step(Stop(service)));
-        simulation.step(Wait(430));
+        // Errors that were only logged end after an escalation.
+        simulation.step(Wait(700));
         prop_assert!(simulation.scheduler.states.is_empty(), "{:?}", simulation.scheduler.states);
         prop_assert!(simulation.timers.is_empty(), "{:?}", simulation.timers);
     }

@@ -54,7 +54,7 @@ fn is_deviation(anomaly: &Anomaly) -> bool {
 }
 
 /// Returns whether the lines, if any, report only client disconnects.
-fn only_disconnects(lines: &[&str]) -> bool {
+pub(super) fn only_disconnects(lines: &[&str]) -> bool {
     let contains_any = |line: &str, words: &[&str]| {
         let line = line.to_ascii_lowercase();
         words.iter().any(|w| line.contains(w))

@@ -80,6 +80,7 @@ pub(crate) fn round(second: i64, anomalies: Vec<Anomaly>, events: Vec<Event>) ->
         host: "prod-db-01.internal".parse().unwrap(),
         anomalies,
         cleared: vec![],
+        values: vec![],
         events,
         snapshot: serde_json::json!({"environment": "production", "tags": {"role": "primary"}}),
     }

@@ -155,6 +155,23 @@ impl State {
         self.shared.report(finished, vec![]);
     }
 
+    /// Escalates an incident, unless a run with a lease or an approval request is in progress. Both
+    /// have a time limit and end in a report. The decision actor asks again until one has arrived.
+    pub(super) fn unattended(&self, incident: Incident, why: String) {
+        let mut runs = self.running.values().filter(|r| r.incident == incident.id);
+        let mut requests = self.pending_approvals.values();
+        if self.early.is_some()
+            || runs.any(|run| run.shown().fence.is_some())
+            || requests.any(|asked| asked.plan.incident == incident.id)
+        {
+            return;
+        }
+        let (status, mode) = (OutcomeStatus::Escalated, Mode::Autonomous);
+        let incident = plan::sayable(incident);
+        let finished = without_run(incident, None, None, mode, status, why, wall());
+        self.shared.report(finished, vec![]);
+    }
+
     pub(super) async fn incident_resolved(&mut self, id: &IncidentId) {
         for run in self.running.values().filter(|r| r.incident == *id) {
             run.tell(Event::IncidentResolved).await;

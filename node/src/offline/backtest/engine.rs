@@ -181,7 +181,7 @@ impl Run<'_> {
         for change in self.correlator.on(observed.at, &observed) {
             match change {
                 Change::Opened(incident) | Change::Updated(incident) => self.decide(incident),
-                Change::Resolved(incident) => self.resolved(incident),
+                Change::Resolved(incident) | Change::Closed(incident, _) => self.resolved(incident),
             }
         }
     }

@@ -1,6 +1,6 @@
 //! A driver with a virtual clock and scripted evaluations.
 
-use crate::incident::{Correlator, Settings};
+use crate::incident::{Change, Correlator, Doubt, Settings};
 use crate::schedule::{CORRELATOR_KEY, Decided, Effect, Event, RecheckState, Scheduler, Timer};
 use hale_model::ledger::Window;
 use hale_model::{
@@ -8,7 +8,7 @@ use hale_model::{
     Level, Match, Observed, PlaybookName, Reading, Route, SeriesKey, ServiceName, Severity,
     Timestamp,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// A signal that a service emits in every collection cycle.
@@ -26,11 +26,55 @@ pub(super) enum Fault {
     Check,
 }
 
+impl Fault {
+    fn series(self, service: &str) -> Option<SeriesKey> {
+        let metric = match self {
+            Self::Down => "systemd.unit_active",
+            Self::Deviation => "custom.basket_size",
+            Self::Filling => "custom.queue_percent",
+            Self::Logged | Self::Check => return None,
+        };
+        SeriesKey::parse(&format!("{metric}_{service}"))
+    }
+
+    fn is_part_of(self, incident: &Incident, service: &str) -> bool {
+        let has_event = |source| incident.events.iter().any(|e| e.source == source);
+        let mut series = incident.anomalies.iter().map(|a| &a.reading.series);
+        match self {
+            Self::Logged => has_event(EventSource::Log),
+            Self::Check => has_event(EventSource::Health),
+            _ => series.any(|key| Some(key) == self.series(service).as_ref()),
+        }
+    }
+}
+
+/// The value of a series while its fault is present. It is 0 otherwise.
+const FAULTY_VALUE: f64 = 50.0;
+
+/// A way in which the signals stop while the faults remain.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Mask {
+    /// Nothing is reported any more.
+    Silent,
+    /// The series keep their values, but are no longer anomalous.
+    Learned,
+}
+
 /// One thing that happens in a scenario.
 #[derive(Debug, Clone)]
 pub(super) enum Step {
     Start(&'static str, Fault),
     Stop(&'static str),
+    /// Runs one more second, then stops the signals of a service.
+    Hide(&'static str, Mask),
+    /// Reports a run that passed its verification, whether or not the fault is gone.
+    Fixed(&'static str),
+    /// Notifies a person, as a failed run or an expired request does.
+    Told(&'static str),
+    /// Sets whether evaluations fail.
+    Failing(bool),
+    /// Sets whether escalations are lost before they reach a person.
+    Lossy(bool),
     /// Sets the route and playbook that evaluations return.
     Verdict(Route, &'static str),
     /// Sets the probe results that evaluations return.
@@ -67,6 +111,15 @@ pub(super) struct Simulation {
     check_passes: bool,
     window: Option<&'static str>,
     is_slow: bool,
+    is_failing: bool,
+    is_lossy: bool,
+    /// Each series that has been anomalous.
+    series: BTreeSet<(&'static str, SeriesKey)>,
+    masks: BTreeMap<&'static str, Mask>,
+    /// The incidents that a person was notified of after their last verified run.
+    notified: BTreeSet<IncidentId>,
+    verified: BTreeSet<IncidentId>,
+    pub(super) logs_endings: bool,
 }
 
 fn restore(now: Instant, disk: &BTreeMap<String, Vec<u8>>) -> Scheduler {
@@ -100,6 +153,13 @@ impl Simulation {
             check_passes: false,
             window: None,
             is_slow: false,
+            is_failing: false,
+            is_lossy: false,
+            series: BTreeSet::new(),
+            masks: BTreeMap::new(),
+            notified: BTreeSet::new(),
+            verified: BTreeSet::new(),
+            logs_endings: false,
         };
         simulation.send(Event::IndexReady);
         simulation
@@ -107,17 +167,41 @@ impl Simulation {
 
     pub(super) fn step(&mut self, step: Step) {
         match step {
-            Step::Start(service, fault) => self.faults.push((service, fault)),
-            Step::Stop(service) => self.faults.retain(|(of, _)| *of != service),
+            Step::Start(service, fault) => {
+                self.faults.push((service, fault));
+                self.series
+                    .extend(fault.series(service).map(|key| (service, key)));
+                self.masks.remove(service);
+            }
+            Step::Stop(service) => {
+                self.faults.retain(|(of, _)| *of != service);
+                self.masks.remove(service);
+            }
+            Step::Hide(service, mask) => {
+                self.tick(self.next_second);
+                self.masks.insert(service, mask);
+            }
+            Step::Fixed(service) => {
+                if let Some(id) = self.latest(service) {
+                    self.notified.remove(&id);
+                    self.verified.insert(id.clone());
+                    self.send(Event::Succeeded(id.clone()));
+                    self.send(Event::Verified(id));
+                }
+            }
+            Step::Told(service) => self
+                .latest(service)
+                .into_iter()
+                .for_each(|id| self.notify(id)),
+            Step::Failing(is_failing) => self.is_failing = is_failing,
+            Step::Lossy(is_lossy) => self.is_lossy = is_lossy,
             Step::Verdict(route, playbook) => self.verdict = (route, playbook),
             Step::Probes(probes) => self.probes = probes,
             Step::CheckPasses(passes) => self.check_passes = passes,
             Step::Window(window) => self.window = window,
             Step::Send(service, event) => {
-                let service = ServiceName::new(service).ok();
-                let mut incidents = self.scheduler.incidents().into_iter();
-                if let Some(incident) = incidents.find(|i| i.service == service) {
-                    self.send(event(incident.id));
+                if let Some(id) = self.latest(service) {
+                    self.send(event(id));
                 }
             }
             Step::Slow(is_slow) => self.is_slow = is_slow,
@@ -135,6 +219,65 @@ impl Simulation {
             Step::IndexReady => self.send(Event::IndexReady),
             Step::Until(last) => (self.next_second..=last).for_each(|second| self.tick(second)),
             Step::Wait(seconds) => self.step(Step::Until(self.second + seconds)),
+        }
+    }
+
+    fn latest(&self, service: &str) -> Option<IncidentId> {
+        let service = ServiceName::new(service).ok();
+        let mut incidents = self.scheduler.incidents().into_iter();
+        incidents.find(|i| i.service == service).map(|i| i.id)
+    }
+
+    fn notify(&mut self, id: IncidentId) {
+        self.notified.insert(id.clone());
+        self.send(Event::Notified(id));
+    }
+
+    /// Returns the faults of an incident that are really present, and whether they are hidden.
+    fn present(&self, incident: &Incident) -> (Vec<Fault>, bool) {
+        let service = incident.service.as_ref().unwrap().as_str();
+        let faults = self.faults.iter().filter(|(of, _)| *of == service);
+        let faults = faults.map(|(_, fault)| *fault);
+        let faults = faults.filter(|fault| fault.is_part_of(incident, service));
+        (faults.collect(), self.masks.contains_key(service))
+    }
+
+    /// Returns whether a person knows of an open incident, or a verified run stands. A deviation
+    /// disproves a run only if it is the incident's only series.
+    pub(super) fn is_accounted_for(&self, incident: &Incident) -> bool {
+        let (faults, is_hidden) = self.present(incident);
+        let disproves = |fault: &Fault| match fault {
+            Fault::Deviation | Fault::Filling => incident.anomalies.len() == 1,
+            _ => true,
+        };
+        let is_disproved = !is_hidden && faults.iter().any(disproves);
+        self.notified.contains(&incident.id)
+            || self.verified.contains(&incident.id) && !is_disproved
+    }
+
+    /// Asserts that only a recovery is called one, and that a person knows of any other ending.
+    fn judge_ending(&mut self, change: &Change) {
+        let (incident, log) = (change.incident(), &self.log);
+        let is_notified = self.notified.contains(&incident.id);
+        let is_measured = !incident.anomalies.is_empty() || Fault::Check.is_part_of(incident, "");
+        let has_recovered = self.verified.contains(&incident.id)
+            || is_measured && self.present(incident).0.iter().all(|f| *f == Fault::Logged);
+        let word = match change {
+            Change::Opened(_) | Change::Updated(_) => return,
+            Change::Resolved(_) => {
+                assert!(has_recovered || is_notified, "ended unnoticed: {log:?}");
+                assert!(has_recovered, "resolved without a recovery: {log:?}");
+                "resolved"
+            }
+            // The node sends a notice for each closed incident, but a measured fault needs a page.
+            Change::Closed(_, doubt) => {
+                let needs_page = is_measured && *doubt != Doubt::StateLost;
+                assert!(is_notified || !needs_page, "closed unnoticed: {log:?}");
+                "closed"
+            }
+        };
+        if self.logs_endings {
+            self.log.push(format!("{word}@{}", self.second));
         }
     }
 
@@ -170,7 +313,14 @@ impl Simulation {
                         None => self.disk.remove(&key),
                     };
                 }),
-                Effect::ReportChange(_) => {}
+                Effect::ReportChange(change) => self.judge_ending(&change),
+                Effect::Escalate(incident, _) => {
+                    assert!(self.window.is_none());
+                    self.log.push(format!("overdue@{second}"));
+                    if !self.is_lossy {
+                        self.notify(incident.id);
+                    }
+                }
                 Effect::ReportDecision(decided) => {
                     let Decided { incident, decision } = *decided;
                     assert!(self.scheduler.is_open(&incident.id));
@@ -178,6 +328,10 @@ impl Simulation {
                     let (route, playbook) =
                         (decision.route.as_str(), &decision.matches[0].playbook);
                     self.log.push(format!("{route}:{playbook}@{second}"));
+                    if decision.route == Route::Escalate && self.window.is_none() && !self.is_lossy
+                    {
+                        self.notify(incident.id);
+                    }
                 }
                 Effect::ReportStillFailing(_) => self.log.push(format!("still-failing@{second}")),
                 Effect::Evaluate(incident, _) => {
@@ -205,6 +359,9 @@ impl Simulation {
             return;
         }
         let incident = self.evaluations.remove(0);
+        if self.is_failing {
+            return self.send(Event::EvaluationFailed(incident.id));
+        }
         let (route, playbook) = self.verdict;
         let decision = Decision {
             incident: incident.id.clone(),
@@ -231,7 +388,11 @@ impl Simulation {
     fn cycle(&self) -> Observed {
         let at = Timestamp::from_secs(1_770_000_000).plus(Duration::from_secs(self.second));
         let (mut anomalies, mut events) = (vec![], vec![]);
-        for (service, fault) in &self.faults {
+        let shown = self
+            .faults
+            .iter()
+            .filter(|(of, _)| !self.masks.contains_key(of));
+        for (service, fault) in shown {
             let mut event = |source, origin: &str| {
                 events.push(hale_model::Event {
                     at,
@@ -245,10 +406,17 @@ impl Simulation {
                 });
             };
             match fault {
-                Fault::Down => anomalies.push(anomaly(at, service, "systemd.unit_active")),
-                Fault::Deviation => anomalies.push(anomaly(at, service, "custom.basket_size")),
+                Fault::Down => {
+                    let mut down = anomaly(at, service, *fault);
+                    down.reading.bounds = Some(Bounds {
+                        min: 0.0,
+                        max: FAULTY_VALUE,
+                    });
+                    anomalies.push(down);
+                }
+                Fault::Deviation => anomalies.push(anomaly(at, service, *fault)),
                 Fault::Filling => {
-                    let mut filling = anomaly(at, service, "custom.queue_percent");
+                    let mut filling = anomaly(at, service, *fault);
                     filling.reading.bounds = Some(Bounds {
                         min: 0.0,
                         max: 100.0,
@@ -257,28 +425,41 @@ impl Simulation {
                     anomalies.push(filling);
                 }
                 Fault::Logged => event(EventSource::Log, "app.log"),
-                Fault::Check => event(EventSource::Health, "http"),
+                Fault::Check => event(EventSource::Health, service),
             }
         }
-        let up = f64::from(u8::from(self.check_passes));
+        let is_reported = |service: &str| self.masks.get(service) != Some(&Mask::Silent);
+        let (mut values, mut cleared) = (vec![], vec![]);
+        for (service, key) in &self.series {
+            let mut faults = self.faults.iter();
+            match faults.any(|(of, fault)| fault.series(of).as_ref() == Some(key)) {
+                _ if !is_reported(service) => cleared.push(key.clone()),
+                true => values.push((key.clone(), FAULTY_VALUE)),
+                false => values.push((key.clone(), 0.0)),
+            }
+        }
+        let passes = |s| self.check_passes || !self.faults.contains(&(s, Fault::Check));
+        let checked = super::SERVICES.into_iter().filter(|s| is_reported(s));
+        let up: BTreeMap<&str, u8> = checked.map(|s| (s, passes(s).into())).collect();
         Observed {
             at,
             host: "db-01".parse().unwrap(),
             anomalies,
-            cleared: vec![],
+            cleared,
+            values,
             events,
-            snapshot: serde_json::json!({"metrics": {"health": {"up": {"http": up}}}}),
+            snapshot: serde_json::json!({"metrics": {"health": {"up": up}}}),
         }
     }
 }
 
-fn anomaly(at: Timestamp, service: &str, metric: &str) -> Anomaly {
+fn anomaly(at: Timestamp, service: &str, fault: Fault) -> Anomaly {
     Anomaly {
         reading: Reading {
-            series: SeriesKey::parse(&format!("{metric}_{service}")).unwrap(),
+            series: fault.series(service).unwrap(),
             service: ServiceName::new(service).ok(),
             at,
-            value: 50.0,
+            value: FAULTY_VALUE,
             baseline: BaselineStats::default(),
             sigma: 9.0,
             tail_probability: 1e-6,
