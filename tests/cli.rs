@@ -137,6 +137,9 @@ fn starts_with(what: &str, config: &str) {
     for name in ["HALE_WEBHOOK", "HALE_WEBHOOK_URL"] {
         command.env(name, "http://127.0.0.1:9/");
     }
+    let heartbeat = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let heartbeat_url = format!("http://{}/", heartbeat.local_addr().unwrap());
+    command.env("HALE_HEARTBEAT_URL", heartbeat_url);
     command.env("HALE_EMBEDDINGS_KEY", "key");
     for name in [
         "SLACK_BOT_TOKEN",

@@ -6,6 +6,7 @@ mod archive;
 mod autonomy;
 mod command;
 mod delegation;
+mod fleet;
 mod maintenance;
 mod policy;
 mod publication;
@@ -15,6 +16,7 @@ pub use archive::Receipt;
 pub use autonomy::{Closing, History, LEVEL_SCHEMA, Level, LevelChange, NOTE_SCHEMA, Note};
 pub use command::{Command, MAX_EDITIONS, MAX_SERVICES};
 pub use delegation::{Delegated, Proof};
+pub use fleet::{FleetFault, FleetIncident, FleetIncidents, MAX_OPEN_FLEET_INCIDENTS};
 pub use maintenance::{MAINTENANCE_SCHEMA, MAX_WINDOW, Window, WindowEnd};
 pub use policy::{Budget, BudgetLimit, HOST_SHARE_BREAKER, Token, Waiting, WaitsFor};
 pub use publication::{

@@ -117,6 +117,9 @@ pub(crate) fn bytes_of(command: &Command) -> usize {
                 editions.iter().map(bytes).sum()
             }
             Command::Checkpoint { note } => note.len(),
+            Command::FleetIncident(incident) => {
+                incident.detail.len() + incident.host.as_str().len()
+            }
             Command::Archived { receipt, .. } => {
                 let texts = [&receipt.key, &receipt.version_id];
                 receipt.destination.len()

@@ -3,7 +3,7 @@
 
 use hale_consensus::{Alive, Peer};
 use hale_membership::{Contact, Counts, Member, State};
-use hale_model::NodeId;
+use hale_model::{HostName, NodeId};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
@@ -60,6 +60,14 @@ impl Members {
     /// Returns all known members, including this node.
     pub(crate) fn all(&self) -> Vec<Member> {
         self.read().members.clone()
+    }
+
+    /// Returns the tags that a host last advertised.
+    pub(crate) fn tags_of(&self, host: &HostName) -> BTreeMap<String, String> {
+        let view = self.read();
+        let mut profiles = view.members.iter().filter_map(|m| m.profile.as_ref());
+        let profile = profiles.find(|profile| profile.host == *host);
+        profile.map(|p| p.tags.clone()).unwrap_or_default()
     }
 
     /// Returns the number of live members, including this node.

@@ -4,6 +4,7 @@
 pub(crate) mod acting;
 pub(crate) mod address_book;
 pub(crate) mod backup;
+mod clocks;
 pub(crate) mod delegation;
 mod gossip;
 pub(crate) mod join;

@@ -1,7 +1,7 @@
 //! Dispatches incoming streams from peers by the kind of their first frame.
 
 use super::gossip::EXCHANGE;
-use super::{Shared, join, remote};
+use super::{Shared, clocks, join, remote};
 use hale_model::wire;
 use hale_transport::{Lane, Stream};
 use std::sync::{Arc, Weak};
@@ -44,6 +44,11 @@ async fn serve(shared: Arc<Shared>, mut stream: Stream) {
             let framed = ours.and_then(|o| wire::frame(EXCHANGE, shared.cluster, &o).ok());
             if let Some(framed) = framed {
                 respond(&mut stream, &framed).await;
+            }
+        }
+        clocks::CLOCK => {
+            if let Some(frame) = shared.clock_frame() {
+                respond(&mut stream, &frame).await;
             }
         }
         remote::API | remote::API_DELEGATED => {

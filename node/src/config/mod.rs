@@ -6,6 +6,7 @@ pub(crate) mod audit;
 mod discovery;
 pub(crate) mod embeddings;
 mod error;
+mod heartbeat;
 mod load;
 mod restart;
 mod safety;
@@ -59,6 +60,8 @@ pub(crate) struct Config {
     pub(crate) secrets: BTreeMap<String, SecretSource>,
     /// Notifications.
     pub(crate) notify: NotifyConfig,
+    /// A URL that shows another service that the cluster is alive.
+    pub(crate) heartbeat: heartbeat::HeartbeatConfig,
     /// Archives and witnesses of the audit log.
     pub(crate) audit: audit::AuditConfig,
     /// Limits on unattended runs.

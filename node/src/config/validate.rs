@@ -17,6 +17,7 @@ impl Config {
         self.baseline.check().map_err(ConfigError::Baseline)?;
         self.decision.check()?;
         self.breakers.check()?;
+        self.heartbeat.check()?;
         self.audit.check()?;
         self.oidc.iter().try_for_each(|oidc| oidc.check())?;
         self.redaction.compile()?;

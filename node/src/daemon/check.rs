@@ -10,6 +10,7 @@ use hale_playbooks::Finding;
 pub(crate) fn check(config: &Config, library: &Library) -> Result<Vec<Finding>, NodeError> {
     crate::pipeline::check(config)?;
     config.check_credentials()?;
+    config.heartbeat.url()?;
     crate::audit::archives(&config.audit)?;
     let (_, report) = library.reload(&config.playbooks);
     check_playbook_settings(&report)?;

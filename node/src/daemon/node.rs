@@ -10,6 +10,7 @@ use crate::cluster::{BoundPort, Cluster, NodeInfo};
 use crate::config::{Config, SharedConfig};
 use crate::library::{Library, SharedLibrary};
 use crate::pipeline::cache::Cache;
+use crate::pipeline::watch::FleetWatch;
 use crate::pipeline::{self, Pipeline};
 use crate::service::backend::NodeBackend;
 use crate::service::{NodeState, peer_baselines};
@@ -32,6 +33,8 @@ pub(super) struct Node {
     pub(super) library: SharedLibrary,
     pub(super) pipeline: Pipeline,
     audit_tasks: tokio::task::JoinSet<()>,
+    fleet_watch: Arc<FleetWatch>,
+    watch_tasks: tokio::task::JoinSet<()>,
     consensus: Arc<Consensus>,
     cluster: Option<Cluster>,
     stop_api: watch::Sender<bool>,
@@ -51,6 +54,7 @@ impl Node {
             return Err(NodeError::Removed(data_dir));
         }
         config.redaction.compile()?.install();
+        config.heartbeat.url()?;
         resolve_mode(&mut config, &data);
         let shared_config = SharedConfig::new(config.clone(), config_file);
         let ballast = Ballast::start(&data_dir);
@@ -164,8 +168,11 @@ impl Node {
             log_positions: data.join("log-positions.json"),
             data_dir: data_dir.clone(),
         };
-        let pipeline = Pipeline::start(deps).await?;
+        let pipeline = Pipeline::start(deps.clone()).await?;
         let audit_tasks = audit.start(&consensus);
+        let peers = cluster.as_ref().map(|c| Arc::clone(&c.shared));
+        let (fleet_watch, watch_tasks) =
+            FleetWatch::start(deps, peers, Arc::clone(&audit), &pipeline);
         let (stop_api, stopping) = watch::channel(false);
         let state = Arc::new(NodeState {
             config: shared_config.clone(),
@@ -178,6 +185,7 @@ impl Node {
             chain,
             audit,
             witnesses,
+            fleet_watch: Arc::clone(&fleet_watch),
             slots: pipeline.slots(),
             notifier: pipeline.notifier(),
             library: library.clone(),
@@ -205,6 +213,8 @@ impl Node {
             library,
             pipeline,
             audit_tasks,
+            fleet_watch,
+            watch_tasks,
             consensus,
             cluster,
             stop_api,
@@ -229,6 +239,10 @@ impl Node {
     /// ledger.
     pub(super) async fn stop(mut self) {
         self.stop_api.send_replace(true);
+        self.watch_tasks.shutdown().await;
+        self.fleet_watch.announce_stop().await;
+        // It holds the ledger, which stops only once nothing else does.
+        drop(self.fleet_watch);
         self.pipeline.stop().await;
         self.audit_tasks.shutdown().await;
         if tokio::time::timeout(Duration::from_secs(7), self.api)

@@ -18,6 +18,7 @@ mod secrets;
 pub(crate) mod step_helper;
 mod supervisor;
 mod timeline;
+pub(crate) mod watch;
 mod wiring;
 
 use crate::config::embeddings::EmbeddingsConfig;

@@ -76,7 +76,6 @@ impl Notifier {
     }
 
     /// Opens an alert, unless it is already open for its host. Returns whether it is on disk.
-    #[expect(dead_code, reason = "no alert uses it yet")]
     pub(crate) async fn raise(&self, alert: Alert) -> bool {
         self.remember(&alert, false);
         self.submit(self.notice(NoticeKind::Raised, alert)).await
@@ -84,7 +83,6 @@ impl Notifier {
 
     /// Opens an alert, or notifies again of an open one. With the severity `info` it only informs.
     /// Returns whether it is on disk.
-    #[expect(dead_code, reason = "no alert uses it yet")]
     pub(crate) async fn follow_up(&self, alert: Alert) -> bool {
         let kind = match alert.severity {
             Severity::Info => NoticeKind::Update,

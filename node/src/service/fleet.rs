@@ -42,7 +42,14 @@ impl NodeState {
         };
         statuses.push((self.host.clone(), own));
         statuses.sort_by(|a, b| a.0.cmp(&b.0));
-        for (host, status) in statuses {
+        // Every node has the incidents in the ledger. They count once, and not against each host.
+        let shared = self.fleet_watch.shared_problems();
+        summary.incidents_open = shared.len() as u64;
+        for (host, mut status) in statuses {
+            let repeated = status.problems.extract_if(.., |line| shared.contains(line));
+            status.incidents_open = status
+                .incidents_open
+                .saturating_sub(repeated.count() as u64);
             summary.voters_responding += u64::from(voters.contains(&status.node));
             summary.incidents_open = summary.incidents_open.saturating_add(status.incidents_open);
             summary.executions_running =

@@ -6,7 +6,7 @@ use crate::pipeline::cache::CachedOutcome;
 use hale_api::{
     Consistency, ExecutionView, IncidentQuery, IncidentRow, IncidentView, Problem, Why,
 };
-use hale_model::{Decision, Incident, IncidentId};
+use hale_model::{Decision, Incident, IncidentId, Outcome, OutcomeStatus};
 
 impl NodeState {
     pub(crate) async fn incidents(
@@ -52,7 +52,7 @@ impl NodeState {
             decision: decisions.last().cloned(),
             execution,
             approval,
-            outcome: cached.as_ref().map(|e| e.outcome.clone()),
+            outcome: self.outcome(&id),
             entry: cached.map(|e| e.entry),
             recorded: None,
         })
@@ -70,7 +70,7 @@ impl NodeState {
             incident: self.row(&incident, decisions.last()),
             decision: decisions.last().cloned(),
             story: story.collect(),
-            outcome: cached.as_ref().map(|e| e.outcome.clone()),
+            outcome: self.outcome(&id),
             entry: cached.map(|e| e.entry),
         })
     }
@@ -87,13 +87,19 @@ impl NodeState {
             .decision
             .call(CALL_TIMEOUT, hale_decision::actor::Message::ListIncidents)
             .await;
-        list.ok_or_else(|| timed_out("decision actor"))
+        let mut list = list.ok_or_else(|| timed_out("decision actor"))?;
+        list.extend(self.fleet_watch.incidents());
+        list.sort_by(|a, b| b.id.cmp(&a.id));
+        Ok(list)
     }
 
     pub(crate) async fn incident_with_decisions(
         &self,
         id: &IncidentId,
     ) -> Result<(Incident, Vec<Decision>), Problem> {
+        if let Some((incident, _)) = self.fleet_watch.incident(id) {
+            return Ok((incident, vec![]));
+        }
         let key = id.clone();
         let found = self
             .slots
@@ -113,7 +119,15 @@ impl NodeState {
     }
 
     pub(crate) fn row(&self, incident: &Incident, decision: Option<&Decision>) -> IncidentRow {
-        let cached = self.cache.outcome(&incident.id);
-        IncidentRow::of(incident, decision, cached.map(|e| e.outcome.status))
+        let status = self.outcome(&incident.id).map(|outcome| outcome.status);
+        // A run is skipped as soon as the checks pass, which the fault may still outlast.
+        let is_premature =
+            status == Some(OutcomeStatus::SelfResolved) && incident.resolved_at.is_none();
+        IncidentRow::of(incident, decision, status.filter(|_| !is_premature))
+    }
+
+    fn outcome(&self, id: &IncidentId) -> Option<Outcome> {
+        let recorded = self.cache.outcome(id).map(|cached| cached.outcome);
+        recorded.or_else(|| Some(self.fleet_watch.incident(id)?.1))
     }
 }

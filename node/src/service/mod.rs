@@ -59,6 +59,7 @@ pub(crate) struct NodeState {
     pub(crate) chain: Arc<SegmentChain>,
     pub(crate) audit: Arc<AuditLog>,
     pub(crate) witnesses: Witnesses,
+    pub(crate) fleet_watch: Arc<crate::pipeline::watch::FleetWatch>,
     pub(crate) slots: Slots,
     pub(crate) notifier: crate::pipeline::Notifier,
     pub(crate) library: SharedLibrary,

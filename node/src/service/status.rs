@@ -97,6 +97,7 @@ impl NodeState {
         let library = self.library.snapshot();
         let problems = [
             readiness.reasons,
+            self.fleet_watch.problems(),
             self.audit_problems(),
             rejected.collect(),
             library.problems().to_vec(),
@@ -131,7 +132,8 @@ impl NodeState {
     }
 
     pub(crate) async fn own_host(&self) -> HostView {
-        let incidents = self.local_incidents().await.unwrap_or_default();
+        let mut incidents = self.local_incidents().await.unwrap_or_default();
+        incidents.retain(|incident| incident.host == self.host);
         HostView {
             host: self.host.clone(),
             node: Some(self.key.node_id()),

@@ -102,6 +102,11 @@ fn should_release(free: u64, previous: DiskState) -> bool {
     free < RELEASE_BELOW_BYTES && is_due && previous.free.is_none_or(|b| b == free >> 20)
 }
 
+/// Returns the free bytes on the disk of a directory.
+pub(crate) fn free_space(dir: &Path) -> Option<u64> {
+    statvfs(dir).ok().map(|disk| free_bytes(&disk))
+}
+
 fn free_bytes(disk: &StatVfs) -> u64 {
     disk.f_bavail.saturating_mul(disk.f_frsize)
 }

@@ -324,6 +324,15 @@ pub enum Command {
         /// The files that the entry lists. Those that the ledger already has may be omitted.
         texts: Vec<String>,
     },
+    /// Opens or advances an incident about the cluster. Only the leader proposes it.
+    FleetIncident(super::FleetIncident),
+    /// Records that a node stops on purpose, or has started again.
+    PlannedStop {
+        /// The node.
+        node: NodeId,
+        /// Whether it stops.
+        is_stopped: bool,
+    },
 }
 
 impl Command {
@@ -391,6 +400,8 @@ impl Command {
             | Self::Seen { .. }
             | Self::Checkpoint { .. }
             | Self::Archived { .. }
+            | Self::FleetIncident(_)
+            | Self::PlannedStop { .. }
             | Self::Look(_)
             | Self::EndLook { .. }
             | Self::ExpireLook { .. } => None,

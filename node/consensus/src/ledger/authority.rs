@@ -19,6 +19,7 @@ pub fn may_forward(from: &NodeId, command: &Command) -> bool {
         | Command::ExpireWait { .. }
         | Command::ExpireLook { .. }
         | Command::Refill { .. }
+        | Command::FleetIncident(_)
         | Command::Voters { .. }
         | Command::Handover { .. }
         | Command::Checkpoint { .. }
@@ -31,6 +32,7 @@ pub fn may_forward(from: &NodeId, command: &Command) -> bool {
         | Command::Editions { node, .. }
         | Command::Environment { node, .. }
         | Command::Seen { node, .. }
+        | Command::PlannedStop { node, .. }
         | Command::Archived { node, .. }
         | Command::EndLook { node, .. } => return node == from,
         Command::Outbox { node, change } => {

@@ -10,6 +10,7 @@ mod breaker;
 mod budgets;
 mod check;
 mod events;
+mod fleet;
 mod grants;
 mod levels;
 pub mod limits;
@@ -151,6 +152,7 @@ pub fn rules_for(command: &Command) -> u32 {
         } => RULES_WITH_SAFETY,
         Command::Publish { .. } => RULES_WITH_USERS,
         Command::Editions { .. } | Command::Seen { .. } => RULES_WITH_EDITIONS,
+        Command::FleetIncident(_) | Command::PlannedStop { .. } => RULES_WITH_USERS,
         Command::Look(_) | Command::EndLook { .. } | Command::ExpireLook { .. } => RULES_WITH_LOOKS,
         Command::Environment { .. } | Command::SetLevel { .. } | Command::Note { .. } => {
             RULES_WITH_LEVELS
@@ -188,6 +190,9 @@ pub struct Ledger {
     silences: BTreeMap<String, Silence>,
     /// The notifiers that each node has.
     receivers: BTreeMap<NodeId, BTreeSet<Receiver>>,
+    fleet_incidents: hale_model::ledger::FleetIncidents,
+    /// The nodes that were stopped on purpose.
+    stopped: BTreeSet<NodeId>,
     looks: BTreeMap<Fence, SharedLease>,
     /// By the entry's number.
     recent: BTreeMap<u64, Recent>,
@@ -337,6 +342,8 @@ impl Ledger {
             Command::Outbox { node, change } => self.change_outbox(node, change),
             Command::Notification { entry } => self.apply_notification_entry(entry),
             Command::Publish { entry, texts } => self.publish(entry, texts),
+            Command::FleetIncident(incident) => self.record_fleet_incident(incident),
+            Command::PlannedStop { node, is_stopped } => self.set_stopped(node, is_stopped),
             Command::Voters { entry } => self.propose_voters(entry),
             Command::Handover { entry } => self.hand_over(entry),
             Command::Checkpoint { note } => self.publish_checkpoint(note),

@@ -126,6 +126,9 @@ impl Ledger {
         }
         self.forget_tags(&node);
         self.forget_notifications(&node, &host);
+        if self.stopped.remove(&node) {
+            self.touched.insert(Row::Stopped(node));
+        }
         self.remember_removed(index, node);
         out.news.push(LedgerEvent::Removed { node, host });
         self.orphan_grants_of(&node, out);

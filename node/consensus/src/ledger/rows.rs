@@ -80,6 +80,10 @@ pub enum Row {
     PublishedText(Digest),
     /// The name of a playbook that was published.
     PublishedName(PlaybookName),
+    /// An incident about the cluster.
+    FleetIncident(hale_model::IncidentId),
+    /// A node that was stopped on purpose.
+    Stopped(NodeId),
 }
 
 /// Why bytes are not a ledger's state.
@@ -151,6 +155,8 @@ enum Content {
     Publication(hale_model::ledger::Publication),
     PublishedText(String),
     PublishedName(PlaybookName),
+    FleetIncident(hale_model::ledger::FleetIncident),
+    Stopped(NodeId),
 }
 
 impl Ledger {
@@ -223,6 +229,9 @@ impl Ledger {
         );
         names.extend(self.published.texts.keys().copied().map(Row::PublishedText));
         names.extend(self.published.names.iter().cloned().map(Row::PublishedName));
+        let incidents = self.fleet_incidents.iter();
+        names.extend(incidents.map(|i| Row::FleetIncident(i.id.clone())));
+        names.extend(self.stopped.iter().map(|n| Row::Stopped(*n)));
         let with_content = |row: Row| {
             let content = self.content(&row);
             content
@@ -303,6 +312,10 @@ impl Ledger {
                 .get(n)
                 .cloned()
                 .map(Content::PublishedName),
+            Row::FleetIncident(id) => {
+                (self.fleet_incidents.get(id).cloned()).map(Content::FleetIncident)
+            }
+            Row::Stopped(node) => self.is_stopped(node).then_some(Content::Stopped(*node)),
             // Without this row, a binary with older rules can still read the state.
             Row::Cosigning => Some(self.cosigning.clone())
                 .filter(|c| *c != Cosigning::default())
@@ -409,6 +422,10 @@ impl Ledger {
                 }
                 Content::PublishedName(name) => {
                     ledger.published.names.insert(name);
+                }
+                Content::FleetIncident(incident) => ledger.fleet_incidents.restore(incident),
+                Content::Stopped(node) => {
+                    ledger.stopped.insert(node);
                 }
                 Content::Cosigning(cosigning) => ledger.cosigning = cosigning,
                 Content::Receipt(receipt) => {

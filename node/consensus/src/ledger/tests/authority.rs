@@ -50,13 +50,15 @@ fn may(command: &Command) -> (&'static str, May) {
         Command::Outbox { .. } => ("outbox", May::Itself),
         Command::Notification { .. } => ("notification", May::Itself),
         Command::Publish { .. } => ("publish", May::Itself),
+        Command::FleetIncident(_) => ("fleet incident", May::Nobody),
+        Command::PlannedStop { .. } => ("planned stop", May::Itself),
         Command::Voters { .. } => ("voters", May::Nobody),
         Command::Handover { .. } => ("handover", May::Nobody),
         Command::Checkpoint { .. } => ("checkpoint", May::Nobody),
         Command::Archived { .. } => ("archived", May::Itself),
     }
 }
-const VARIANTS: usize = 41;
+const VARIANTS: usize = 43;
 
 /// One of each, by node 0.
 fn all() -> Vec<Command> {
@@ -86,6 +88,11 @@ fn all() -> Vec<Command> {
             entry: token(),
         },
         Command::ExpireToken { id: id.clone() },
+        Command::FleetIncident(fleet::down(1)),
+        Command::PlannedStop {
+            node: key(0).node_id(),
+            is_stopped: true,
+        },
         Command::Admit {
             token: id,
             node: key(5).node_id(),

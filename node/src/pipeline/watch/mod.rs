@@ -1,0 +1,265 @@
+//! Watches the cluster itself: dead hosts, the quorum, the ledger's disk, clocks and archives.
+//!
+//! These incidents bypass the five actors, because no playbook treats them and they must be reported
+//! while the ledger is unavailable. `policy` decides; this module performs its effects.
+
+mod heartbeat;
+mod policy;
+mod view;
+
+use super::notify::{Alert, Notifier};
+use super::{Dependencies, Pipeline};
+use crate::audit::AuditLog;
+use crate::cluster;
+use crate::storage::data_dir::write_private;
+use crate::support::now;
+use hale_model::ledger::{Answer, Command, FleetFault, FleetIncident, FleetIncidents};
+use hale_model::{
+    Digest, Event, EventSource, Incident, IncidentId, IncidentState, Level, Outcome, OutcomeStatus,
+    Severity,
+};
+use policy::{Effect, Policy};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+
+/// Interval between two views.
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
+/// Timeout for a write to the ledger. The next tick repeats it.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The file with the incidents that this node tracks by itself.
+const INCIDENTS_FILE: &str = "cluster-incidents.json";
+
+/// The incidents about the cluster, as this node knows them.
+pub(crate) struct FleetWatch {
+    deps: Dependencies,
+    cluster: Option<Arc<cluster::Shared>>,
+    audit: Arc<AuditLog>,
+    notifier: Notifier,
+    own: Mutex<FleetIncidents>,
+    clock_offsets: Mutex<Vec<Option<i64>>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl FleetWatch {
+    /// Starts watching. The tasks run until the returned set is dropped.
+    pub(crate) fn start(
+        deps: Dependencies,
+        cluster: Option<Arc<cluster::Shared>>,
+        audit: Arc<AuditLog>,
+        pipeline: &Pipeline,
+    ) -> (Arc<Self>, JoinSet<()>) {
+        let stored = std::fs::read(deps.data_dir.join(INCIDENTS_FILE)).ok();
+        let own = stored.and_then(|bytes| {
+            serde_json::from_slice(&bytes)
+                .inspect_err(|e| {
+                    tracing::warn!("failed to decode {INCIDENTS_FILE}; ignoring it: {e}")
+                })
+                .ok()
+        });
+        let this = Arc::new(Self {
+            deps,
+            cluster,
+            audit,
+            notifier: pipeline.notifier.clone(),
+            own: Mutex::new(own.unwrap_or_default()),
+            clock_offsets: Mutex::default(),
+        });
+        let mut tasks = JoinSet::new();
+        tasks.spawn(Arc::clone(&this).run());
+        tasks.spawn(Arc::clone(&this).compare_clocks());
+        tasks.spawn(heartbeat::run(Arc::clone(&this)));
+        (this, tasks)
+    }
+
+    /// Tells the cluster that this node stops on purpose. The tasks must have ended.
+    pub(crate) async fn announce_stop(&self) {
+        let consensus = &self.deps.consensus;
+        let node = consensus.node();
+        let has_peers = consensus.read_stale(|l| l.is_enrolled(&node) && l.roster().count() > 1);
+        if has_peers && consensus.metrics().leader.is_some() {
+            let is_stopped = true;
+            self.write(Command::PlannedStop { node, is_stopped }).await;
+        }
+    }
+
+    /// Returns the incidents, open and resolved.
+    pub(crate) fn incidents(&self) -> Vec<Incident> {
+        self.stored().iter().map(|i| self.expand(i)).collect()
+    }
+
+    /// Returns one incident with its outcome. It has no decision and no audit record.
+    pub(crate) fn incident(&self, id: &IncidentId) -> Option<(Incident, Outcome)> {
+        let shared = |l: &hale_consensus::Ledger| l.fleet_incidents().get(id).cloned();
+        let own = lock(&self.own).get(id).cloned();
+        let stored = own.or_else(|| self.deps.consensus.read_stale(shared))?;
+        let ended_at = stored.resolved_at.unwrap_or_else(now);
+        let outcome = Outcome {
+            status: OutcomeStatus::Escalated,
+            resolution_time_seconds: ended_at.since(stored.opened_at).as_secs_f64(),
+            verification_passed: false,
+            rollback_triggered: false,
+            human_intervention_required: true,
+            reason: stored.detail.clone(),
+        };
+        Some((self.expand(&stored), outcome))
+    }
+
+    /// Returns one line for each open incident.
+    pub(crate) fn problems(&self) -> Vec<String> {
+        self.stored().iter().filter_map(problem).collect()
+    }
+
+    /// Returns those lines that every node has, because their incidents are in the ledger.
+    pub(crate) fn shared_problems(&self) -> Vec<String> {
+        let consensus = &self.deps.consensus;
+        consensus.read_stale(|l| l.fleet_incidents().iter().filter_map(problem).collect())
+    }
+
+    fn stored(&self) -> Vec<FleetIncident> {
+        let shared = |l: &hale_consensus::Ledger| l.fleet_incidents().iter().cloned().collect();
+        let mut all: Vec<FleetIncident> = self.deps.consensus.read_stale(shared);
+        all.extend(lock(&self.own).iter().cloned());
+        all
+    }
+
+    async fn run(self: Arc<Self>) {
+        let (mut policy, node) = (Policy::new(Instant::now()), self.deps.consensus.node());
+        loop {
+            let view = self.view();
+            for effect in policy.on(Instant::now(), now(), &view) {
+                match effect {
+                    Effect::Notify(incident) => self.notify(&incident).await,
+                    Effect::Store(incident) if incident.fault.is_shared() => {
+                        // Without a quorum, each further write would wait for its timeout too.
+                        if !self.write(Command::FleetIncident(incident)).await {
+                            break;
+                        }
+                    }
+                    Effect::Store(incident) => self.store_own(incident).await,
+                }
+            }
+            if view.has_quorum && self.deps.consensus.read_stale(|l| l.is_stopped(&node)) {
+                let is_stopped = false;
+                self.write(Command::PlannedStop { node, is_stopped }).await;
+            }
+            tokio::time::sleep(TICK_INTERVAL).await;
+        }
+    }
+
+    /// Returns false if the ledger did not respond.
+    async fn write(&self, command: Command) -> bool {
+        let proposal = self.deps.consensus.propose(command);
+        let answer = tokio::time::timeout(WRITE_TIMEOUT, proposal).await;
+        if let Ok(Ok(Answer::Refused(refusal))) = &answer {
+            tracing::debug!(%refusal, "the ledger rejected a change of the cluster's health");
+        }
+        matches!(answer, Ok(Ok(_)))
+    }
+
+    async fn store_own(&self, incident: FleetIncident) {
+        let bytes = {
+            let mut own = lock(&self.own);
+            own.record(incident);
+            serde_json::to_vec(&*own).unwrap_or_default()
+        };
+        let path = self.deps.data_dir.join(INCIDENTS_FILE);
+        let written = tokio::task::spawn_blocking(move || write_private(&path, &bytes));
+        if let Ok(Err(error)) = written.await {
+            tracing::warn!(%error, "failed to save an incident; a restart will forget it");
+        }
+    }
+
+    async fn notify(&self, stored: &FleetIncident) {
+        let incident = self.expand(stored);
+        let mut alert = Alert::of(&incident, stored.detail.clone());
+        alert.key = key(&stored.fault).to_owned();
+        if stored.is_open() {
+            tracing::error!(incident = %incident.id, "{}", incident.title);
+            self.notifier.raise(alert).await;
+        } else {
+            tracing::info!(incident = %incident.id, "incident resolved");
+            alert.text = "The fault is no longer present.".to_owned();
+            self.notifier.resolve(alert).await;
+        }
+    }
+
+    /// Converts a stored incident to the form that the API and the notifier use.
+    fn expand(&self, stored: &FleetIncident) -> Incident {
+        let (config, host) = (self.deps.config.current(), &stored.host);
+        let tags = match &self.cluster {
+            Some(cluster) if *host != self.deps.host => cluster.members.tags_of(host),
+            _ => config.telemetry.tags.clone(),
+        };
+        let (severity, level) = match stored.fault {
+            FleetFault::HostDown(_) | FleetFault::QuorumLost | FleetFault::DiskFull => {
+                (Severity::Critical, Level::Critical)
+            }
+            _ => (Severity::Warning, Level::Warning),
+        };
+        let key = key(&stored.fault);
+        Incident {
+            id: stored.id.clone(),
+            host: host.clone(),
+            environment: config.node.environment.clone(),
+            service: None,
+            tags,
+            opened_at: stored.opened_at,
+            updated_at: stored.resolved_at.unwrap_or(stored.opened_at),
+            resolved_at: stored.resolved_at,
+            state: match stored.is_open() {
+                true => IncidentState::Open,
+                false => IncidentState::Resolved,
+            },
+            severity,
+            title: title(stored),
+            anomalies: vec![],
+            events: vec![Event {
+                at: stored.opened_at,
+                source: EventSource::Sensor,
+                service: None,
+                level,
+                template: key.to_owned(),
+                message: stored.detail.clone(),
+                count: 1,
+                origin: "cluster".to_owned(),
+            }],
+            top_consumers: vec![],
+            signature: Digest::of(format!("{host}\n{key}").as_bytes()),
+            recurrence_30d: 0,
+        }
+    }
+}
+
+/// Returns the notification key, which joins the same fault on several hosts into one page.
+fn key(fault: &FleetFault) -> &'static str {
+    match fault {
+        FleetFault::HostDown(_) => "fleet/host_down",
+        FleetFault::QuorumLost => "fleet/quorum",
+        FleetFault::DiskFull => "fleet/disk_full",
+        FleetFault::ClockSkew => "fleet/clock_skew",
+        FleetFault::BucketStalled(_) => "fleet/archive_bucket",
+        FleetFault::DirectoryStalled(_) => "fleet/archive_directory",
+    }
+}
+
+fn problem(incident: &FleetIncident) -> Option<String> {
+    let line = || format!("{}; see `hale why {}`", title(incident), incident.id);
+    incident.is_open().then(line)
+}
+
+fn title(incident: &FleetIncident) -> String {
+    let host = &incident.host;
+    match &incident.fault {
+        FleetFault::HostDown(_) => format!("{host}: the host is down"),
+        FleetFault::QuorumLost => format!("{host}: the cluster has lost its quorum"),
+        FleetFault::DiskFull => format!("{host}: the ledger's disk is full"),
+        FleetFault::ClockSkew => format!("{host}: the clock is skewed"),
+        FleetFault::BucketStalled(name) | FleetFault::DirectoryStalled(name) => {
+            format!("{host}: the audit archive {name} has stalled")
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! Scenarios of 3 voters on a virtual clock. `a raises down:c@16` is a notification that node
+//! `a` queues at second 16.
+
+use super::*;
+use hale_model::ledger::FleetIncidents;
+
+struct Node {
+    policy: Policy,
+    own: FleetIncidents,
+    view: View,
+}
+
+struct Cluster {
+    nodes: Vec<Node>,
+    members: Vec<Member>,
+    leader: Option<usize>,
+    ledger: FleetIncidents,
+    origin: Instant,
+    second: u64,
+    log: Vec<String>,
+}
+
+impl Cluster {
+    /// Returns a cluster of the voters `a`, `b` and `c`, followed by non-voters, at second 0 after a
+    /// long healthy time.
+    fn of(count: usize) -> Self {
+        let origin = Instant::now();
+        let member = |(n, name): (usize, char)| Member {
+            host: name.to_string().parse().unwrap(),
+            is_alive: true,
+            is_voter: n < 3,
+            is_excused: false,
+        };
+        let members: Vec<Member> = ('a'..).take(count).enumerate().map(member).collect();
+        let node = |member: &Member| Node {
+            policy: Policy::new(origin),
+            own: FleetIncidents::default(),
+            view: View {
+                host: member.host.clone(),
+                has_quorum: true,
+                may_store_shared: false,
+                is_ledger_stopped: false,
+                is_in_maintenance: false,
+                members: vec![],
+                free_bytes: Some(1 << 30),
+                clock_offsets: vec![Some(0); 3],
+                archives: vec![],
+                incidents: vec![],
+            },
+        };
+        let mut cluster = Self {
+            nodes: members.iter().map(node).collect(),
+            members,
+            leader: Some(0),
+            ledger: FleetIncidents::default(),
+            origin,
+            second: 0,
+            log: vec![],
+        };
+        assert_eq!(cluster.run(WARM_UP), "");
+        cluster
+    }
+
+    fn now(&self) -> Instant {
+        self.origin + Duration::from_secs(self.second)
+    }
+
+    /// Runs for some seconds, and returns the notifications.
+    fn run(&mut self, seconds: u64) -> String {
+        for _ in 0..seconds {
+            (0..self.nodes.len()).for_each(|n| self.tick(n));
+            self.second += 1;
+        }
+        std::mem::take(&mut self.log).join(", ")
+    }
+
+    fn tick(&mut self, n: usize) {
+        if !self.members[n].is_alive {
+            return;
+        }
+        let (now, at) = (self.now(), Timestamp::from_secs(self.second as i64));
+        let node = &mut self.nodes[n];
+        node.view.has_quorum = self.leader.is_some();
+        node.view.may_store_shared = self.leader == Some(n);
+        node.view.members.clone_from(&self.members);
+        node.view.incidents = self.ledger.iter().chain(node.own.iter()).cloned().collect();
+        for effect in node.policy.on(now, at, &node.view) {
+            match effect {
+                Effect::Store(i) if i.fault.is_shared() => drop(self.ledger.record(i)),
+                Effect::Store(i) => drop(node.own.record(i)),
+                Effect::Notify(i) => {
+                    let verb = if i.is_open() { "raises" } else { "resolves" };
+                    let fault = match i.fault {
+                        FleetFault::HostDown(host) => format!("down:{host}"),
+                        fault => format!("{fault:?}"),
+                    };
+                    let (host, second) = (&node.view.host, self.second - WARM_UP);
+                    self.log.push(format!("{host} {verb} {fault}@{second}"));
+                }
+            }
+        }
+    }
+
+    fn restart(&mut self, n: usize) {
+        self.nodes[n].policy = Policy::new(self.now());
+    }
+}
+
+const WARM_UP: u64 = 200;
+
+#[test]
+fn a_dead_host_is_reported_once_across_leaders_and_resolved_when_it_returns() {
+    let mut cluster = Cluster::of(3);
+    cluster.members[2].is_alive = false;
+    assert_eq!(cluster.run(100), "a raises down:c@16");
+    cluster.leader = Some(1);
+    cluster.restart(1);
+    assert_eq!(cluster.run(100), "");
+    cluster.members[2].is_alive = true;
+    assert_eq!(cluster.run(100), "b resolves down:c@206");
+    cluster.members[2].is_alive = false;
+    assert_eq!(cluster.run(100), "b raises down:c@316");
+}
+
+#[test]
+fn the_next_leader_finishes_a_report() {
+    let mut cluster = Cluster::of(4);
+    cluster.members[3].is_alive = false;
+    assert_eq!(cluster.run(16), "");
+    (cluster.members[0].is_alive, cluster.leader) = (false, Some(1));
+    assert_eq!(cluster.run(100), "b raises down:d@16, b raises down:a@32");
+}
+
+#[test]
+fn a_short_outage_and_an_excused_host_are_quiet() {
+    let mut cluster = Cluster::of(3);
+    for is_alive in [false, true, false, true] {
+        cluster.members[2].is_alive = is_alive;
+        assert_eq!(cluster.run(14), "");
+    }
+    (cluster.members[2].is_alive, cluster.members[2].is_excused) = (false, true);
+    assert_eq!(cluster.run(44), "");
+    cluster.members[2].is_excused = false;
+    assert_eq!(cluster.run(100), "a raises down:c@116");
+    cluster.members[2].is_excused = true;
+    assert_eq!(cluster.run(100), "", "a window is not a recovery");
+}
+
+#[test]
+fn one_survivor_reports_a_lost_quorum() {
+    let mut cluster = Cluster::of(5);
+    cluster.members[0].is_alive = false;
+    cluster.members[1].is_alive = false;
+    cluster.leader = None;
+    assert_eq!(cluster.run(100), "c raises QuorumLost@16");
+    cluster.restart(2);
+    assert_eq!(cluster.run(100), "");
+    (cluster.members[0].is_alive, cluster.leader) = (true, Some(0));
+    assert_eq!(
+        cluster.run(100),
+        "c resolves QuorumLost@206, a raises down:b@216"
+    );
+}
+
+#[test]
+fn non_voters_report_the_loss_of_all_voters_unless_one_is_alone() {
+    for (count, expected) in [(5, "d raises QuorumLost@16"), (4, "")] {
+        let mut cluster = Cluster::of(count);
+        (0..3).for_each(|n| cluster.members[n].is_alive = false);
+        cluster.leader = None;
+        assert_eq!(cluster.run(100), expected);
+    }
+}
+
+#[test]
+fn a_lost_quorum_is_quiet_only_if_every_missing_voter_is_excused() {
+    for (is_excused, expected) in [(true, ""), (false, "c raises QuorumLost@16")] {
+        let mut cluster = Cluster::of(3);
+        (cluster.members[0].is_alive, cluster.members[0].is_excused) = (false, true);
+        (cluster.members[1].is_alive, cluster.members[1].is_excused) = (false, is_excused);
+        cluster.leader = None;
+        assert_eq!(cluster.run(100), expected);
+    }
+}
+
+#[test]
+fn a_full_disk_resolves_only_with_room_to_spare_and_is_quiet_in_maintenance() {
+    let mut cluster = Cluster::of(3);
+    let mut with = |mib: u64, is_in_maintenance| {
+        let view = &mut cluster.nodes[1].view;
+        (view.free_bytes, view.is_in_maintenance) = (Some(mib << 20), is_in_maintenance);
+        cluster.run(100)
+    };
+    assert_eq!(with(50, true), "");
+    assert_eq!(with(50, false), "b raises DiskFull@131");
+    assert_eq!(with(130, false), "");
+    assert_eq!(with(200, false), "b resolves DiskFull@306");
+}
+
+#[test]
+fn only_the_node_whose_clock_is_wrong_reports_skew() {
+    let mut cluster = Cluster::of(4);
+    let mut with = |clocks: [i64; 4]| {
+        for (node, own) in cluster.nodes.iter_mut().zip(clocks) {
+            node.view.clock_offsets = clocks[..3].iter().map(|v| Some(own - v)).collect();
+        }
+        cluster.run(100)
+    };
+    assert_eq!(with([60_000, 0, 0, 0]), "a raises ClockSkew@31");
+    assert_eq!(with([4_000, 0, 0, 0]), "");
+    assert_eq!(
+        with([0, 0, 0, -9_000]),
+        "a resolves ClockSkew@206, d raises ClockSkew@231"
+    );
+    assert_eq!(
+        clock(&[Some(0), Some(i64::MIN), None]),
+        Some(Finding::Undecided)
+    );
+}
+
+#[test]
+fn a_stalled_archive_is_not_resolved_by_a_restart() {
+    let mut cluster = Cluster::of(3);
+    let with = |cluster: &mut Cluster, lag: Option<u64>| {
+        for node in &mut cluster.nodes {
+            node.view.archives = vec![Archive {
+                fault: FleetFault::BucketStalled("b".into()),
+                lag: lag.map(Duration::from_secs),
+                error: None,
+            }];
+        }
+        cluster.run(50)
+    };
+    assert_eq!(with(&mut cluster, Some(10)), "");
+    assert_eq!(
+        with(&mut cluster, Some(61)),
+        r#"a raises BucketStalled("b")@81"#
+    );
+    cluster.restart(0);
+    assert_eq!(with(&mut cluster, Some(10)), "");
+    assert_eq!(
+        with(&mut cluster, None),
+        r#"a resolves BucketStalled("b")@156"#
+    );
+}
