@@ -79,6 +79,11 @@ impl Cluster for Node {
     }
 
     async fn propose(&self, change: OutboxChange) -> Result<Answer, LedgerError> {
+        // A leader without a quorum would log the change and commit it later, after this node has
+        // sent the notification itself.
+        if self.consensus.metrics().leader.is_none() {
+            self.consensus.read(|_| ()).await?;
+        }
         let node = self.consensus.node();
         let command = Command::Outbox { node, change };
         self.consensus.propose(command).await
