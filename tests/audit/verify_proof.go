@@ -18,7 +18,7 @@ import (
 )
 
 var kinds = strings.Fields(`enrolment intent record approval freeze removal token budget recovery
-	level note maintenance voters handover`)
+	level note maintenance voters handover user access notification playbooks`)
 
 type entry struct {
 	Index, Fence                  uint64

@@ -113,7 +113,7 @@ fn holds(document: &Value, schema: &Value, value: &Value, at: &str) -> Result<()
         match schema["properties"].get(name) {
             Some(schema) => holds(document, schema, inner, &at)?,
             None if more.is_object() => holds(document, more, inner, &at)?,
-            None if schema["properties"].is_null() || more == true => {}
+            None if more == true || (schema["properties"].is_null() && more != false) => {}
             None => return Err(format!("{at} is not described")),
         }
     }
