@@ -68,6 +68,13 @@ async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
 /// healthy. The body of `hale demo-service restart`: what an init script would do.
 pub(crate) async fn restart(dir: &Path, port: u16) -> Result<(), DemoError> {
     stop(dir);
+    // A killed process holds its port until it has exited.
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(5);
+    while TcpListener::bind(("127.0.0.1", port)).await.is_err()
+        && tokio::time::Instant::now() < deadline
+    {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
     start(dir, port)?;
     wait_until_healthy(port, Duration::from_secs(8)).await
 }
