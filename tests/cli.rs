@@ -107,7 +107,8 @@ fn the_sample_configuration_is_one_that_a_node_takes_with_every_example_in_it() 
 fn starts_with(what: &str, config: &str) {
     let scratch = Scratch::new();
     let file = scratch.write("hale.toml", config);
-    for path in ["postgres.password", "deploy.token"] {
+    scratch.certificate("tls");
+    for path in ["postgres.password", "deploy.token", "oidc.secret"] {
         scratch.write(path, "secret\n");
     }
     let nowhere = format!("http://127.0.0.1:{}", free_port());

@@ -168,32 +168,6 @@ fn people_log_in_with_a_browser_or_a_device_code_and_get_their_groups_role() {
     assert_eq!(leader.get("/v1/users")["users"], json!([]));
 }
 
-/// Writes a self-signed certificate for `localhost` and its key, as `NAME.crt` and `NAME.key`.
-fn certificate(scratch: &Scratch, name: &str) {
-    let mut openssl = Command::new("openssl");
-    openssl
-        .current_dir(scratch.dir())
-        .args("req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1".split(' '));
-    openssl.args([
-        "-subj",
-        &format!("/CN={name}"),
-        "-addext",
-        "subjectAltName=DNS:localhost",
-        "-addext",
-        "basicConstraints=critical,CA:FALSE",
-    ]);
-    run(
-        openssl.args([
-            "-keyout",
-            &format!("{name}.key"),
-            "-out",
-            &format!("{name}.crt"),
-        ]),
-        SOON,
-    )
-    .succeeded();
-}
-
 #[test]
 fn https_follows_its_certificate_files_and_survives_bad_ones() {
     let scratch = Scratch::new();
@@ -204,8 +178,8 @@ fn https_follows_its_certificate_files_and_survives_bad_ones() {
         )
         .unwrap()
     };
-    certificate(&scratch, "old");
-    certificate(&scratch, "new");
+    scratch.certificate("old");
+    scratch.certificate("new");
     install("old", "crt");
     install("new", "key");
     let (chain, key) = (scratch.path("live.crt"), scratch.path("live.key"));

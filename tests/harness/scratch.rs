@@ -66,6 +66,18 @@ impl Scratch {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
         path.to_string_lossy().into_owned()
     }
+
+    /// Writes a self-signed certificate for `localhost` and its key, as `NAME.crt` and `NAME.key`.
+    pub fn certificate(&self, name: &str) {
+        let args = format!(
+            "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN={name} \
+             -addext subjectAltName=DNS:localhost -addext basicConstraints=critical,CA:FALSE \
+             -keyout {name}.key -out {name}.crt"
+        );
+        let mut openssl = std::process::Command::new("openssl");
+        openssl.current_dir(self.dir()).args(args.split(' '));
+        super::process::run(&mut openssl, super::scene::SOON).succeeded();
+    }
 }
 
 /// A port that is free on loopback for TCP and UDP, below those that the system gives to clients:
