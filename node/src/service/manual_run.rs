@@ -5,7 +5,7 @@ use hale_api::{PlannedStep, Problem, RunRequest, RunView};
 use hale_executor::actor::{DryRun, Manual, ManualAnswer, Message, Start};
 use hale_executor::journal::Phase;
 use hale_model::access::{Caller, scope_refusal};
-use hale_model::{ApprovalId, PlaybookName, StepStatus};
+use hale_model::{ApprovalId, PlaybookName, ServiceName, StepStatus};
 use std::time::Duration;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -22,9 +22,12 @@ pub(crate) async fn run(
     name: PlaybookName,
     request: RunRequest,
 ) -> Result<RunView, Problem> {
-    if n.library.snapshot().get(&name).is_none() {
-        return Err(Problem::not_found("playbook", &name, "hale playbook ls"));
-    }
+    let library = n.library.snapshot();
+    let known = library
+        .get(&name)
+        .map(|known| known.playbook.services.clone());
+    let declared =
+        known.ok_or_else(|| Problem::not_found("playbook", &name, "hale playbook ls"))?;
     let manual = |start| Manual {
         playbook: name.clone(),
         incident: request.incident.clone(),
@@ -51,8 +54,11 @@ pub(crate) async fn run(
         ManualAnswer::DryRun(planned_run) => *planned_run,
         _ => return Err(unexpected()),
     };
-    let service = planned_run.plan.scope.service().cloned();
-    check_scope(service.as_ref())?;
+    let service = planned_run.plan.service.clone();
+    let is_host_wide = planned_run.plan.scope.service().is_none();
+    // Naming a service does not limit a playbook that is neither for it nor leased on it.
+    let is_declared = |service: &ServiceName| declared.iter().any(|s| s == service.as_str());
+    check_scope(service.as_ref().filter(|s| !is_host_wide || is_declared(s)))?;
     let mut view = view(planned_run, &name);
     if request.dry_run {
         return Ok(view);
@@ -62,7 +68,7 @@ pub(crate) async fn run(
         .read(|l| {
             (
                 l.frozen().cloned(),
-                l.approval_rule(&n.host, service.as_ref()),
+                l.approval_rule(&n.host, service.as_ref(), is_host_wide),
             )
         })
         .await

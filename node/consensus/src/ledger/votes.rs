@@ -17,25 +17,31 @@ pub struct ApprovalRule {
     pub exclude_requester: bool,
 }
 
-fn is_requester(approval: &Approval, actor: &Actor) -> bool {
-    let shown: Value = serde_json::from_slice(&approval.plan).unwrap_or_default();
-    Actor::deserialize(&shown["requester"]).is_ok_and(|requester| requester.is_same_person(actor))
+/// What policies and scopes need to know of a request.
+struct Request<'a> {
+    /// The registered name of the host that will run the plan.
+    host: &'a HostName,
+    service: Option<ServiceName>,
+    /// Whether the plan's lease covers more than its service.
+    is_host_wide: bool,
+    requester: Option<Actor>,
 }
 
 impl Ledger {
-    /// Returns the rule for a target, or `None` if no policy applies. A run on a whole host can
-    /// affect each of its services, so their policies apply to it.
+    /// Returns the rule for a plan, or `None` if no policy applies. A plan that leases the whole
+    /// host can affect each of its services, so their policies apply too.
     pub fn approval_rule(
         &self,
         host: &HostName,
         service: Option<&ServiceName>,
+        is_host_wide: bool,
     ) -> Option<ApprovalRule> {
         let node = self
             .roster()
             .find(|(_, h)| *h == host)
             .map(|(node, _)| node);
         let own = node
-            .filter(|_| service.is_none())
+            .filter(|_| is_host_wide)
             .map_or(&[][..], |node| self.services(node));
         let affected = || own.iter().map(Some).chain([service]);
         let policies = self
@@ -54,8 +60,7 @@ impl Ledger {
 
     /// Returns the number of people who must approve a request.
     pub fn approvers_needed(&self, approval: &Approval) -> u8 {
-        let (host, service) = self.target_of(approval);
-        self.approval_rule(host, service.as_ref())
+        self.rule_for(&self.request(approval))
             .map_or(1, |rule| rule.approvers)
     }
 
@@ -64,16 +69,37 @@ impl Ledger {
         self.access.votes.get(id).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the registered name of the host that will run a plan, and the service if the
-    /// plan's lease is limited to one.
+    fn request<'a>(&'a self, approval: &'a Approval) -> Request<'a> {
+        let shown: Value = serde_json::from_slice(&approval.plan).unwrap_or_default();
+        let lease = Scope::deserialize(&shown["plan"]["scope"]);
+        Request {
+            host: self.roster.get(&approval.node).unwrap_or(&approval.host),
+            service: ServiceName::deserialize(&shown["plan"]["service"]).ok(),
+            is_host_wide: !lease.is_ok_and(|lease| lease.service().is_some()),
+            requester: Actor::deserialize(&shown["requester"]).ok(),
+        }
+    }
+
+    fn rule_for(&self, request: &Request<'_>) -> Option<ApprovalRule> {
+        self.approval_rule(request.host, request.service.as_ref(), request.is_host_wide)
+    }
+
+    /// Returns the host and service that an approver's scope must include. A requester can name any
+    /// service, so theirs counts only if the lease is limited to it.
     pub(super) fn target_of<'a>(
         &'a self,
         approval: &'a Approval,
     ) -> (&'a HostName, Option<ServiceName>) {
-        let host = self.roster.get(&approval.node).unwrap_or(&approval.host);
-        let shown: Value = serde_json::from_slice(&approval.plan).unwrap_or_default();
-        let scope = Scope::deserialize(&shown["plan"]["scope"]).ok();
-        (host, scope.and_then(|scope| scope.service().cloned()))
+        let Request {
+            host,
+            service,
+            is_host_wide,
+            requester,
+        } = self.request(approval);
+        (
+            host,
+            service.filter(|_| !is_host_wide || requester.is_none()),
+        )
     }
 
     /// Counts an approval of a pending request. Returns the approvers' names once there are enough.
@@ -85,15 +111,16 @@ impl Ledger {
         let approval = self
             .approval(id)
             .ok_or_else(|| Refusal::UnknownApproval(id.clone()))?;
-        let (host, service) = self.target_of(approval);
-        let rule = self.approval_rule(host, service.as_ref());
+        let request = self.request(approval);
+        let rule = self.rule_for(&request);
+        let is_requester = request.requester.is_some_and(|r| r.is_same_person(&actor));
         let name = &actor.name;
         if rule.is_some() && actor.method == Method::Local {
             return Err(Refusal::Forbidden(format!(
                 "an approval policy applies to {id}, and {name} identifies a host, not a person"
             )));
         }
-        if rule.is_some_and(|r| r.exclude_requester) && is_requester(approval, &actor) {
+        if rule.is_some_and(|r| r.exclude_requester) && is_requester {
             return Err(Refusal::Forbidden(format!(
                 "{name} requested this run; the approval policy requires someone else to approve it"
             )));

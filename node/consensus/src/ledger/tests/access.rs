@@ -119,9 +119,9 @@ fn added(ledger: &mut Ledger, name: &str, role: Role, scope: Value) -> Sender {
     sender
 }
 
-/// Requests approval of a plan for the service `shop` on host 0.
+/// Requests approval of a plan for the service `shop` that leases all of host 0.
 fn request(ledger: &mut Ledger, requester: Option<&Sender>) {
-    let shown = json!({"plan": {"scope": {"service": ["host-0", "shop"]}}, "requester": requester.map(|r| &r.actor)});
+    let shown = json!({"plan": {"service": "shop", "scope": {"host": "host-0"}}, "requester": requester.map(|r| &r.actor)});
     let plan = hale_model::canonical::to_bytes(&shown).unwrap();
     done(
         ledger,
@@ -429,4 +429,18 @@ fn silences_and_acknowledgments_need_an_operator_of_every_affected_host() {
         });
         assert_eq!(allowed, expected, "{role}");
     }
+}
+
+#[test]
+fn a_requester_cannot_hand_a_host_wide_plan_to_the_approver_of_one_service() {
+    let mut ledger = cluster();
+    let ada = added(&mut ledger, "ada", Role::Operator, json!({}));
+    let bo = added(
+        &mut ledger,
+        "bo",
+        Role::Approver,
+        json!({"services": ["shop"]}),
+    );
+    request(&mut ledger, Some(&ada));
+    refused(bo.approve(&mut ledger), "this concerns host host-0");
 }
