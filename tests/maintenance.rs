@@ -96,7 +96,12 @@ fn a_fault_in_a_window_is_repaired_only_after_its_end() {
     let ended = run(node, "maintenance end --by bob");
     assert_repaired(&scene, &incident);
     assert_eq!(ended["ended"]["by"], "local:test-host");
-    assert_eq!(logged(node, "maintenance"), [window, ended]);
+    let mut entries = logged(node, "maintenance");
+    for (entry, claimed) in entries.iter_mut().zip(["ada", "bob"]) {
+        let actor = entry.as_object_mut().unwrap().remove("actor").unwrap();
+        assert_eq!(actor["claimed_name"], claimed);
+    }
+    assert_eq!(entries, [window, ended]);
     assert!(node.cli(&["audit", "tail"]).stdout.contains("ended mnt_"));
     let export = scene.scratch.text_path("audit.jsonl");
     run(node, &format!("audit export {export}"));

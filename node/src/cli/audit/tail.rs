@@ -92,6 +92,21 @@ pub(super) async fn run(args: &TailArgs, client: &Client, out: &Out) -> Result<E
 
 /// Summarizes an entry's body in one line.
 fn gist(body: &Value) -> String {
+    let mut body = body.clone();
+    let actor = body
+        .as_object_mut()
+        .and_then(|fields| fields.remove("actor"));
+    let gist = describe(&body);
+    match actor
+        .as_ref()
+        .and_then(|actor| actor["claimed_name"].as_str())
+    {
+        Some(claimed) => format!("{gist}  claimed name: {}", clean(claimed)),
+        None => gist,
+    }
+}
+
+fn describe(body: &Value) -> String {
     if let Ok(window) = Window::deserialize(body) {
         return clean(&window_gist(&window));
     }
@@ -119,6 +134,14 @@ fn gist(body: &Value) -> String {
     let is_chosen = !matches!(status.as_deref(), Some("escalated" | "self_resolved"));
     let parts = [
         status,
+        text("/event").map(|event| event.replace('_', " ")),
+        body["approve"]
+            .as_bool()
+            .map(|approve| if approve { "approved" } else { "denied" }.into()),
+        ["/user/name", "/policy/name", "/name", "/request"]
+            .into_iter()
+            .find_map(text),
+        text("/user/role").or_else(|| text("/role")),
         body["frozen"]
             .as_bool()
             .map(|frozen| if frozen { "frozen" } else { "thawed" }.into()),
