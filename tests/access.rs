@@ -354,6 +354,9 @@ impl Site {
             .json();
         let id = run["approval"].as_str().unwrap();
 
+        self.fleet.members[2].kill9();
+        self.fleet.members[2].run();
+        self.fleet.settle();
         let shown = self.cli("viewer", 1, &["approve"]).succeeded().stdout;
         let shown = shown.split_whitespace().collect::<Vec<_>>().join(" ");
         let command = format!("touch: /usr/bin/touch '{}'", file.display());

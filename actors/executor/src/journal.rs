@@ -124,7 +124,7 @@ pub struct Asked {
     pub decision: Option<Decision>,
     /// The parameters that were settled.
     pub plan: Plan,
-    /// The parameters that the requester gave.
+    /// The parameters that the requester gave. The journal holds them redacted.
     #[serde(default)]
     pub given: std::collections::BTreeMap<String, serde_json::Value>,
 }

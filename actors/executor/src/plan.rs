@@ -44,7 +44,7 @@ pub fn of(
     }
 }
 
-fn redacted((name, value): (String, Value)) -> (String, Value) {
+pub(crate) fn redacted((name, value): (String, Value)) -> (String, Value) {
     let value = redact::field(&name, value);
     (name, value)
 }

@@ -7,7 +7,7 @@ use crate::run::Setup;
 use crate::{plan, review};
 use hale_model::execution::Mode;
 use hale_model::ledger::{Answer, Approval, ApprovalState, Command, EntryKind, Refusal};
-use hale_model::{ApprovalId, Decision, OutcomeStatus, Stage};
+use hale_model::{ApprovalId, Decision, OutcomeStatus, Stage, redact};
 use ractor::ActorRef;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -249,7 +249,8 @@ pub(super) fn submit(shared: Arc<Shared>, myself: ActorRef<Message>, asked: Aske
         let id = asked.approval.id.clone();
         let approval = asked.approval.clone();
         let ends = wall().plus(Duration::from_millis(approval.ttl_ms));
-        let record = JournalRecord::Asked(Box::new(asked));
+        let given = asked.given.into_iter().map(plan::redacted).collect();
+        let record = JournalRecord::Asked(Box::new(Asked { given, ..asked }));
         let put = serde_json::to_vec(&record).map(|bytes| vec![(question_key(&id), bytes)]);
         let write = JournalWrite {
             put: put.unwrap_or_default(),
@@ -281,6 +282,13 @@ async fn replanned_setup(
 ) -> Result<Setup, String> {
     let name = &asked.plan.playbook;
     let playbook = playbook.ok_or_else(|| format!("playbook `{name}` no longer exists"))?;
+    if asked
+        .given
+        .values()
+        .any(|v| v.to_string().contains(redact::MASK))
+    {
+        return Err("a secret parameter was not kept across the node's restart".into());
+    }
     let now = (shared.ports.incident)(asked.plan.incident.clone()).await;
     let incident = now.unwrap_or_else(|| asked.incident.clone());
     let approval = Some(asked.approval.id.clone());

@@ -268,6 +268,9 @@ impl State {
         }
         self.pending_approvals.insert(id, asked.clone());
         let is_answered = matches!(state, Some(ApprovalState::Denied | ApprovalState::Expired));
+        // A manual run without an incident has no signals that could have ended.
+        let has_signals = !asked.incident.anomalies.is_empty() || !asked.incident.events.is_empty();
+        let is_open = is_open || (asked.decision.is_none() && !has_signals);
         match known {
             _ if !is_open && !is_answered => {
                 let why = "the signals returned to normal";
