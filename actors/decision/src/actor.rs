@@ -72,7 +72,7 @@ pub struct Ports {
     /// Receives every change of an incident before it is evaluated. A resolved incident must not
     /// start a run.
     pub changed: Port<Change>,
-    /// Receives an incident that nobody was notified of in time. See [`Effect::Escalate`].
+    /// Receives an incident that is overdue for a notification. See [`Effect::Escalate`].
     pub escalate: Port<(Incident, String)>,
     /// Returns the verified outcomes of a playbook on a service.
     pub history: Port<(PlaybookName, Option<ServiceName>), History>,

@@ -91,7 +91,7 @@ pub enum Message {
     ApprovalChanged(Box<Approval>),
     /// An incident's signals are normal again.
     IncidentResolved(IncidentId),
-    /// Escalates an incident that nobody was notified of, for this reason.
+    /// Escalates an incident without a notification, for this reason.
     Unattended(Box<Incident>, String),
     /// The cluster was frozen or thawed.
     Frozen(bool),

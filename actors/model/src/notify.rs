@@ -67,7 +67,7 @@ pub enum NoticeKind {
     Recovered,
     /// A person is working on the alert.
     Acknowledged,
-    /// News that needs nobody.
+    /// An update that requires no action.
     Update,
 }
 

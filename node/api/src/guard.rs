@@ -71,7 +71,7 @@ impl Door {
     }
 
     /// Returns the holder of a request's bearer token. A valid token works even from an address that
-    /// is limited, so that nobody can lock others out.
+    /// is limited, so that one client cannot lock others out.
     pub(crate) async fn authenticate(
         &self,
         backend: &dyn Backend,

@@ -1,6 +1,6 @@
 //! Ensures that an incident ends only by measured recovery or with a person notified.
 //!
-//! The rules do not depend on why nobody was notified. They therefore also cover a failed
+//! The rules do not depend on why no notification was sent. They therefore also cover a failed
 //! evaluation, an incident that is out of decisions, a run that gets no lease and a lost message.
 
 use super::delays::{

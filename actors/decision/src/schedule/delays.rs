@@ -19,7 +19,7 @@ pub enum Timer {
     Fallback,
     /// Checks whether the maintenance window that holds the incident is over.
     Window,
-    /// Escalates an incident that nobody was notified of.
+    /// Escalates an incident without a notification.
     Escalate,
 }
 
@@ -75,7 +75,7 @@ pub(super) const POST_CHECK_DELAY: Duration = secs(15);
 pub(super) const NO_IMPROVEMENT_TIMEOUT: Duration = secs(300);
 /// Time within which error lines after a run add up.
 pub(super) const LOG_BURST_WINDOW: Duration = secs(60);
-/// Time after which an open incident that nobody was notified of is escalated. It exceeds the
+/// Time after which an open incident without a notification is escalated. It exceeds the
 /// longest deferral.
 pub(super) const UNATTENDED_TIMEOUT: Duration = secs(600);
 /// The same for a fault that has returned.

@@ -18,7 +18,7 @@
 //! | run succeeded, fault persists or returns | Evaluate, and report the result in any case. |
 //! | run was skipped, fault returns | Evaluate; the same playbook may run. |
 //! | signals stop, recovery not measured | Stay open until a person is notified, then close. |
-//! | nobody is notified in time | Escalate on [`Timer::Escalate`]. |
+//! | a notification is overdue | Escalate on [`Timer::Escalate`]. |
 //! | pending probe is due | Evaluate; use the result only if that probe now matches. |
 //! | operator responded | Stop running pending probes. |
 

@@ -81,7 +81,7 @@ impl Ledger {
         }
     }
 
-    /// Exempts the local token of a recovered node, so that a lost admin token locks nobody out.
+    /// Exempts the local token of a recovered node, so that a lost admin token is not a lockout.
     pub(super) fn exempt_from_confinement(&mut self, node: NodeId) {
         if let Some(confinement) = &mut self.access.confinement {
             confinement.except = Some(node);

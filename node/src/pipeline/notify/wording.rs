@@ -24,7 +24,7 @@ pub(super) fn kind(record: &Record) -> Option<NoticeKind> {
     }
 }
 
-/// Returns why nobody is needed for a manual run any more. Such a run has no signal whose recovery
+/// Returns why a manual run no longer requires action. Such a run has no signal whose recovery
 /// could close its alert.
 pub(super) fn end_of_manual_run(record: &Record) -> Option<&'static str> {
     let context = &record.incident_context;

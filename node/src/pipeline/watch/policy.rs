@@ -259,7 +259,7 @@ fn quorum(view: &View) -> Option<Finding> {
 /// Returns the one survivor that reports a lost quorum: the first voter, or else the first node.
 fn quorum_reporter(view: &View) -> Option<&HostName> {
     let alive = || view.members.iter().filter(|member| member.is_alive);
-    // A non-voter that reaches nobody in a larger cluster is probably cut off itself, and the leader
+    // A non-voter that reaches no peer in a larger cluster is probably cut off itself, and the leader
     // reports it as down.
     let is_cut_off = alive().count() == 1 && view.members.len() > 2;
     let other = alive().next().filter(|_| !is_cut_off);

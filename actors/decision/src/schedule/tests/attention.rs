@@ -174,7 +174,7 @@ proptest! {
         for incident in simulation.scheduler.correlator.open() {
             prop_assert!(
                 simulation.is_accounted_for(incident),
-                "nobody knows of the open incident: {:?}",
+                "no notification for the open incident: {:?}",
                 simulation.log
             );
         }

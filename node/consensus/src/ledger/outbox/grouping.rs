@@ -110,7 +110,7 @@ impl Outbox {
 
     fn find(&self, notice: &Notice) -> Option<&Alert> {
         let open = || self.alerts().filter(|alert| alert.is_open());
-        // News that needs nobody, such as the same fix on many hosts, is grouped as well.
+        // Informational notices, such as the same fix on many hosts, are grouped too.
         let is_same_news = |alert: &&Alert| {
             !notice.kind.opens()
                 && alert.key == notice.key
