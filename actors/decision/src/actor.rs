@@ -6,7 +6,7 @@
 mod endpoint;
 mod evaluation;
 
-pub use crate::schedule::{Decided, Kept, Why, is_held};
+pub use crate::schedule::{Decided, Kept, Why};
 pub use endpoint::{Answer, BATCH, Endpoint};
 
 use crate::catalogue::Entry;

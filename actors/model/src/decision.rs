@@ -173,6 +173,15 @@ impl Gate {
     }
 }
 
+/// The name of the gate that a maintenance window closes.
+pub const MAINTENANCE_GATE: &str = "maintenance";
+
+/// Returns whether a decision's best match is good enough to be shown as the incident's playbook.
+pub fn is_match(route: Route, gates: &[Gate]) -> bool {
+    let reached_threshold = |gate: &Gate| gate.name == "confidence_to_ask" && gate.passed;
+    route != Route::Escalate || gates.iter().any(reached_threshold)
+}
+
 /// Rounds a confidence down to 2 decimals, so that a value below a threshold never appears to
 /// reach it. Only a value that is nearly 1 rounds up.
 pub fn round_confidence(confidence: f64) -> f64 {
@@ -241,6 +250,18 @@ impl Decision {
     /// Returns whether the top candidate is too poor a match to be proposed.
     pub fn is_poor_match(&self) -> bool {
         self.gates.iter().any(Gate::rejects_match)
+    }
+
+    /// Returns the best match, if it reached the approval threshold. A poor match is never shown.
+    pub fn proposed(&self) -> Option<&PlaybookName> {
+        let best = &self.chosen()?.playbook;
+        is_match(self.route, &self.gates).then_some(best)
+    }
+
+    /// Returns whether a maintenance window holds the decision. It must then start nothing.
+    pub fn is_held(&self) -> bool {
+        let holds = |gate: &Gate| gate.name == MAINTENANCE_GATE && !gate.passed;
+        self.gates.iter().any(holds)
     }
 
     /// Returns the failed gates that explain the route. For a poor match that is only the

@@ -17,6 +17,7 @@ pub mod event;
 pub mod execution;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+pub mod human;
 pub mod id;
 pub mod incident;
 pub mod labels;

@@ -88,3 +88,11 @@ pub struct TimelineEvent {
     /// Structured data that depends on the stage.
     pub detail: serde_json::Value,
 }
+
+impl TimelineEvent {
+    /// Returns the status of the check or step that the event reports.
+    pub fn step_status(&self) -> Option<crate::StepStatus> {
+        self.detail.get("step")?;
+        Deserialize::deserialize(&self.detail["status"]).ok()
+    }
+}

@@ -9,6 +9,7 @@ mod alertmanager;
 mod backend;
 mod call;
 mod events;
+pub mod explain;
 mod guard;
 mod handlers;
 pub mod identity;

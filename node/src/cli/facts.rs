@@ -6,7 +6,7 @@ use super::why::Page;
 use super::{CliError, Client};
 use clap::Args;
 use hale_api::FactsView;
-use serde_json::Value;
+use hale_api::explain::fact_lines;
 use std::process::ExitCode;
 
 #[derive(Debug, Args)]
@@ -32,7 +32,7 @@ pub(super) async fn run(args: FactsArgs, client: &Client, out: &Out) -> Result<E
     out.value(&view)?;
     let mut page = Page::new(out);
     for (name, value) in &view.facts {
-        for line in lines(&format!("facts.{name}"), value) {
+        for line in fact_lines(&format!("facts.{name}"), value) {
             page.item("", Style::Plain, &line);
         }
         page.blank();
@@ -46,39 +46,4 @@ pub(super) async fn run(args: FactsArgs, client: &Client, out: &Out) -> Result<E
         out.hint("Add --service NAME for the facts about a service.")?;
     }
     Ok(ExitCode::SUCCESS)
-}
-
-/// Returns one `path = value` line for each value within a fact.
-pub(super) fn lines(path: &str, value: &Value) -> Vec<String> {
-    let is_long = |item: &Value| item.is_object() || item.as_str().is_some_and(|s| s.len() > 30);
-    match value {
-        Value::Object(fields) if !fields.is_empty() => {
-            let below = |(key, field)| lines(&format!("{path}.{key}"), field);
-            fields.iter().flat_map(below).collect()
-        }
-        Value::Array(items) if items.iter().any(is_long) => {
-            let below = |(n, item)| lines(&format!("{path}[{n}]"), item);
-            items.iter().enumerate().flat_map(below).collect()
-        }
-        _ => vec![format!("{path} = {value}")],
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn each_line_is_an_expression_and_its_value() {
-        let fact = json!({"holder": {"name": "a\nb"}, "peers": [{"port": 80}], "pids": [1, 2]});
-        assert_eq!(
-            lines("facts.port", &fact),
-            [
-                r#"facts.port.holder.name = "a\nb""#,
-                "facts.port.peers[0].port = 80",
-                "facts.port.pids = [1,2]",
-            ]
-        );
-    }
 }

@@ -139,7 +139,7 @@ async fn playbook(row: &IncidentRow, client: &Client, deadline: Instant) -> Opti
         && Instant::now() < deadline
         && let Ok(Ok(why)) = timeout_at(deadline, why::fetch(row.id.as_str(), client)).await
     {
-        return why::playbook(&why).map(str::to_owned);
+        return hale_api::explain::playbook(&why).map(str::to_owned);
     }
     playbook_by_default_threshold(row)
 }
@@ -223,14 +223,14 @@ pub(super) async fn print(view: &IncidentView, client: &Client, out: &Out) -> Re
         let similar = format!("{} similar in the previous 30 days", i.recurrence_30d);
         out.fact("recurrence", &similar)?;
     }
-    for item in why::evidence(i) {
+    for item in hale_api::explain::evidence(i) {
         out.fact("evidence", &out.paint(Style::Plain, &item))?;
     }
     if view.decision.is_some() {
         let why = why::fetch(i.id.as_str(), client).await?;
         out.fact(
             "playbook",
-            why::playbook(&why).unwrap_or("no playbook matches"),
+            hale_api::explain::playbook(&why).unwrap_or("no playbook matches"),
         )?;
     }
     let Some(recorded) = &view.recorded else {

@@ -6,15 +6,12 @@ use super::out::{Out, Style, Table, number, plain};
 use super::why::Page;
 use super::{CliError, Client};
 use clap::Args;
+use hale_api::explain::{Seen, changes, flips, seen_at, was_open};
 use hale_api::{IncidentRow, IncidentView, SeriesView, Why};
-use hale_model::decision::Decision;
-use hale_model::{Gate, Harm, Reading, Route, Timestamp};
+use hale_model::{Reading, Timestamp};
 use serde::Serialize;
 use std::process::ExitCode;
-use std::time::Duration;
 
-/// An incident that opened at most this long after the requested time still counts.
-const MAX_DETECTION_DELAY: Duration = Duration::from_secs(120);
 /// The number of series shown, the most anomalous first.
 const MAX_SERIES: usize = 5;
 
@@ -65,16 +62,6 @@ struct Explanation {
     smallest_change: Vec<String>,
 }
 
-/// A series at the requested time.
-#[derive(Debug, Serialize)]
-struct Seen {
-    series: String,
-    value: f64,
-    expected: f64,
-    sigma: f64,
-    gates: Vec<Gate>,
-}
-
 pub(super) async fn run(
     args: WhyNotArgs,
     client: &Client,
@@ -122,13 +109,7 @@ async fn incident_at(
 ) -> Result<Option<Why>, CliError> {
     let path = "/v1/incidents?state=all&limit=1000";
     let rows: Vec<IncidentRow> = client.list(path, "incidents").await?;
-    let is_then = |row: &&IncidentRow| {
-        // The audit log does not show how long an incident without a recovery stayed open.
-        !row.from_audit_log
-            && row.host.as_str() == args.host
-            && row.opened_at <= at.plus(MAX_DETECTION_DELAY)
-            && row.resolved_at.is_none_or(|r| r >= at)
-    };
+    let is_then = |row: &&IncidentRow| row.host.as_str() == args.host && was_open(row, at);
     for row in rows.iter().filter(is_then) {
         let id = part(row.id.as_str());
         if let Some(wanted) = &args.series {
@@ -180,106 +161,6 @@ async fn series_at(
     }
     seen.sort_by(|a, b| b.sigma.abs().total_cmp(&a.sigma.abs()));
     Ok(seen)
-}
-
-/// Evaluates the detection gates at the reading nearest to the time.
-fn seen_at(view: &SeriesView, at: Timestamp) -> Option<Seen> {
-    let away = |t: Timestamp| t.as_millis().abs_diff(at.as_millis());
-    let point = view.points.iter().min_by_key(|p| away(p.at))?;
-    let spread = if point.sigma == 0.0 {
-        view.reading.baseline.spread
-    } else {
-        ((point.value - point.expected) / point.sigma).abs()
-    };
-    let reading = &view.reading;
-    let needed = match view.sensitivity.as_deref() {
-        Some("low") => 5.0,
-        Some("high") => 2.0,
-        _ => 3.0,
-    };
-    let toward = match reading.harm {
-        Harm::High => point.sigma,
-        Harm::Low => -point.sigma,
-        Harm::Both => point.sigma.abs(),
-        Harm::Neither => 0.0,
-    };
-    let least = match reading.harm {
-        Harm::Low => format!("at most {}", number(point.expected - needed * spread)),
-        _ => format!("at least {}", number(point.expected + needed * spread)),
-    };
-    let late_s = away(point.at) / 1000;
-    let step_s = view.step_seconds.max(1.0);
-    let gate = |name: &str, passed, value: String, needed: String, flip: String| Gate {
-        name: name.into(),
-        passed,
-        value,
-        needed,
-        flip,
-    };
-    let gates = vec![
-        gate(
-            "sampled",
-            late_s as f64 <= 3.0 * step_s,
-            format!("the nearest reading is {late_s} s away"),
-            format!("within {} s", number(3.0 * step_s)),
-            "a time within the retained history, or a sensor that responds".into(),
-        ),
-        gate(
-            "judged",
-            view.sensitivity.is_some(),
-            view.sensitivity.clone().unwrap_or_else(|| "ignored".into()),
-            "the series is not ignored".into(),
-            "remove `ignore = true` from `[[baseline.overrides]]`".into(),
-        ),
-        gate(
-            "harmful",
-            reading.harm != Harm::Neither,
-            format!("{:?}", reading.harm).to_lowercase(),
-            "a direction in which the metric is unhealthy".into(),
-            "none: this series is informational and never alerts".into(),
-        ),
-        gate(
-            "far_enough",
-            toward >= needed,
-            format!(
-                "{} is {:+.1}σ from {}",
-                number(point.value),
-                point.sigma,
-                number(point.expected)
-            ),
-            format!("{needed}σ in the unhealthy direction"),
-            format!("a value of {least} in 2 of 3 readings"),
-        ),
-        gate(
-            "persistent",
-            view.anomalies
-                .iter()
-                .any(|a| a.from <= at.plus(MAX_DETECTION_DELAY) && a.until.is_none_or(|u| u >= at)),
-            "the deviation was too brief, or no other metric of the host deviated".into(),
-            "2 of 3 readings over the threshold, or 1 at 5σ".into(),
-            "another such reading, or another metric that deviates at the same time".into(),
-        ),
-    ];
-    Some(Seen {
-        series: reading.series.to_string(),
-        value: point.value,
-        expected: point.expected,
-        sigma: point.sigma,
-        gates,
-    })
-}
-
-/// Lists what must change at each failed gate for an unattended run.
-fn changes(decision: &Decision) -> Vec<String> {
-    if decision.route == Route::Execute {
-        return vec![];
-    }
-    flips(decision.blocking_gates())
-}
-
-fn flips<'a>(gates: impl IntoIterator<Item = &'a Gate>) -> Vec<String> {
-    let failed = gates.into_iter().filter(|g| !g.passed);
-    failed.map(|g| format!("{}: {}", g.name, g.flip)).collect()
 }
 
 fn print_series(explanation: &Explanation, out: &Out) -> Result<(), CliError> {

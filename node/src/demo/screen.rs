@@ -83,7 +83,10 @@ impl Screen {
         let columns = MAX_WIDTH.saturating_sub(indent.len());
         let lines = match self.verbose {
             true => text::wrap(&text::clean(message), columns),
-            false => vec![text::shorten(&text::hide_expressions(message), columns)],
+            false => vec![text::shorten(
+                &hale_api::explain::hide_expressions(message),
+                columns,
+            )],
         };
         for (n, line) in lines.iter().enumerate() {
             let prefix = if n == 0 { prefix } else { &indent };

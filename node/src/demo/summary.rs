@@ -1,8 +1,8 @@
 //! Condenses an incident's events into a fixed number of rows.
 
 use crate::demo::screen::Style;
-use crate::support::display::{is_match, step_status};
 use hale_model::decision::format_confidence;
+use hale_model::decision::is_match;
 use hale_model::{Gate, Route, Stage, StepStatus, TimelineEvent};
 use serde::Deserialize;
 
@@ -51,7 +51,7 @@ impl Summary {
             add("verified", Style::Plain, text);
         }
         let step = event.detail["step"].as_str().unwrap_or_default().to_owned();
-        match (event.stage, step_status(event)) {
+        match (event.stage, event.step_status()) {
             (_, Some(StepStatus::Skipped | StepStatus::Warned)) => {}
             (Stage::Detected, _) => add("detected", Style::Plain, first_line),
             (Stage::Confident, _) => {

@@ -126,7 +126,7 @@ impl Context {
     }
 
     pub(super) async fn on_decided(self: Arc<Self>, decided: Decided) {
-        if hale_decision::actor::is_held(&decided.decision) {
+        if decided.decision.is_held() {
             return self.report_held(&decided);
         }
         let Decided {

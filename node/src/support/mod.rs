@@ -1,6 +1,5 @@
 //! Helpers that depend on no other module: the clock, logging, TLS set-up and terminal text.
 
-pub(crate) mod display;
 pub(crate) mod logging;
 pub(crate) mod text;
 pub(crate) mod tls;

@@ -83,25 +83,6 @@ pub(crate) fn wrap(text: &str, columns: usize) -> Vec<String> {
     lines
 }
 
-/// Replaces each CEL expression in backticks with `the condition`. Names and commands stay.
-pub(crate) fn hide_expressions(text: &str) -> String {
-    const CEL_TOKENS: [&str; 9] = ["==", "!=", "&&", "||", "<", ">", "(", " in [", "result."];
-    let mut shown = String::new();
-    let mut rest = text;
-    while let Some((before, quoted)) = rest.split_once('`') {
-        // The node truncates long messages, so the closing backtick may be missing.
-        let (code, after) = quoted.split_once('`').unwrap_or((quoted, ""));
-        if CEL_TOKENS.iter().any(|token| code.contains(token)) {
-            shown.push_str(before);
-            shown.push_str("the condition");
-        } else {
-            shown.push_str(&rest[..rest.len() - after.len()]);
-        }
-        rest = after;
-    }
-    shown + rest
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -144,16 +125,5 @@ mod tests {
     #[test]
     fn colours_have_no_width() {
         assert_eq!(width("\x1b[31mred\x1b[0m"), 3);
-    }
-
-    #[test]
-    fn expressions_are_hidden_and_commands_are_kept() {
-        for (text, shown) in [
-            ("`result.count > 0` is false", "the condition is false"),
-            ("`a` failed: `has(service.un", "`a` failed: the condition"),
-            ("run `hale thaw` or `x", "run `hale thaw` or `x"),
-        ] {
-            assert_eq!(hide_expressions(text), shown);
-        }
     }
 }

@@ -5,17 +5,10 @@
 
 use super::delays::WINDOW_POLL_INTERVAL;
 use super::{Decided, Effect, Scheduler, Timer};
+use hale_model::decision::MAINTENANCE_GATE;
 use hale_model::ledger::Window;
 use hale_model::{Decision, Gate, IncidentId, Route};
 use std::time::Instant;
-
-/// The name of the gate that a held decision fails.
-const GATE: &str = "maintenance";
-
-/// Returns whether a maintenance window holds a decision. It must then start nothing.
-pub fn is_held(decision: &Decision) -> bool {
-    decision.gates.iter().any(|g| g.name == GATE && !g.passed)
-}
 
 /// The operation that waits for a window lookup. The driver returns it with the response.
 #[derive(Debug)]
@@ -116,7 +109,7 @@ impl Scheduler {
 /// the window, so its text must stay the same across versions.
 fn gate(window: &Window) -> Gate {
     Gate {
-        name: GATE.into(),
+        name: MAINTENANCE_GATE.into(),
         passed: false,
         value: format!("window {}", window.id),
         needed: "no window".into(),

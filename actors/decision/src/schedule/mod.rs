@@ -37,7 +37,7 @@ pub use attempts::Attempts;
 pub use delays::Timer;
 pub(crate) use incident_store::Record;
 pub use incident_store::Why;
-pub use maintenance::{WindowQuery, is_held};
+pub use maintenance::WindowQuery;
 pub use recheck::RecheckState;
 
 use crate::incident::{Change, Correlator};

@@ -331,7 +331,7 @@ proptest! {
         for incident in simulation.scheduler.correlator.open() {
             let why = simulation.scheduler.why(&incident.id).unwrap();
             prop_assert!(simulation.scheduler.store.is_decided(&incident.id));
-            prop_assert!(!why.decisions.iter().any(super::is_held));
+            prop_assert!(!why.decisions.iter().any(|d| d.is_held()));
             // One more may be deferred.
             prop_assert!(why.decisions.len() <= MAX_DECISIONS + 1);
         }

@@ -54,6 +54,11 @@ pub struct ApprovalView {
 }
 
 impl ApprovalView {
+    /// Returns whether the request waits for an approver.
+    pub fn is_pending(&self) -> bool {
+        self.state == ApprovalState::Waiting
+    }
+
     /// Describes a request, given those who have approved it and the number who must.
     pub fn new(a: &Approval, approvals: &[Actor], approvals_needed: u8) -> Self {
         let mut plan: Value = serde_json::from_slice(&a.plan).unwrap_or_default();

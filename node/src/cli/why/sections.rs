@@ -1,13 +1,12 @@
 //! Lays out `hale why`: the lead, then evidence, facts, candidates, gates, timeline and result.
 
-use super::{Context, gates, lead, matched};
+use super::Context;
 use crate::cli::CliError;
 use crate::cli::out::{Out, Style, ago, number, span};
-use crate::support::display::step_status;
 use crate::support::text::{self, MAX_WIDTH};
-use hale_api::Why;
+use hale_api::{Why, explain};
 use hale_model::decision::format_confidence;
-use hale_model::{Decision, Gate, IncidentState, Match, Stage, StepStatus, TimelineEvent};
+use hale_model::{Decision, Gate, IncidentState, Match, TimelineEvent};
 use std::time::Duration;
 
 /// The limits below apply only without `--verbose`.
@@ -50,7 +49,7 @@ impl<'a> Page<'a> {
         let columns = MAX_WIDTH.saturating_sub(indent.len());
         let mut lines = match self.out.verbose {
             true => text::wrap(&text::clean(item), columns),
-            false => text::wrap(&text::one_line(&text::hide_expressions(item)), columns),
+            false => text::wrap(&text::one_line(&explain::hide_expressions(item)), columns),
         };
         if !self.out.verbose && lines.len() > MAX_LINES_PER_ITEM {
             let rest = lines.split_off(MAX_LINES_PER_ITEM - 1).join(" ");
@@ -90,9 +89,14 @@ impl<'a> Page<'a> {
 
 pub(super) fn render<'a>(why: &Why, context: &Context, out: &'a Out) -> Page<'a> {
     let mut page = Page::new(out);
-    for (label, line) in lead::lines(why, context) {
+    let approval = context.approval.as_ref();
+    for (label, line) in [
+        ("Incident:", why.incident.title.clone()),
+        ("Decision:", explain::action(why, approval)),
+        ("Reason:", explain::reason(why, approval)),
+    ] {
         let label = format!("{label:<10}");
-        let line = text::shorten(&text::hide_expressions(&line), MAX_WIDTH - label.len());
+        let line = text::shorten(&explain::hide_expressions(&line), MAX_WIDTH - label.len());
         page.lines.push(out.paint(Style::Bold, &label) + &line);
     }
     evidence(&mut page, why, context);
@@ -145,9 +149,7 @@ fn facts(page: &mut Page<'_>, decision: &Decision) {
     let mut facts = Vec::from_iter(decision.facts());
     facts.retain(|(path, _)| verbose || *path == "cause" || of_best(path));
     facts.sort_by_key(|(path, _)| *path != "cause");
-    let lines = facts
-        .iter()
-        .flat_map(|(p, v)| crate::cli::facts::lines(p, v));
+    let lines = facts.iter().flat_map(|(p, v)| explain::fact_lines(p, v));
     let lines: Vec<String> = lines.collect();
     if !lines.is_empty() {
         page.heading("Facts");
@@ -167,7 +169,7 @@ fn facts(page: &mut Page<'_>, decision: &Decision) {
 
 fn candidates(page: &mut Page<'_>, decision: &Decision) {
     let verbose = page.out.verbose;
-    page.heading(match matched(decision) {
+    page.heading(match decision.proposed() {
         Some(_) => "Candidate playbooks",
         None => "Candidate playbooks (none matches well enough)",
     });
@@ -234,7 +236,7 @@ fn gate_list(page: &mut Page<'_>, decision: &Decision) {
     if !failed.is_empty() {
         page.heading("Failed gates");
         for gate in failed {
-            page.gate(gate, Some(gates::meaning(gate)));
+            page.gate(gate, Some(explain::gate_meaning(gate)));
         }
     }
     if page.out.verbose {
@@ -249,7 +251,7 @@ fn timeline(page: &mut Page<'_>, why: &Why) {
     let verbose = page.out.verbose;
     let row = |event: &TimelineEvent| match verbose {
         true => Some((event.stage.as_str(), event.text.clone())),
-        false => short_row(event),
+        false => explain::timeline_row(event),
     };
     let rows = why.story.iter().filter_map(|e| Some((e.at, row(e)?)));
     for (n, (at, (label, line))) in rows.enumerate() {
@@ -260,38 +262,6 @@ fn timeline(page: &mut Page<'_>, why: &Why) {
         let prefix = format!("  {:>8}  {label:<10} ", format!("+{since}"));
         page.item(&page.out.paint(Style::Dim, &prefix), Style::Plain, &line);
     }
-}
-
-/// Returns an event's label and text, or `None` if the event is shown only with `--verbose`.
-fn short_row(event: &TimelineEvent) -> Option<(&'static str, String)> {
-    let label = match event.stage {
-        Stage::Checked => "pre-check",
-        Stage::Acted => "step",
-        Stage::Verified => "verify",
-        Stage::Undone => "rollback",
-        Stage::Asked | Stage::Answered => "approval",
-        Stage::Leased if event.detail["lost"] == true => "lease",
-        Stage::Escalated | Stage::Frozen | Stage::Resolved | Stage::Recorded => {
-            event.stage.as_str()
-        }
-        _ => return None,
-    };
-    let field = |name: &str| event.detail[name].as_str().unwrap_or("-");
-    let line = match (event.stage, step_status(event)) {
-        (_, Some(StepStatus::Skipped)) | (Stage::Checked, Some(StepStatus::Success)) => {
-            return None;
-        }
-        (_, Some(StepStatus::Success)) => {
-            let took = Duration::from_millis(event.detail["duration_ms"].as_u64().unwrap_or(0));
-            format!("{} succeeded ({})", field("step"), span(took))
-        }
-        (Stage::Recorded, _) => {
-            format!("audit entry {}: {}", event.detail["index"], field("status"))
-        }
-        (Stage::Resolved, _) => "the incident's signals are back to normal".into(),
-        _ => event.text.lines().next().unwrap_or_default().to_owned(),
-    };
-    Some((label, line))
 }
 
 fn result(page: &mut Page<'_>, why: &Why, context: &Context) {

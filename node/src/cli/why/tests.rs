@@ -1,6 +1,7 @@
 //! `hale why` for typical and extreme incidents.
 
 use super::*;
+use hale_api::explain::playbook;
 use hale_model::{Digest, NodeId};
 use serde_json::{Value, json};
 use unicode_width::UnicodeWidthStr;

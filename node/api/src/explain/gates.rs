@@ -39,7 +39,7 @@ const MEANINGS: [(&str, &str); 20] = [
 ];
 
 /// Returns what a gate's failure means, or its value if the gate is not in the table.
-pub(super) fn meaning(gate: &Gate) -> &str {
+pub fn gate_meaning(gate: &Gate) -> &str {
     let known = MEANINGS.iter().find(|(name, _)| *name == gate.name);
     known.map_or(&gate.value, |(_, meaning)| meaning)
 }
