@@ -7,9 +7,9 @@ use crate::notifications::Notifications;
 use crate::problem::Problem;
 use crate::request::{
     AnswerRequest, BaselineQuery, ByRequest, CloseNoteRequest, Consistency, CreateTokenRequest,
-    EntryQuery, ExcludeRequest, FreezeRequest, IncidentQuery, MemberName, RemoveRequest,
-    ReportQuery, RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest, StatsQuery,
-    TransferRequest,
+    EntryQuery, ExcludeRequest, FreezeRequest, IncidentQuery, IncidentSearch, MemberName,
+    RemoveRequest, ReportQuery, RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest,
+    StatsQuery, TransferRequest,
 };
 use crate::response::{
     ApprovalView, BudgetView, CheckpointView, EntryPage, EntryView, Excluded, ExecutionView,
@@ -17,12 +17,12 @@ use crate::response::{
     PlaybookRow, PlaybookView, Readiness, RunView, SeriesView, StartedWindow, States, Status,
     TokenView, TrustView, Verification, VotersView, WaitView, Why,
 };
-use crate::response::{ClusterSummary, Incidents};
+use crate::response::{ClusterSummary, Fleet, IncidentMatches, Incidents};
 use hale_audit::log::Filter;
 use hale_model::ledger::{Lease, Note, SharedLease, Window};
 use hale_model::port::Later;
 use hale_model::stats::Stats;
-use hale_model::{ApprovalId, HostName, IncidentId, PlaybookName, Reading, SeriesKey};
+use hale_model::{ApprovalId, HostName, IncidentId, PlaybookName, Reading, SeriesKey, ServiceName};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -41,8 +41,17 @@ pub trait Backend: Identities + Notifications + Send + Sync + 'static {
     /// The hosts this node knows.
     fn hosts(&self, consistency: Consistency) -> Reply<Vec<HostView>>;
 
-    /// Reads the facts about a service of this node's host, or about the host alone.
-    fn facts(&self, service: Option<hale_model::ServiceName>) -> Reply<crate::FactsView>;
+    /// Returns the status of a host's node, from that node's copy of the ledger.
+    fn host_status(&self, host: HostName) -> Reply<Status>;
+
+    /// Reads the facts about a service of a host, or about the host alone.
+    fn facts(&self, host: HostName, service: Option<ServiceName>) -> Reply<crate::FactsView>;
+
+    /// Returns the cached state of every host, without [counting](Fleet::count_incidents).
+    fn fleet(&self) -> Reply<Fleet>;
+
+    /// Returns all cached incidents that match, newest first.
+    fn search_incidents(&self, search: IncidentSearch) -> Reply<IncidentMatches>;
 
     /// The latest snapshot of a host: `{host, environment, tags, metrics: {…}}`.
     fn telemetry(&self, host: HostName) -> Reply<serde_json::Value>;

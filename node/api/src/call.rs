@@ -2,6 +2,7 @@
 
 use crate::admission::authorize;
 use crate::backend::Backend;
+use crate::console::{Credentials, LINK_LIFETIME, Secrets};
 use crate::guard::{Door, Peer};
 use crate::meter::Meter;
 use crate::problem::{Code, Problem};
@@ -40,6 +41,7 @@ pub(crate) struct Api {
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) meter: Meter,
     pub(crate) door: Door,
+    pub(crate) links: Secrets<Credentials>,
     in_flight: Arc<Semaphore>,
     logins: Arc<Semaphore>,
     pub(crate) streams: Arc<Semaphore>,
@@ -57,6 +59,7 @@ impl Api {
             backend,
             meter: Meter::default(),
             door,
+            links: Secrets::new(LINK_LIFETIME),
             in_flight: Arc::new(Semaphore::new(MAX_IN_FLIGHT)),
             logins: Arc::new(Semaphore::new(MAX_LOGINS)),
             streams: Arc::new(Semaphore::new(MAX_STREAMS)),

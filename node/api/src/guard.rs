@@ -31,11 +31,12 @@ pub(crate) enum Door {
 
 /// The other end of a connection to a listener.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Peer {
+pub struct Peer {
     pub(crate) address: IpAddr,
     /// Whether it is on this host.
     pub(crate) is_local: bool,
-    pub(crate) is_tls: bool,
+    /// Whether the connection uses TLS.
+    pub is_tls: bool,
 }
 
 fn too_many_attempts() -> Problem {
@@ -108,6 +109,14 @@ impl Door {
         limit?;
         self.count_failure(peer, text.as_bytes());
         Err(problem)
+    }
+
+    /// Returns the bearer token of a request to a listener.
+    pub(crate) fn bearer<'a>(&self, headers: &'a HeaderMap) -> Result<&'a str, Problem> {
+        match self {
+            Self::Listener { token, .. } => token.bearer(headers),
+            Self::Member => Err(Problem::forbidden("a forwarded request has no token")),
+        }
     }
 
     /// Fails if too many logins from a peer's address have failed.

@@ -2,6 +2,7 @@
 
 mod audit;
 mod cluster;
+mod console;
 mod fleet;
 mod login;
 mod maintenance;
@@ -9,6 +10,7 @@ mod users;
 
 pub(crate) use audit::*;
 pub(crate) use cluster::*;
+pub(crate) use console::*;
 pub(crate) use fleet::*;
 pub(crate) use login::*;
 pub(crate) use maintenance::*;
@@ -24,7 +26,7 @@ use crate::response::envelopes::{
 };
 use crate::response::{LeaseView, SharedLeaseView};
 use crate::server::stopped;
-use crate::{metrics as prometheus, openapi as document, page as html, stream};
+use crate::{metrics as prometheus, openapi as document, stream};
 use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -53,7 +55,10 @@ pub(crate) async fn hosts(c: Call) -> Answered {
 
 pub(crate) async fn facts(c: Call) -> Answered {
     let service = c.parsed("service")?;
-    let view = c.backend().facts(service.clone()).await?;
+    let view = c
+        .backend()
+        .facts(c.backend().host(), service.clone())
+        .await?;
     c.check_scope(&view.host, service.as_ref())?;
     c.json(&view)
 }
@@ -352,16 +357,6 @@ pub(crate) async fn readyz(c: Call) -> Answered {
 
 pub(crate) async fn openapi(c: Call) -> Answered {
     c.json(&document::document())
-}
-
-pub(crate) async fn page(_: Call) -> Answered {
-    let mut response = typed("text/html; charset=utf-8", Body::from(html::HTML));
-    if let Ok(policy) = HeaderValue::from_str(&html::policy()) {
-        response
-            .headers_mut()
-            .insert(header::CONTENT_SECURITY_POLICY, policy);
-    }
-    Ok(response)
 }
 
 fn typed(media: &'static str, body: Body) -> Response {

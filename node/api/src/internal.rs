@@ -57,7 +57,7 @@ impl Internal {
     /// Over a backend that answers by itself. Streams end when `stopping` turns true.
     pub fn new(backend: Arc<dyn Backend>, stopping: watch::Receiver<bool>) -> Self {
         let api = Arc::new(Api::new(backend, Door::Member, stopping));
-        Self(TowerToHyperService::new(routes::router(api)), None)
+        Self(TowerToHyperService::new(routes::router(api, None)), None)
     }
 
     /// Returns a handle that serves requests on behalf of a caller. Without one, only reads are served.

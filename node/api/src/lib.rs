@@ -1,5 +1,5 @@
-//! How operators reach a node: HTTP routes, the bearer token, limits, live events, metrics, the
-//! OpenAPI document and one page. It knows a [`Backend`] and nothing of the actors behind it.
+//! A node's HTTP API: routes, authentication, limits, live events, metrics and the OpenAPI document.
+//! It knows a [`Backend`] and nothing of the actors behind it.
 //!
 //! [`routes`] has the route table. The router, query validation and the OpenAPI document are all
 //! built from it, so they cannot disagree.
@@ -8,6 +8,7 @@ mod admission;
 mod alertmanager;
 mod backend;
 mod call;
+pub mod console;
 mod events;
 pub mod explain;
 mod guard;
@@ -18,7 +19,6 @@ mod meter;
 pub mod metrics;
 mod notifications;
 mod openapi;
-mod page;
 mod problem;
 mod request;
 mod response;
@@ -46,7 +46,7 @@ pub use request::{
     RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest, StatsQuery, TransferRequest,
     filter_query,
 };
-pub use request::{PublishRequest, RevertRequest};
+pub use request::{IncidentSearch, PublishRequest, RevertRequest};
 pub use response::{AlertView, FactsView, NotifierTest, NotifierView};
 pub use response::{
     ApprovalView, ArchiveView, AuditStatus, BudgetLimitView, BudgetView, ChainProblem,
@@ -58,6 +58,7 @@ pub use response::{
     TrustView, Verification, VoterView, VotersView, WaitView, Why,
 };
 pub use response::{ClusterSummary, ConfigStatus, Incidents, RecordedDetails, UnhealthyHost};
+pub use response::{Fleet, FleetHost, HostHealth, IncidentMatches, LoginLink};
 pub use response::{PlaybookVersions, Published, PublishedStatus};
 pub use server::{ApiConfig, Server, ServerError, bind};
 pub use tls::{Certificate, TlsError};

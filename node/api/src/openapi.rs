@@ -68,6 +68,10 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
         ),
         false => responses.insert("200".into(), response(&route.response, "Success.")),
     };
+    if route.name == "page" {
+        let redirect = json!({ "description": "Continues at `/ui/`." });
+        responses.insert("302".into(), redirect);
+    }
     if route.name == "readyz" {
         let not_ready = response(&route.response, "The node is not ready.");
         responses.insert("503".into(), not_ready);

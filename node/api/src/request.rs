@@ -5,6 +5,7 @@ mod cluster;
 mod maintenance;
 mod notifications;
 mod publish;
+mod search;
 
 pub use audit::{EntryQuery, ReportQuery, StatsQuery, filter_query};
 pub(crate) use cluster::validate_name;
@@ -15,6 +16,7 @@ pub use cluster::{
 pub use maintenance::StartWindowRequest;
 pub use notifications::{AckRequest, NotifyTestRequest, SilenceRequest};
 pub use publish::{PublishRequest, RevertRequest};
+pub use search::IncidentSearch;
 
 use crate::problem::Problem;
 use crate::response::IncidentRow;

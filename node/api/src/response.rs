@@ -4,6 +4,7 @@
 mod approval;
 mod audit;
 mod cluster;
+mod console;
 pub(crate) mod envelopes;
 mod facts;
 mod fleet;
@@ -15,6 +16,7 @@ pub(crate) mod untyped;
 pub use approval::*;
 pub use audit::*;
 pub use cluster::*;
+pub use console::*;
 pub use facts::*;
 pub use fleet::*;
 pub use notifications::*;
@@ -67,7 +69,7 @@ pub struct Readiness {
 
 /// A summary of the node's state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(transform = Optional(&["mode", "mode_note", "maintenance", "audit", "config", "published", "sources"]))]
+#[schemars(transform = Optional(&["mode", "mode_note", "maintenance", "audit", "config", "published", "sources", "services", "incidents_digest"]))]
 pub struct Status {
     /// The Hale version.
     pub version: String,
@@ -128,6 +130,13 @@ pub struct Status {
     /// The health of each telemetry source.
     #[serde(default)]
     pub sources: Vec<hale_model::SourceStatus>,
+    /// The services that are configured or were discovered on the host.
+    #[serde(default)]
+    pub services: Vec<ServiceName>,
+    /// A value that changes whenever one of the host's incidents opens, changes or ends. Null if the
+    /// node cannot list them, or is older than 0.10.
+    #[serde(default)]
+    pub incidents_digest: Option<Digest>,
 }
 
 const fn mode_of_0_5() -> NodeMode {
@@ -230,6 +239,14 @@ pub struct IncidentRow {
 }
 
 impl IncidentRow {
+    /// Returns the playbook, unless it may be only the best of several poor matches.
+    pub fn proposed(&self) -> Option<&PlaybookName> {
+        use OutcomeStatus::{Escalated, SelfResolved};
+        let is_proposed = self.route.is_some_and(|route| route != Route::Escalate)
+            || !matches!(self.outcome, None | Some(Escalated | SelfResolved));
+        self.playbook.as_ref().filter(|_| is_proposed)
+    }
+
     /// Summarizes an incident with its decision and outcome.
     pub fn of(
         incident: &Incident,

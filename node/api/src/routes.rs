@@ -2,6 +2,7 @@
 //! OpenAPI document use the same table.
 
 mod access;
+mod console;
 mod identity;
 mod parts;
 mod table;
@@ -9,6 +10,7 @@ mod table;
 pub use access::{Permission, Reach};
 
 use crate::call::{Api, Call, dispatch};
+use crate::console::{LocalApi, Mount};
 use crate::problem::{Code, Problem};
 use axum::Router;
 use axum::extract::rejection::RawPathParamsRejection;
@@ -25,11 +27,13 @@ use std::sync::Arc;
 
 /// Every method of every path.
 pub static ROUTES: &[Route] = &{
-    let (first, second) = (table::ROUTES, identity::ROUTES);
-    let mut all = [first[0]; table::ROUTES.len() + identity::ROUTES.len()];
-    let (start, end) = all.split_at_mut(first.len());
-    start.copy_from_slice(first);
-    end.copy_from_slice(second);
+    const PARTS: [&[Route]; 3] = [table::ROUTES, console::ROUTES, identity::ROUTES];
+    let mut all = [PARTS[0][0]; PARTS[0].len() + PARTS[1].len() + PARTS[2].len()];
+    let (first, rest) = all.split_at_mut(PARTS[0].len());
+    let (second, third) = rest.split_at_mut(PARTS[1].len());
+    first.copy_from_slice(PARTS[0]);
+    second.copy_from_slice(PARTS[1]);
+    third.copy_from_slice(PARTS[2]);
     all
 };
 
@@ -175,8 +179,8 @@ impl Verb {
     }
 }
 
-/// Builds the router from the route table.
-pub(crate) fn router(api: Arc<Api>) -> Router {
+/// Builds the router from the route table, and adds the console's routes.
+pub(crate) fn router(api: Arc<Api>, console: Option<Mount>) -> Router {
     let mut paths: BTreeMap<&'static str, MethodRouter<Arc<Api>>> = BTreeMap::new();
     for route in ROUTES {
         let handler =
@@ -190,12 +194,16 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
     for (path, methods) in paths {
         router = router.route(path, methods);
     }
-    router
+    let mut router = router
         .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)
         .layer(DefaultBodyLimit::max(crate::call::MAX_BODY_BYTES))
-        .layer(middleware::from_fn_with_state(api.clone(), around))
-        .with_state(api)
+        .with_state(api.clone());
+    if let Some(mount) = console {
+        let pages = mount(LocalApi::new(api.clone(), router.clone()));
+        router = router.merge(pages);
+    }
+    router.layer(middleware::from_fn_with_state(api, around))
 }
 
 /// Checks the connection and Host header of every request and adds the headers that keep responses private.
@@ -210,10 +218,8 @@ async fn around(State(api): State<Arc<Api>>, request: Request, next: Next) -> Re
         ("x-content-type-options", "nosniff"),
         ("referrer-policy", "no-referrer"),
     ] {
-        headers.insert(
-            HeaderName::from_static(name),
-            HeaderValue::from_static(value),
-        );
+        let header = headers.entry(HeaderName::from_static(name));
+        header.or_insert(HeaderValue::from_static(value));
     }
     response
 }
@@ -228,7 +234,7 @@ async fn unknown_path(State(api): State<Arc<Api>>, request: Request) -> Response
     Problem::new(
         Code::NotFound,
         format!("unknown path {path}"),
-        "see GET /openapi.json for the paths, or open / for the status page",
+        "see GET /openapi.json for the paths, or open /ui/ for the console",
     )
     .into_response()
 }

@@ -3,6 +3,7 @@
 
 use crate::backend::Backend;
 use crate::call::Api;
+use crate::console::Mount;
 use crate::guard::{Door, Peer, Token};
 use crate::routes;
 use crate::tls::Certificate;
@@ -69,6 +70,7 @@ pub struct Server {
     addr: SocketAddr,
     token: Token,
     certificate: Option<Arc<Certificate>>,
+    console: Option<Mount>,
 }
 
 /// Binds the address.
@@ -92,6 +94,7 @@ pub async fn bind(config: ApiConfig) -> Result<Server, ServerError> {
         addr,
         token,
         certificate,
+        console: None,
     })
 }
 
@@ -99,6 +102,13 @@ impl Server {
     /// The address it is bound to.
     pub fn addr(&self) -> SocketAddr {
         self.addr
+    }
+
+    /// Also serves the web console.
+    #[must_use]
+    pub fn with_console(self, mount: Mount) -> Self {
+        let console = Some(mount);
+        Self { console, ..self }
     }
 
     /// Serves until `stop` turns true (or its sender is gone); then lets requests under way
@@ -111,7 +121,7 @@ impl Server {
             throttle: Default::default(),
         };
         let api = Arc::new(Api::new(backend, door, stop.clone()));
-        let router = routes::router(api.clone());
+        let router = routes::router(api.clone(), self.console);
         let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let mut open = JoinSet::new();
         loop {

@@ -22,6 +22,8 @@ pub struct NotifyConfig {
     pub(crate) webhook_url_env: Option<String>,
     /// How long a message waits for other hosts with the same fault.
     pub(crate) group_wait: ConfigDuration,
+    /// The base URL of the links to the console.
+    pub(crate) console_url: Option<String>,
     pub(crate) slack: BTreeMap<String, SlackConfig>,
     pub(crate) pagerduty: BTreeMap<String, PagerDutyConfig>,
     pub(crate) webhook: BTreeMap<String, WebhookConfig>,
@@ -34,6 +36,7 @@ impl Default for NotifyConfig {
             webhook_url: None,
             webhook_url_env: None,
             group_wait: ConfigDuration::secs(3),
+            console_url: None,
             slack: BTreeMap::new(),
             pagerduty: BTreeMap::new(),
             webhook: BTreeMap::new(),

@@ -46,6 +46,7 @@ pub fn check(config: &NotifyConfig) -> Result<(), ConfigError> {
 pub(crate) struct Settings {
     pub(crate) notifiers: BTreeMap<Receiver, Notifier>,
     pub(crate) group_wait: Duration,
+    console_url: Option<String>,
     routes: Vec<Route>,
 }
 
@@ -54,6 +55,7 @@ impl Settings {
         let mut settings = Self {
             notifiers: text_webhook(config)?.into_iter().collect(),
             group_wait: config.group_wait.0,
+            console_url: config.console_url.as_deref().map(console_url).transpose()?,
             routes: config.routes.clone(),
         };
         for (name, section) in &config.slack {
@@ -75,6 +77,16 @@ impl Settings {
             checked.map_err(|e| e.within(&format!("routes[{i}]")))?;
         }
         Ok(settings)
+    }
+
+    /// Returns the console's page for a notice. Without a configured URL it is on the sending node,
+    /// which is known to be running.
+    pub(crate) fn link(&self, notice: &Notice, own_url: &str) -> String {
+        let base = self.console_url.as_deref().unwrap_or(own_url);
+        match &notice.incident {
+            Some(id) => format!("{base}/ui/incidents/{id}"),
+            None => format!("{base}/ui/"),
+        }
     }
 
     /// Returns the receivers of a notice.
@@ -151,6 +163,17 @@ pub(crate) fn url(key: &str, text: &str) -> Result<Url, ConfigError> {
         .ok_or_else(|| ConfigError::new(key, "is not an http or https URL"))
 }
 
+/// Returns the scheme, host and port of a URL of the console.
+fn console_url(text: &str) -> Result<String, ConfigError> {
+    let url = url("console_url", text)?;
+    let is_root = ["", "/ui"].contains(&url.path().trim_end_matches('/'));
+    if !is_root || url.query().is_some() || !url.username().is_empty() {
+        let why = "must have only a scheme, host and port, such as https://hale.example.com:7117";
+        return Err(ConfigError::new("console_url", why));
+    }
+    Ok(url.origin().ascii_serialization())
+}
+
 /// Returns an API's base URL without a trailing slash.
 pub(crate) fn api_url(configured: Option<&str>, default: &str) -> Result<String, ConfigError> {
     let url = url("api_url", configured.unwrap_or(default))?;
@@ -178,6 +201,12 @@ mod tests {
             ),
             (json!({"webhook_url_env": "HALE_UNSET"}), "names HALE_UNSET"),
             (json!({"webhook_url": url, "webhook_url_env": "X"}), "both"),
+            (json!({"console_url": "hale.example:7117"}), "console_url"),
+            (
+                json!({"console_url": "https://a:s3cret@b"}),
+                "only a scheme",
+            ),
+            (json!({"console_url": "https://b/hale"}), "only a scheme"),
             (json!({"group_wait": "1h"}), "notify.group_wait"),
             (slack("channel", json!("")), "slack.ops.channel is empty"),
             (slack("bot_token", json!("s3cret\nx")), "bot_token has more"),

@@ -3,6 +3,8 @@
 use hale_model::OutcomeStatus;
 use hale_model::notify::{Message, NoticeKind};
 
+/// The text of a link to the console.
+pub(crate) const LINK_LABEL: &str = "Open in Hale";
 /// The number of further hosts that a message for people names.
 const MAX_LISTED_HOSTS: usize = 10;
 

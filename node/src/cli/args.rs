@@ -25,6 +25,7 @@ Getting started:
   hale node                 run a node on this host
   hale init, hale join      create a cluster and add hosts
   hale status               show the node's status
+  hale ui                   print a login link for the web console
   hale why INCIDENT         explain what Hale did about an incident
   hale why-not HOST         explain why Hale did not act
   hale audit verify         verify the audit log";
@@ -131,6 +132,8 @@ Run this once, on one host. Other hosts use `hale join`. The data directory stor
 pub(crate) enum ClientCommand {
     /// Show the status of the node and its cluster
     Status(status::StatusArgs),
+    /// Print a one-time login link for the web console
+    Ui(super::ui::UiArgs),
     /// List incidents, or show one with its evidence
     Incidents(incidents::IncidentsArgs),
     /// Explain what Hale decided about an incident, and why

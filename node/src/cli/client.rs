@@ -117,6 +117,11 @@ impl Client {
         })
     }
 
+    /// Returns the node's URL, without a trailing slash.
+    pub(super) fn base(&self) -> &str {
+        &self.base
+    }
+
     /// Sends a GET request.
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CliError> {
         self.parse(path, self.request(Method::GET, path)).await

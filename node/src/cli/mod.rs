@@ -40,6 +40,7 @@ mod silence;
 mod stats;
 mod status;
 mod token;
+mod ui;
 mod user;
 mod voters;
 mod why;
@@ -125,6 +126,7 @@ async fn dispatch(
         ClientCommand::Exclude(args) => baseline::exclude(args, &client, out).await,
         ClientCommand::Status(args) => status::run(args, &client, out).await,
         ClientCommand::Incidents(args) => incidents::run(args, &client, out).await,
+        ClientCommand::Ui(args) => ui::run(args, &client, out).await,
         ClientCommand::Why(args) => why::run(args, &client, out).await,
         ClientCommand::WhyNot(args) => why_not::run(args, &client, out).await,
         ClientCommand::Facts(args) => facts::run(args, &client, out).await,

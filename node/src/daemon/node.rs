@@ -22,6 +22,8 @@ use hale_api::{ApiConfig, Feed, Internal, Token};
 use hale_audit::log::Options;
 use hale_consensus::{Consensus, NoPeers, PeerTransport, SegmentChain};
 use hale_membership::join::JoinToken;
+use hale_model::HostName;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -72,7 +74,9 @@ impl Node {
             listen: config.node.listen,
             token: Token::new(&api_token, token_path),
         };
+        let has_tls = api.certificate.is_some();
         let server = hale_api::bind(api).await?;
+        let server = server.with_console(hale_console::routes);
 
         let mut settings = settings(&config, &data)?;
         let cluster_id = match data.cluster()? {
@@ -168,6 +172,7 @@ impl Node {
             feed: feed.clone(),
             log_positions: data.join("log-positions.json"),
             data_dir: data_dir.clone(),
+            api_url: api_url(server.addr(), has_tls, &host, address),
         };
         let pipeline = Pipeline::start(deps.clone()).await?;
         let audit_tasks = audit.start(&consensus);
@@ -188,6 +193,7 @@ impl Node {
             audit,
             witnesses,
             fleet_watch: Arc::clone(&fleet_watch),
+            fleet_cache: Default::default(),
             slots: pipeline.slots(),
             notifier: pipeline.notifier(),
             library: library.clone(),
@@ -261,6 +267,41 @@ impl Node {
             Ok(consensus) => consensus.stop().await,
             // Another task still holds the ledger. Acknowledged writes are already on disk.
             Err(shared) => drop(shared),
+        }
+    }
+}
+
+/// Returns the URL at which other machines most likely reach the API. A certificate names the host,
+/// not its address.
+fn api_url(listen: SocketAddr, has_tls: bool, host: &HostName, cluster: Option<IpAddr>) -> String {
+    let (port, own) = (listen.port(), listen.ip());
+    let address = Some(own).filter(|ip| !ip.is_unspecified()).or(cluster);
+    match address {
+        _ if own.is_loopback() => format!("http://{listen}"),
+        _ if has_tls => format!("https://{host}:{port}"),
+        Some(ip) => format!("http://{}", SocketAddr::new(ip, port)),
+        None => format!("http://{host}:{port}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_api_url_is_never_an_unspecified_address() {
+        for (listen, has_tls, cluster, url) in [
+            ("127.0.0.1:1", true, None, "http://127.0.0.1:1"),
+            ("10.0.0.5:1", false, Some("10.9.9.9"), "http://10.0.0.5:1"),
+            ("[::]:1", false, Some("fd00::5"), "http://[fd00::5]:1"),
+            ("0.0.0.0:1", false, None, "http://db-1:1"),
+            ("0.0.0.0:1", true, Some("10.0.0.5"), "https://db-1:1"),
+        ] {
+            let (host, cluster) = ("db-1".parse().unwrap(), cluster.map(|c| c.parse().unwrap()));
+            assert_eq!(
+                api_url(listen.parse().unwrap(), has_tls, &host, cluster),
+                url
+            );
         }
     }
 }

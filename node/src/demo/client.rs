@@ -52,9 +52,17 @@ impl NodeClient {
         &self.root
     }
 
-    /// Returns the URL of the web page. The token is in the fragment, which browsers do not send.
+    /// Returns a lasting link to the console. The token is in the fragment, which browsers do not send.
     pub(super) fn page(&self) -> String {
         format!("{}/#token={}", self.root, self.token)
+    }
+
+    /// Returns a one-time link to the console.
+    pub(super) async fn login_link(&self) -> Result<String, DemoError> {
+        let by = serde_json::json!({ "by": "demo" });
+        let link = self.post("/v1/console/links", &by).await?;
+        let path = link["path"].as_str().unwrap_or_default();
+        Ok(format!("{}{path}", self.root))
     }
 
     pub(super) async fn is_ready(&self) -> bool {

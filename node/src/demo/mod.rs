@@ -150,7 +150,11 @@ async fn show(
     let summary = outcome.summary(world, began.elapsed(), is_good);
     screen.summary(is_good, &summary, options.keep);
     if options.keep {
-        screen.keep(&world.fleet);
+        let mut links = Vec::new();
+        for member in &world.fleet.members {
+            links.push(member.api.login_link().await?);
+        }
+        screen.keep(&world.fleet, &links);
         shutdown_signal().await;
     }
     Ok(match is_good {

@@ -254,14 +254,15 @@ impl Screen {
     }
 
     /// Prints the URLs and commands for `--keep`, unshortened, so that they can be copied.
-    pub(super) fn keep(&mut self, fleet: &Fleet) {
+    pub(super) fn keep(&mut self, fleet: &Fleet, login_links: &[String]) {
         let width = fleet.members.iter().map(|m| m.host.len()).max();
         let (width, several) = (width.unwrap_or_default(), fleet.members.len() > 1);
         self.line("");
         let text = "The nodes are still running. Press Ctrl-C to stop and remove everything.";
         self.message("", BOLD, text);
-        for member in &fleet.members {
-            let (host, page) = (&member.host, self.paint(BOLD, &member.api.page()));
+        self.note("Open the console on any node. A link works once, within 10 minutes:");
+        for (member, link) in fleet.members.iter().zip(login_links) {
+            let (host, page) = (&member.host, self.paint(BOLD, link));
             self.line(&format!("  {host:<width$}  {page}"));
         }
         let Some(last) = fleet.members.last() else {
@@ -270,7 +271,7 @@ impl Screen {
         self.note("In another terminal, with the data directory of any node:");
         let (hale, dir) = (fleet.called(), last.data_dir.display());
         let cluster: &[&str] = if several { &["members", "voters"] } else { &[] };
-        let always = ["incidents --state all", "audit tail", "audit verify"];
+        let always = ["ui", "incidents --state all", "audit tail", "audit verify"];
         for command in cluster.iter().chain(&always) {
             self.line(&format!("  {hale} {command} --data-dir {dir}"));
         }

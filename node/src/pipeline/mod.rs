@@ -60,6 +60,8 @@ pub(crate) struct Dependencies {
     pub(crate) feed: Feed,
     pub(crate) log_positions: PathBuf,
     pub(crate) data_dir: PathBuf,
+    /// The base URL of this node's API and console.
+    pub(crate) api_url: String,
 }
 
 /// The slot of each actor.

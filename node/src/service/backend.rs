@@ -16,14 +16,14 @@ use hale_api::{
     SetBudgetRequest, StartWindowRequest, StartedWindow, States, StatesRequest, StatsQuery, Status,
     TokenView, TransferRequest, TrustView, Verification, VotersView, WaitView, Why, filter_query,
 };
-use hale_api::{ClusterSummary, Incidents};
+use hale_api::{ClusterSummary, Fleet, IncidentMatches, IncidentSearch, Incidents};
 use hale_audit::log::Filter;
 use hale_consensus::Ledger;
 use hale_model::access::Caller;
 use hale_model::ledger::{ApprovalState, Lease, Note, SharedLease, Window};
 use hale_model::port::Later;
 use hale_model::stats::Stats;
-use hale_model::{ApprovalId, HostName, IncidentId, PlaybookName, Reading, SeriesKey};
+use hale_model::{ApprovalId, HostName, IncidentId, PlaybookName, Reading, SeriesKey, ServiceName};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::sync::Arc;
@@ -117,6 +117,15 @@ where
     Box::pin(f(Arc::clone(node)))
 }
 
+/// Refuses a forwarded request that would make this node query every host.
+fn check_direct(may_forward: bool) -> Result<(), Problem> {
+    let why = "a cluster summary cannot be requested through another node";
+    match may_forward {
+        true => Ok(()),
+        false => Err(Problem::refused(why, "send the request to a node's API")),
+    }
+}
+
 impl Backend for NodeBackend {
     fn readiness(&self) -> Later<Readiness> {
         let readiness = self.node.readiness();
@@ -134,9 +143,42 @@ impl Backend for NodeBackend {
         })
     }
 
-    fn facts(&self, service: Option<hale_model::ServiceName>) -> Reply<hale_api::FactsView> {
+    fn host_status(&self, host: HostName) -> Reply<Status> {
+        let may_forward = self.may_forward;
         boxed(&self.node, move |n| async move {
-            super::facts::read(&n, service).await
+            let Some(node) = n.node_of(&host)? else {
+                return n.status(Consistency::Stale).await;
+            };
+            n.check_forwarding(may_forward, &host)?;
+            let request = Request::get("/v1/status?consistency=stale");
+            n.call_node(node, request).await
+        })
+    }
+
+    fn facts(&self, host: HostName, service: Option<ServiceName>) -> Reply<hale_api::FactsView> {
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
+            let Some(node) = n.node_of(&host)? else {
+                return super::facts::read(&n, service).await;
+            };
+            n.check_forwarding(may_forward, &host)?;
+            super::facts::read_remote(&n, node, service).await
+        })
+    }
+
+    fn fleet(&self) -> Reply<Fleet> {
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
+            check_direct(may_forward)?;
+            Ok(n.cached_fleet().await)
+        })
+    }
+
+    fn search_incidents(&self, search: IncidentSearch) -> Reply<IncidentMatches> {
+        let may_forward = self.may_forward;
+        boxed(&self.node, move |n| async move {
+            check_direct(may_forward)?;
+            Ok(n.cached_incidents(&search).await)
         })
     }
 
@@ -250,10 +292,7 @@ impl Backend for NodeBackend {
     fn cluster_summary(&self) -> Reply<ClusterSummary> {
         let may_forward = self.may_forward;
         boxed(&self.node, move |n| async move {
-            if !may_forward {
-                let why = "a cluster summary cannot be requested through another node";
-                return Err(Problem::refused(why, "send the request to a node's API"));
-            }
+            check_direct(may_forward)?;
             n.cluster_summary().await
         })
     }

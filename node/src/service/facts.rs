@@ -1,9 +1,11 @@
-//! Reads this host's facts.
+//! Reads a host's facts.
 
 use super::NodeState;
+use super::cluster::standalone_error;
+use crate::cluster::remote::Request;
 use hale_api::{Code, FactsView, Problem};
 use hale_executor::actor::Message;
-use hale_model::ServiceName;
+use hale_model::{NodeId, ServiceName};
 use std::time::Duration;
 
 /// Longer than the executor takes to give up on a fact.
@@ -36,4 +38,15 @@ pub(crate) async fn read(
             "retry, or check `hale status`",
         )),
     }
+}
+
+pub(crate) async fn read_remote(
+    n: &NodeState,
+    node: NodeId,
+    service: Option<ServiceName>,
+) -> Result<FactsView, Problem> {
+    let cluster = n.cluster.as_ref().ok_or_else(standalone_error)?;
+    let query = service.map(|name| format!("?service={name}"));
+    let request = Request::get(format!("/v1/facts{}", query.unwrap_or_default()));
+    cluster.call_node(node, &request, TIMEOUT).await?.read()
 }

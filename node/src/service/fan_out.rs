@@ -66,7 +66,8 @@ impl NodeState {
     }
 }
 
-async fn gather<T, F>(requests: Vec<(HostName, F)>) -> Responses<T>
+/// Runs one request per host, with limits on their number and duration.
+pub(super) async fn gather<T, F>(requests: Vec<(HostName, F)>) -> Responses<T>
 where
     T: Send + 'static,
     F: Future<Output = Result<T, Problem>> + Send + 'static,

@@ -8,6 +8,7 @@ use hale_api::{
     ClusterSummary, Code, Consistency, IncidentFilter, IncidentQuery, IncidentView, Incidents,
     Problem, Status, UnhealthyHost, Why,
 };
+use hale_consensus::Ledger;
 use hale_model::{HostName, IncidentId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,6 +21,8 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_HISTORIES: usize = 16;
 /// Timeout for reading those histories.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for finding an incident's host in the audit log.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The audit log omits recoveries that no run caused, so an older incident is not listed as open.
 const MAX_OPEN_AGE: Duration = Duration::from_secs(86_400);
 
@@ -167,7 +170,8 @@ impl NodeState {
             Consistency::Stale => format!("/v1/incidents/{id}?consistency=stale"),
             Consistency::Linearizable => format!("/v1/incidents/{id}"),
         };
-        match self.find_on_any_host(Request::get(path), unknown).await {
+        let (host, request) = (self.host_of(&id).await, Request::get(path));
+        match self.find_on_host(host.as_ref(), request, unknown).await {
             Err(error) => self.record_instead(id, error).await,
             found => found,
         }
@@ -180,7 +184,8 @@ impl NodeState {
         unknown: Problem,
     ) -> Result<Why, Problem> {
         let request = Request::get(format!("/v1/incidents/{id}/why"));
-        let view = match self.find_on_any_host(request, unknown).await {
+        let host = self.host_of(&id).await;
+        let view = match self.find_on_host(host.as_ref(), request, unknown).await {
             Err(error) => self.record_instead(id, error).await?,
             found => return found,
         };
@@ -193,20 +198,37 @@ impl NodeState {
         })
     }
 
+    /// Returns an incident's host, if it can be found without querying every host.
+    async fn host_of(self: &Arc<Self>, id: &IncidentId) -> Option<HostName> {
+        let in_ledger = |ledger: &Ledger| {
+            let requested = ledger.approvals().find(|a| a.incident == *id);
+            let mut alerted = ledger.outbox().alerts().flat_map(|alert| &alert.hosts);
+            let alerted = alerted.find(|(_, state)| state.incident.as_ref() == Some(id));
+            (requested.map(|a| a.host.clone())).or(alerted.map(|(host, _)| host.clone()))
+        };
+        let known = (self.fleet_cache.host_of(id)).or_else(|| self.consensus.read_stale(in_ledger));
+        if known.is_some() {
+            return known;
+        }
+        let recorded = timeout(LOOKUP_TIMEOUT, self.record_of(id.clone())).await;
+        Some(recorded.ok()?.ok()?.incident.host)
+    }
+
+    async fn record_of(self: &Arc<Self>, id: IncidentId) -> Result<IncidentView, Problem> {
+        if self.has_audit_log() {
+            return self.recorded_incident(id).await;
+        }
+        let path = format!("/v1/audit/incidents/{id}");
+        self.get_from_group(path).await
+    }
+
     /// Returns an incident's record, or `error` if there is none.
     async fn record_instead(
         self: &Arc<Self>,
         id: IncidentId,
         error: Problem,
     ) -> Result<IncidentView, Problem> {
-        let recorded = match self.has_audit_log() {
-            true => self.recorded_incident(id).await,
-            false => {
-                self.get_from_group(format!("/v1/audit/incidents/{id}"))
-                    .await
-            }
-        };
-        recorded.map_err(|cause| {
+        self.record_of(id).await.map_err(|cause| {
             if cause.code != Code::NotFound {
                 tracing::warn!(%cause, "failed to search the audit log for an incident");
             }

@@ -87,13 +87,15 @@ impl NodeState {
         Err(decoded.err().unwrap_or_else(|| timed_out("group")))
     }
 
-    /// Queries all other hosts for an object that only one of them has.
-    pub(crate) async fn find_on_any_host<T: DeserializeOwned + Send + 'static>(
+    /// Queries the host that has an object, or all other hosts if that is not known.
+    pub(crate) async fn find_on_host<T: DeserializeOwned + Send + 'static>(
         &self,
+        host: Option<&HostName>,
         request: Request,
         unknown: Problem,
     ) -> Result<T, Problem> {
-        let (mut responses, silent) = self.fan_out::<T>(request).await;
+        let is_selected = |other: &HostName| host.is_none_or(|host| host == other);
+        let (mut responses, silent) = self.query_hosts::<T>(request, is_selected).await;
         match responses.pop() {
             Some((_, value)) => Ok(value),
             None if silent.is_empty() => Err(unknown),

@@ -11,6 +11,7 @@ mod cluster_metrics;
 mod facts;
 mod fan_out;
 mod fleet;
+mod fleet_cache;
 mod forward;
 mod freeze;
 mod identities;
@@ -63,6 +64,7 @@ pub(crate) struct NodeState {
     pub(crate) audit: Arc<AuditLog>,
     pub(crate) witnesses: Witnesses,
     pub(crate) fleet_watch: Arc<crate::pipeline::watch::FleetWatch>,
+    pub(crate) fleet_cache: fleet_cache::FleetCache,
     pub(crate) slots: Slots,
     pub(crate) notifier: crate::pipeline::Notifier,
     pub(crate) library: SharedLibrary,

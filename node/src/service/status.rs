@@ -5,7 +5,7 @@ use crate::pipeline::CALL_TIMEOUT;
 use crate::support::now;
 use hale_api::{Consistency, HostView, Problem, Readiness, Status};
 use hale_model::ledger::ApprovalState;
-use hale_model::{Incident, IncidentState};
+use hale_model::{Digest, Incident, IncidentState};
 use std::time::Duration;
 
 /// Explains why a node is in `auto` mode although no mode is configured.
@@ -79,7 +79,9 @@ impl NodeState {
             })
             .await?;
         let freeze = self.with_freeze_time(freeze).await;
-        let incidents = self.local_incidents().await.unwrap_or_default();
+        let incidents = self.local_incidents().await.ok();
+        let incidents_digest = incidents.as_ref().map(|all| self.digest_of(all));
+        let incidents = incidents.unwrap_or_default();
         let counts = self
             .slots
             .baseline
@@ -129,7 +131,19 @@ impl NodeState {
             config: reload,
             published: library.published_status(),
             sources: self.sources().await,
+            services: config.local_services(),
+            incidents_digest,
         })
+    }
+
+    /// Hashes the states and outcomes of this host's own incidents.
+    fn digest_of(&self, incidents: &[Incident]) -> Digest {
+        let own = incidents.iter().filter(|i| i.host == self.host);
+        let state = |i: &Incident| {
+            let entry = self.cache.outcome(&i.id).map(|cached| cached.entry.index);
+            format!("{} {} {entry:?}\n", i.id, i.updated_at.as_millis())
+        };
+        Digest::of(own.map(state).collect::<String>().as_bytes())
     }
 
     pub(crate) async fn own_host(&self) -> HostView {

@@ -41,6 +41,7 @@ async fn download(
 pub(crate) async fn entries(c: Call) -> Answered {
     let query = EntryQuery {
         from: c.number("from"),
+        before: c.number("before"),
         limit: size(&c, 50),
         filter: filter(&c)?,
         consistency: c.consistency(),

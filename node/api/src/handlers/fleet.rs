@@ -42,7 +42,7 @@ pub(crate) async fn recorded_incident(c: Call) -> Answered {
     c.json(&c.backend().recorded_incident(c.part("id")?).await?)
 }
 
-fn incident_query(c: &Call) -> Result<IncidentQuery, Problem> {
+pub(super) fn incident_query(c: &Call) -> Result<IncidentQuery, Problem> {
     Ok(IncidentQuery {
         state: match c.text("state") {
             Some("resolved") => IncidentFilter::Resolved,

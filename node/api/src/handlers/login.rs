@@ -2,12 +2,12 @@
 
 use super::Answered;
 use crate::call::Call;
+use crate::console::{Credentials, new_secret};
 use crate::identity::{BrowserLogin, DevicePollRequest, Empty, LoginMethods};
 use crate::problem::{Code, Problem};
 use axum::extract::Query;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
-use hale_model::access::UserToken;
 use hale_model::{Digest, NodeId};
 use serde::Deserialize;
 
@@ -43,8 +43,7 @@ pub(crate) async fn exchange_token(c: Call) -> Answered {
 }
 
 pub(crate) async fn browser_login(c: Call) -> Answered {
-    let random = UserToken::generate().map_err(|e| Problem::internal(e.to_string()))?;
-    let secret = NodeId::from_bytes(random.key().seed()).to_string();
+    let secret = new_secret()?;
     let url = c.backend().login_url(attempt(&c, &secret)).await?;
     Ok(redirect(&c, &url, &secret, LOGIN_SECONDS))
 }
@@ -82,8 +81,11 @@ pub(crate) async fn browser_callback(c: Call) -> Answered {
         return Err(failed(&format!("the provider responded with {error:?}")));
     };
     let session = c.backend().finish_login(attempt, code).await?;
-    // A fragment is not sent to any server. The page moves it to its session storage.
-    Ok(redirect(&c, &format!("/#token={}", session.token), "", 0))
+    let link = c.api.login_link(Credentials {
+        token: session.token,
+        claimed_name: None,
+    })?;
+    Ok(redirect(&c, &link, "", 0))
 }
 
 fn attempt(c: &Call, secret: &str) -> BrowserLogin {

@@ -11,6 +11,8 @@ use hale_model::{PlaybookName, ServiceName, Timestamp};
 pub struct EntryQuery {
     /// The first index; `None` selects the newest `limit` entries.
     pub from: Option<u64>,
+    /// The index at which the log is taken to end.
+    pub before: Option<u64>,
     /// The maximum number of results.
     pub limit: usize,
     /// The entries to match.
@@ -76,6 +78,7 @@ impl EntryQuery {
         let stale = (self.consistency == Consistency::Stale).then_some("stale");
         let more = [
             ("from", text(self.from)),
+            ("before", text(self.before)),
             ("limit", text(Some(self.limit))),
             ("consistency", text(stale)),
         ];

@@ -45,8 +45,9 @@ impl Route {
             | "checkpoint"
             | "trust" => (Viewer, Any),
             "playbook_versions" => (Viewer, Any),
+            "fleet" | "search_incidents" | "host_status" | "create_login_link" => (Viewer, Any),
             "publish_playbooks" | "revert_playbooks" => (Admin, Cluster),
-            "telemetry" | "baselines" | "series" | "states" => (Viewer, Host),
+            "telemetry" | "baselines" | "series" | "states" | "host_facts" => (Viewer, Host),
             "events" | "facts" => (Viewer, Node),
             "entries" | "entry" | "export" | "verify" | "verify_now" | "proof" | "report"
             | "stats" => (Viewer, Cluster),

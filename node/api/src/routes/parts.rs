@@ -62,6 +62,14 @@ pub(super) const ENTRIES: &[Parameter] = &[
         },
         "The first index. By default, the newest entries are returned.",
     ),
+    parameter(
+        "before",
+        ValueKind::Integer {
+            min: 0,
+            max: u64::MAX,
+        },
+        "Selects entries below this index, for paging backward.",
+    ),
     limit(1000, "The maximum number of results. Default: 50."),
     SINCE,
     UNTIL,

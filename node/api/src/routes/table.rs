@@ -601,12 +601,4 @@ pub(super) const ROUTES: &[Route] = &[
         json::<Object>(),
         |c| Box::pin(h::openapi(c)),
     )),
-    open(get(
-        "/",
-        "page",
-        "Returns the status page",
-        NONE,
-        Content::of::<Text>("text/html"),
-        |c| Box::pin(h::page(c)),
-    )),
 ];

@@ -38,6 +38,9 @@ pub trait Cluster: Send + Sync + 'static {
     /// Returns the cluster's ID.
     fn id(&self) -> u64;
 
+    /// Returns the base URL of this node's console.
+    fn url(&self) -> &str;
+
     /// Returns the wall-clock time.
     fn now(&self) -> Timestamp;
 

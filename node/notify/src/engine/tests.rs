@@ -34,6 +34,10 @@ impl Cluster for Node {
         1
     }
 
+    fn url(&self) -> &str {
+        "http://node:7117"
+    }
+
     fn now(&self) -> Timestamp {
         notice(NoticeKind::Raised, 0).at
     }

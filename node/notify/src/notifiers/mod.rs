@@ -25,6 +25,8 @@ pub(crate) struct Attempt<'a> {
     pub(crate) message: &'a Message,
     /// The reference that the notifier returned for an earlier message of the alert.
     pub(crate) thread: Option<&'a str>,
+    /// The URL of the message's page in the console.
+    pub(crate) link: &'a str,
     /// The cluster's ID.
     pub(crate) cluster: u64,
     pub(crate) now: Timestamp,

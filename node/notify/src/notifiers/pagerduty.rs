@@ -36,6 +36,7 @@ impl PagerDuty {
 
     pub(super) async fn send(&self, attempt: &Attempt<'_>) -> Result<(), Failure> {
         let (path, mut event) = render(attempt.message, attempt.cluster);
+        event["links"] = json!([{"href": attempt.link, "text": text::LINK_LABEL}]);
         event["routing_key"] = json!(self.routing_key.0);
         let url = format!("{}{path}", self.api_url);
         http::send(attempt.http.post(url).json(&event)).await?;

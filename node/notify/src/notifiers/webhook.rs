@@ -34,7 +34,7 @@ impl Webhook {
 
     pub(super) async fn send(&self, attempt: &Attempt<'_>) -> Result<(), Failure> {
         let (id, seconds) = (id(attempt.message), attempt.now.as_millis() / 1000);
-        let body = render(attempt.message).to_string();
+        let body = render(attempt.message, attempt.link).to_string();
         let request = (attempt.http.post(self.url.clone()))
             .header(CONTENT_TYPE, "application/json")
             .header("webhook-signature", self.sign(&id, seconds, &body))
@@ -59,7 +59,7 @@ fn id(message: &Message) -> String {
     bytes.fold("msg_".to_owned(), |id, byte| format!("{id}{byte:02x}"))
 }
 
-fn render(message: &Message) -> Value {
+fn render(message: &Message, link: &str) -> Value {
     let notice = &message.notice;
     let event = match notice.kind {
         NoticeKind::Recovered => "alert.resolved",
@@ -86,6 +86,7 @@ fn render(message: &Message) -> Value {
         "host": notice.host,
         "tags": notice.tags,
         "incident": notice.incident,
+        "url": link,
         "hosts": text::hosts(message),
         "host_count": message.host_count,
         "summary": text::summary(message),

@@ -21,6 +21,7 @@ pub(super) struct Node {
     consensus: Arc<Consensus>,
     key: Keypair,
     path: PathBuf,
+    api_url: String,
 }
 
 impl Node {
@@ -29,6 +30,7 @@ impl Node {
             consensus: Arc::clone(&deps.consensus),
             key: deps.key.clone(),
             path: deps.data_dir.join(QUEUE_FILE),
+            api_url: deps.api_url.clone(),
         }
     }
 
@@ -50,6 +52,10 @@ impl Node {
 impl Cluster for Node {
     fn id(&self) -> u64 {
         self.consensus.cluster_id()
+    }
+
+    fn url(&self) -> &str {
+        &self.api_url
     }
 
     fn now(&self) -> Timestamp {

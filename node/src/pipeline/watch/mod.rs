@@ -30,6 +30,8 @@ const TICK_INTERVAL: Duration = Duration::from_secs(1);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum length of an outside signal in a title.
 const MAX_SUMMARY_BYTES: usize = 200;
+/// Precedes the ID in a status line about an incident.
+pub(crate) const INCIDENT_REFERENCE: &str = "; see `hale why ";
 /// The file with the incidents that this node tracks by itself.
 const INCIDENTS_FILE: &str = "cluster-incidents.json";
 
@@ -272,7 +274,7 @@ fn key(fault: &FleetFault) -> &'static str {
 }
 
 fn problem(incident: &FleetIncident) -> Option<String> {
-    let line = || format!("{}; see `hale why {}`", title(incident), incident.id);
+    let line = || format!("{}{INCIDENT_REFERENCE}{}`", title(incident), incident.id);
     let is_own = !matches!(incident.fault, FleetFault::Undelivered(_));
     (incident.is_open() && is_own).then(line)
 }

@@ -49,7 +49,7 @@ impl NodeState {
         self.ledger(query.consistency, |_| ()).await?;
         self.read_log(move |node, log, history| {
             let total = log.len();
-            let (indexes, next) = page(log, &query, total)?;
+            let (indexes, next) = page(log, &query, total.min(query.before.unwrap_or(total)))?;
             let entries = indexes
                 .into_iter()
                 .map(|index| history.get(index).map(|e| node.view(&e)));
@@ -69,6 +69,7 @@ impl NodeState {
     ) -> Result<EntryView, Problem> {
         let query = EntryQuery {
             from: Some(index),
+            before: None,
             limit: 1,
             filter: Filter::default(),
             consistency,

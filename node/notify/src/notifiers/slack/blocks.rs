@@ -14,7 +14,7 @@ pub(super) fn plain(text: &str) -> Value {
 }
 
 /// Returns the arguments of `chat.postMessage`, without the channel.
-pub(in crate::notifiers) fn render(message: &Message, has_buttons: bool) -> Value {
+pub(in crate::notifiers) fn render(message: &Message, link: &str, has_buttons: bool) -> Value {
     let notice = &message.notice;
     let (symbol, words) = text::heading(&notice.kind);
     let hosts = match message.host_count {
@@ -46,7 +46,9 @@ pub(in crate::notifiers) fn render(message: &Message, has_buttons: bool) -> Valu
         blocks.push(json!({"type": "actions", "elements": buttons}));
     }
     let facts = format!("{}, {}", notice.severity.as_str(), notice.environment);
-    let mut context = vec![plain(&facts)];
+    let link = format!("<{}|{}>", escaped(link), text::LINK_LABEL);
+    let link = json!({"type": "mrkdwn", "text": link, "verbatim": true});
+    let mut context = vec![plain(&facts), link];
     let next = escaped(&text::next(message));
     if !next.is_empty() {
         context.push(json!({"type": "mrkdwn", "text": next, "verbatim": true}));

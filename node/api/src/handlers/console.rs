@@ -1,0 +1,89 @@
+//! Handlers of the routes that serve the web console.
+
+use super::{Answered, size, typed};
+use crate::call::{Call, now};
+use crate::console::{Credentials, LINK_LIFETIME};
+use crate::request::{ByRequest, IncidentQuery, IncidentSearch};
+use crate::response::{IncidentMatches, LoginLink};
+use axum::http::{StatusCode, header};
+use axum::response::IntoResponse;
+use hale_model::HostName;
+
+/// The number of incidents of one host that a search covers.
+const MAX_HOST_INCIDENTS: usize = 1000;
+const ROOT_PAGE: &str = "<!doctype html><html lang=\"en\"><title>Hale</title>\
+    <meta http-equiv=\"refresh\" content=\"0; url=/ui/\"><a href=\"/ui/\">Open the console</a></html>\n";
+
+pub(crate) async fn fleet(c: Call) -> Answered {
+    let mut fleet = c.backend().fleet().await?;
+    fleet.hosts.retain(|view| c.check_host(&view.host).is_ok());
+    (fleet.incidents).retain(|row| c.sees(&row.host, row.service.as_ref()));
+    fleet.count_incidents();
+    c.json(&fleet)
+}
+
+pub(crate) async fn search_incidents(c: Call) -> Answered {
+    let query = super::fleet::incident_query(&c)?;
+    let words = c.text("search").unwrap_or_default().split_whitespace();
+    let search = IncidentSearch {
+        query: query.clone(),
+        severity: c.text("severity").map(str::to_owned),
+        outcome: c.text("outcome").map(str::to_owned),
+        playbook: c.parsed("playbook")?,
+        words: words.map(str::to_lowercase).collect(),
+    };
+    let mut found = match query.host.clone() {
+        None => c.backend().search_incidents(search).await?,
+        Some(host) => {
+            c.check_host(&host)?;
+            let limit = MAX_HOST_INCIDENTS;
+            let all = c.backend().incidents(IncidentQuery { limit, ..query });
+            let mut all = all.await?;
+            all.incidents.retain(|row| search.wants(row));
+            IncidentMatches {
+                incidents: all.incidents,
+                silent: all.silent,
+                ..IncidentMatches::default()
+            }
+        }
+    };
+    (found.incidents).retain(|row| c.sees(&row.host, row.service.as_ref()));
+    for hosts in [&mut found.silent, &mut found.pending] {
+        hosts.retain(|host| c.check_host(host).is_ok());
+    }
+    found.total = found.incidents.len() as u64;
+    let offset = usize::try_from(c.number("offset").unwrap_or(0)).unwrap_or(usize::MAX);
+    let page = found.incidents.into_iter().skip(offset);
+    found.incidents = page.take(size(&c, 50)).collect();
+    c.json(&found)
+}
+
+pub(crate) async fn host_status(c: Call) -> Answered {
+    let host: HostName = c.part("host")?;
+    c.check_host(&host)?;
+    c.json(&c.backend().host_status(host).await?)
+}
+
+pub(crate) async fn host_facts(c: Call) -> Answered {
+    let facts = c.backend().facts(c.part("host")?, c.parsed("service")?);
+    c.json(&facts.await?)
+}
+
+pub(crate) async fn create_login_link(c: Call) -> Answered {
+    let ByRequest { by } = c.body()?;
+    let path = c.api.login_link(Credentials {
+        token: c.api.door.bearer(&c.headers)?.to_owned(),
+        claimed_name: c.caller()?.claiming(&by).actor.claimed_name,
+    })?;
+    let expires_at = now().plus(LINK_LIFETIME);
+    c.json(&LoginLink { path, expires_at })
+}
+
+/// Redirects a browser, which keeps the fragment of `/#token=…`. A probe of `/` still gets 200.
+pub(crate) async fn page(c: Call) -> Answered {
+    let accept = c.headers.get(header::ACCEPT).and_then(|v| v.to_str().ok());
+    Ok(match accept.is_some_and(|a| a.contains("text/html")) {
+        true => (StatusCode::FOUND, [(header::LOCATION, "/ui/")]).into_response(),
+        false => typed("text/html; charset=utf-8", ROOT_PAGE.into()),
+    })
+}

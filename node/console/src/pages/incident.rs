@@ -1,0 +1,178 @@
+//! `/ui/incidents/{id}`: one incident, from its summary down to its audit entry.
+
+mod decision;
+mod evidence;
+pub(super) mod runs;
+
+use super::{Visit, list};
+use crate::params::{Params, segment};
+use crate::view::layout::Page;
+use crate::view::text::{clock, prose, relative, seconds, sentence, utc, words};
+use crate::view::{self, Tone, approval, badge, banner, incidents, section};
+use hale_api::explain::{self, hide_expressions};
+use hale_api::{AlertView, EntryPage, EntryView, IncidentView, Problem, Why};
+use hale_model::ledger::EntryKind;
+use hale_model::{IncidentState, OutcomeStatus, Stage};
+use maud::{Markup, html};
+
+/// The number of an incident's audit log entries that the page reads.
+const MAX_ENTRIES: usize = 100;
+
+pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
+    let path = format!("/v1/incidents/{}", segment(&v.id));
+    let (view_path, why_path) = (format!("{path}?consistency=stale"), format!("{path}/why"));
+    let (view, why, alerts, entries) = tokio::join!(
+        v.api.get::<IncidentView>(&view_path),
+        v.api.get::<Why>(&why_path),
+        list::<AlertView>(&v.api, "/v1/alerts?consistency=stale"),
+        entries(v),
+    );
+    let (view, why) = (view?, why?);
+    let (incident, known) = (&view.incident, entries.as_deref().unwrap_or_default());
+    // This node's ledger knows the request even if the incident's host does not respond.
+    let pending = v.approvals.iter().find(|a| a.incident == incident.id);
+    let alerts = alerts.unwrap_or_default();
+    let alert = alerts.iter().find(|a| a.incidents.contains(&incident.id));
+    let runs = runs::collect(known, &why);
+    let charts = evidence::charts(v, &view, &runs).await;
+    let body = html! {
+        p.crumb { a href="/ui/incidents" { "Incidents" } " / " (incident.id) }
+        h1.long { (incident.title) }
+        p.meta {
+            (incidents::state_badge(incident.state, incident.severity))
+            @if let (Some(status), None) = (why.incident.outcome, pending) { (incidents::outcome_badge(status)) }
+            span { (view::host_link(&incident.host)) @if let Some(service) = &incident.service { " / " (service) } }
+            span { (incident.environment) }
+            span { "opened " (relative(incident.opened_at, v.now)) }
+        }
+        @if view.recorded.is_some() { (banner(Tone::Warn, &from_audit_log(&view))) }
+        (summary(v, &view, &why, alert))
+        @if let Some(request) = pending { (approval::card(v, request, false)) }
+        (charts)
+        (evidence::sections(v, &view))
+        (runs::sections(&runs, view.execution.as_ref()))
+        (timeline(&why))
+        @if let Some(decision) = &why.decision { (decision::sections(decision)) }
+        (section("Audit entries", &view::or_problem(&entries, |entries| audit(v, &view, entries))))
+    };
+    Ok(Page::live(&incident.title, body))
+}
+
+async fn entries(v: &Visit) -> Result<Vec<EntryView>, Problem> {
+    let query = Params::default()
+        .with("incident", &v.id)
+        .with("limit", MAX_ENTRIES)
+        .with("consistency", "stale");
+    let page: EntryPage = v.api.get(&query.url("/v1/audit/entries")).await?;
+    Ok(page.entries)
+}
+
+fn from_audit_log(view: &IncidentView) -> Markup {
+    html! {
+        p {
+            strong { "This is the audit log's record of the incident." } " " (view.incident.host)
+            " did not respond or no longer has it, so its state may have changed since."
+        }
+    }
+}
+
+/// Says in plain words what is wrong, what Hale did about it, and what is left to do.
+fn summary(v: &Visit, view: &IncidentView, why: &Why, alert: Option<&AlertView>) -> Markup {
+    let (incident, approval) = (&view.incident, view.approval.as_ref());
+    let plain = |text: &str| prose(&sentence(&hide_expressions(text)));
+    let outcome = why.outcome.as_ref();
+    let is_verified = outcome.is_some_and(|o| o.status == OutcomeStatus::Success);
+    let is_waiting = approval.is_some_and(|a| a.is_pending());
+    let reason = explain::reason(why, approval);
+    let action = match (&view.execution, &view.recorded, outcome) {
+        (Some(run), ..) => format!("Running {}", run.playbook),
+        (_, Some(_), None) => "No outcome is recorded".to_owned(),
+        _ => explain::action(why, approval),
+    };
+    let is_unmeasured = |stage, detail: &serde_json::Value| {
+        stage == Stage::Resolved && detail["recovered"] == false
+    };
+    let doubt = why.story.iter().find(|e| is_unmeasured(e.stage, &e.detail));
+    html! {
+        dl #summary .card {
+            @if let Some(cause) = why.decision.as_ref().and_then(|d| d.cause()) {
+                dt { "Cause" } dd { (sentence(&words(&cause))) }
+            }
+            dt { "Action" } dd { strong { (plain(&action)) } }
+            @if outcome.is_some() || view.recorded.is_none() { dt { "Reason" } dd { (plain(&reason)) } }
+            @if let Some(outcome) = outcome.filter(|o| o.reason != reason && !is_waiting) {
+                dt { "Result" }
+                dd { @if is_verified { (badge(Tone::Good, "Verified")) " " } (plain(&outcome.reason)) }
+            }
+            @if let Some(by) = approval.and_then(|a| a.answered_by.as_ref()) { dt { "Answered by" } dd { (by) } }
+            dt { "Now" }
+            dd {
+                @match (incident.resolved_at, doubt) {
+                    (Some(_), Some(event)) => (plain(&event.text)),
+                    (Some(end), None) => {
+                        "Resolved " (relative(end, v.now)) ", after "
+                        (seconds(end.since(incident.opened_at).as_secs_f64())) "."
+                    }
+                    (None, _) if view.recorded.is_some() => "No recovery is recorded.",
+                    (None, _) => "Still open.",
+                }
+                @if incident.recurrence_30d > 0 {
+                    " Earlier occurrences in the last 30 days: " (incident.recurrence_30d) "."
+                }
+            }
+            @if let Some(alert) = alert.filter(|_| incident.state == IncidentState::Open) {
+                dt { "Alert" } dd { (acknowledgment(v, alert)) }
+            }
+        }
+    }
+}
+
+fn acknowledgment(v: &Visit, alert: &AlertView) -> Markup {
+    html! {
+        @if let Some(ack) = &alert.acknowledged {
+            "Acknowledged by " (ack.by) " " (relative(ack.at, v.now)) "."
+        } @else if v.may("acknowledge") {
+            form method="post" action={ "/ui/alerts/" (alert.id) "/ack" } { (v.form_fields()) button { "Acknowledge" } }
+        } @else { "Not acknowledged." }
+    }
+}
+
+fn timeline(why: &Why) -> Markup {
+    let row = |event: &hale_model::TimelineEvent| match event.stage {
+        Stage::Detected => Some(("detected", event.text.clone())),
+        Stage::Confident => Some(("decided", event.text.clone())),
+        Stage::Resolved => Some(("resolved", event.text.clone())),
+        _ => explain::timeline_row(event),
+    };
+    let rows = Vec::from_iter(why.story.iter().filter_map(|e| Some((e.at, row(e)?))));
+    let content = html! {
+        ol.timeline {
+            @for (at, (label, text)) in &rows {
+                li {
+                    time datetime=(at) title=(utc(*at)) { (clock(*at)) }
+                    p { strong { (words(label)) } " " (prose(&hide_expressions(text))) }
+                }
+            }
+        }
+    };
+    html! { @if !rows.is_empty() { (section("Timeline (UTC)", &content)) } }
+}
+
+fn audit(v: &Visit, view: &IncidentView, entries: &[EntryView]) -> Markup {
+    if entries.is_empty() {
+        return view::empty(
+            "The audit log has no entry for this incident. One is written when Hale requests approval, starts a run or records an outcome.",
+        );
+    }
+    let has_record = entries.iter().any(|entry| entry.kind == EntryKind::Record);
+    html! {
+        (super::audit::entry_table(v, entries.iter()))
+        p.downloads {
+            a.button href={ "/ui/incidents/" (view.incident.id) "/proof" } { "Download proof" }
+            span.muted {
+                @if !has_record { "The outcome is not recorded yet. " }
+                "Check it offline with " code { "hale audit verify FILE --trust hale.trust" } "."
+            }
+        }
+    }
+}

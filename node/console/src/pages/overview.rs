@@ -1,0 +1,279 @@
+//! `/ui/`: what needs a person now, the health of all hosts, and the last 30 days.
+
+use super::{Visit, list};
+use crate::background::State;
+use crate::params::url;
+use crate::view::approval::{impact_badge, time_left};
+use crate::view::layout::Page;
+use crate::view::text::{prose, relative, seconds, sentence};
+use crate::view::{self, Tone, badge, figure, health, incidents, maintenance, section};
+use hale_api::{Fleet, FleetHost, HostHealth, IncidentRow, Problem};
+use hale_model::human::{count, many};
+use hale_model::ledger::{Note, Window};
+use hale_model::stats::{Figures, Stats};
+use hale_model::{HostName, NodeMode, Severity};
+use maud::{Markup, html};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const STATS_PERIOD: Duration = Duration::from_secs(30 * 86_400);
+/// The number of items of one kind that the page lists.
+const MAX_LISTED: usize = 10;
+
+/// Everything that is open, by who is working on it.
+struct Triage<'a> {
+    /// Incidents without a pending approval that Hale will not fix.
+    escalated: Vec<&'a IncidentRow>,
+    /// Incidents that Hale is working on or watching, or that maintenance covers.
+    handled: Vec<&'a IncidentRow>,
+    /// Hosts that do not respond and have no incident that says so yet.
+    silent: Vec<&'a HostName>,
+    /// The problems of nodes, each with its hosts.
+    problems: BTreeMap<&'a str, Vec<&'a HostName>>,
+    notes: Vec<&'a Note>,
+}
+
+impl<'a> Triage<'a> {
+    fn new(v: &Visit, fleet: &'a Fleet, windows: &[Window], notes: &'a [Note]) -> Self {
+        let is_covered = |host, service| windows.iter().any(|w| w.covers(host, service));
+        let mut open = Vec::from_iter(&fleet.incidents);
+        open.retain(|row| v.approvals.iter().all(|a| a.incident != row.id));
+        open.sort_by_key(|row| Reverse(row.severity));
+        let (escalated, handled): (Vec<_>, _) = open.into_iter().partition(|row| {
+            incidents::is_left_to_operator(row)
+                && row.severity > Severity::Info
+                && !is_covered(&row.host, row.service.as_ref())
+        });
+        let is_unexplained = |view: &&'a FleetHost| {
+            matches!(view.health, HostHealth::Down | HostHealth::Unresponsive)
+                && !is_covered(&view.host, None)
+                && escalated.iter().all(|row| row.host != view.host)
+        };
+        let silent = fleet.hosts.iter().filter(is_unexplained);
+        let silent = silent.map(|view| &view.host).collect();
+        let mut problems: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+        for view in fleet.hosts.iter().filter(|h| !health::is_silent(h.health)) {
+            for problem in &view.problems {
+                problems.entry(problem).or_default().push(&view.host);
+            }
+        }
+        Self {
+            escalated,
+            handled,
+            silent,
+            problems,
+            notes: notes.iter().filter(|note| note.closed.is_none()).collect(),
+        }
+    }
+
+    fn count(&self, v: &Visit) -> usize {
+        let others = usize::from(!self.silent.is_empty()) + self.problems.len() + self.notes.len();
+        v.approvals.len() + self.escalated.len() + others
+    }
+}
+
+pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
+    let (fleet, windows, notes, stats) = tokio::join!(
+        v.api.get::<Fleet>("/v1/fleet"),
+        list::<Window>(&v.api, "/v1/maintenance?consistency=stale"),
+        list::<Note>(&v.api, "/v1/notes?consistency=stale"),
+        stats(v),
+    );
+    let (fleet, windows, notes) = (fleet?, windows?, notes?);
+    let triage = Triage::new(v, &fleet, &windows, &notes);
+    let is_pending = |view: &&FleetHost| view.health == HostHealth::Pending;
+    let pending = fleet.hosts.iter().filter(is_pending).count();
+    let silent = fleet.hosts.iter().filter(|h| health::is_silent(h.health));
+    let silent = Vec::from_iter(silent.map(|view| &view.host));
+    let body = html! {
+        (headline(v, &fleet, &triage, pending))
+        @if triage.count(v) > 0 { (section("Needs a person", &attention(v, &triage))) }
+        @if !triage.handled.is_empty() {
+            (section("Also open", &html! {
+                ul.rows {
+                    (incidents::items(v, triage.handled.iter().copied().take(MAX_LISTED)))
+                    (more(triage.handled.len(), "/ui/incidents?state=open"))
+                }
+            }))
+        }
+        (section("Hosts", &html! { (health::missing(&silent, pending)) (health::grid(&fleet.hosts, &windows)) }))
+        div.columns {
+            (section("Last 30 days", &month(v, stats.as_ref())))
+            (section("Automation", &automation(v, &fleet, &windows)))
+        }
+    };
+    let is_incomplete = pending > 0 || stats.is_some_and(|stats| stats.last.is_none());
+    Ok(Page::live("Overview", body).incomplete_if(is_incomplete))
+}
+
+/// Returns the shared statistics, unless the visitor may not read them.
+async fn stats(v: &Visit) -> Option<State<Stats>> {
+    let (api, shared) = (v.api.clone(), &v.api.console.stats);
+    let path = url("/v1/stats", "since", v.now.minus(STATS_PERIOD));
+    let compute = async move { api.get(&path).await };
+    match v.may("stats") {
+        true => Some((shared.get((v.status.ledger.entries, v.now), false, compute)).await),
+        false => None,
+    }
+}
+
+/// States the most important fact first. It claims health only if every host has confirmed it.
+fn headline(v: &Visit, fleet: &Fleet, triage: &Triage<'_>, pending: usize) -> Markup {
+    let hosts = many(fleet.hosts.len() as u64, "host", "hosts");
+    let open = many(
+        fleet.incidents.len() as u64,
+        "open incident",
+        "open incidents",
+    );
+    let worst = fleet.hosts.iter().map(|view| view.health).min();
+    let is_severe = worst.is_some_and(|health| health <= HostHealth::Critical);
+    let (tone, text) = match triage.count(v) as u64 {
+        items @ 1.. => (
+            if is_severe { Tone::Bad } else { Tone::Warn },
+            many(items, "thing needs a person", "things need a person"),
+        ),
+        _ if pending > 0 => (Tone::Neutral, format!("Checking {hosts}")),
+        _ if !fleet.incidents.is_empty() => (Tone::Info, format!("{open}, no person needed yet")),
+        _ if worst == Some(HostHealth::Healthy) => (Tone::Good, "All hosts are healthy".into()),
+        _ => (Tone::Neutral, "Nothing needs a person".into()),
+    };
+    html! {
+        div #headline .headline.(tone.class()) {
+            h1 { (text) }
+            p { (hosts) " · " (open) " · " (many(v.approvals.len() as u64, "pending approval", "pending approvals")) }
+        }
+    }
+}
+
+fn attention(v: &Visit, triage: &Triage<'_>) -> Markup {
+    html! {
+        ul.rows {
+            @for a in v.approvals.iter().take(MAX_LISTED) {
+                li.with-action id=(a.id) {
+                    div {
+                        p.title {
+                            @if a.review.requested_by.is_none() && !a.review.title.is_empty() {
+                                (view::incident_link(&a.incident, &a.review.title))
+                            } @else { "Run " (a.playbook) " on " (a.host) }
+                        }
+                        p.meta {
+                            (badge(Tone::Warn, "Needs approval")) (impact_badge(&a.review.impact)) (time_left(v, a))
+                            (view::host_link(&a.host)) (view::playbook_link(&a.playbook))
+                        }
+                    }
+                    a.button.primary href={ "/ui/approvals#" (a.id) } aria-label={ "Review " (a.playbook) " on " (a.host) } { "Review" }
+                }
+            }
+            (more(v.approvals.len(), "/ui/approvals"))
+            (incidents::items(v, triage.escalated.iter().copied().take(MAX_LISTED)))
+            (more(triage.escalated.len(), "/ui/incidents?state=open"))
+            @if !triage.silent.is_empty() {
+                li { p.title { "No response from " (health::host_list(&triage.silent)) } }
+            }
+            @for (problem, hosts) in triage.problems.iter().take(MAX_LISTED) {
+                li {
+                    p.title { (prose(&sentence(problem))) }
+                    p.meta { (badge(Tone::Warn, "Node problem")) span { (health::host_list(hosts)) } }
+                }
+            }
+            (more(triage.problems.len(), "/ui/hosts?health=warning"))
+            @for note in triage.notes.iter().take(MAX_LISTED) {
+                li {
+                    p.title { a href="/ui/cluster#problem-notes" { (note.title) } }
+                    p.meta { (badge(Tone::Warn, "Keeps recurring")) span { (note.times) " times in 30 days" } }
+                }
+            }
+            (more(triage.notes.len(), "/ui/cluster#problem-notes"))
+        }
+    }
+}
+
+fn more(total: usize, url: &str) -> Markup {
+    html! { @if total > MAX_LISTED { li { a href=(url) { "and " (total - MAX_LISTED) " more" } } } }
+}
+
+fn month(v: &Visit, stats: Option<&State<Stats>>) -> Markup {
+    let Some(stats) = stats else {
+        return view::empty("Statistics cover the whole cluster, which is beyond your scope.");
+    };
+    let Some(last) = &stats.last else {
+        return view::empty("Reading the audit log…");
+    };
+    view::or_problem(&last.result, |stats| match stats.total.incidents {
+        0 => view::empty("The audit log has no incident from the last 30 days."),
+        _ => {
+            html! { (figures(&stats.total)) p.muted { "From the audit log, " (relative(last.at, v.now)) "." } }
+        }
+    })
+}
+
+fn figures(total: &Figures) -> Markup {
+    let share = total.unattended_share.unwrap_or_default() * 100.0;
+    let incidents = many(total.incidents, "incident", "incidents");
+    let of_all = format!("{} of {incidents}", count(total.resolved_unattended));
+    let (median, slow) = match &total.time_to_resolve {
+        Some(time) => (
+            seconds(time.median_seconds),
+            format!("median; 90% within {}", seconds(time.p90_seconds)),
+        ),
+        None => ("–".into(), "no playbook has fixed one yet".into()),
+    };
+    html! {
+        div.figures {
+            (figure("Fixed unattended", format!("{:.0}%", share.floor()), of_all))
+            (figure("Time to resolve", median, slow))
+        }
+    }
+}
+
+fn automation(v: &Visit, fleet: &Fleet, windows: &[Window]) -> Markup {
+    let mut modes: BTreeMap<NodeMode, u64> = BTreeMap::new();
+    for mode in fleet.hosts.iter().filter_map(|view| view.mode) {
+        *modes.entry(mode).or_default() += 1;
+    }
+    let is_frozen = v.status.freeze.frozen;
+    html! {
+        dl.card {
+            dt { "Mode" }
+            dd {
+                @for (mode, hosts) in &modes {
+                    p { strong { (mode) } " on " (many(*hosts, "host", "hosts")) ": " (mode_meaning(*mode)) }
+                }
+                @if modes.contains_key(&NodeMode::Observe) {
+                    p { a href="/ui/playbooks#what-would-have-run" { "See what would have run" } }
+                }
+            }
+            dt { "Freeze" }
+            dd {
+                @if is_frozen { (badge(Tone::Warn, "Frozen")) } @else { "Not frozen" }
+                @if is_frozen && v.may("thaw") {
+                    form #thaw .inline method="post" action="/ui/thaw" { (v.form_fields()) button { "Resume remediation" } }
+                } @else if v.may("freeze") {
+                    details #freeze {
+                        summary { "Freeze all hosts" }
+                        form.inline method="post" action="/ui/freeze" {
+                            (v.form_fields())
+                            label.wide { "Reason" input name="reason" required maxlength="500"; }
+                            button { "Freeze" }
+                        }
+                    }
+                }
+            }
+            dt { "Maintenance" }
+            dd {
+                @if windows.is_empty() { "None. Start it on a host's page." }
+                (maintenance::windows(v, windows))
+            }
+        }
+    }
+}
+
+fn mode_meaning(mode: NodeMode) -> &'static str {
+    match mode {
+        NodeMode::Observe => "records what it would do, and runs nothing",
+        NodeMode::Ask => "every run needs approval",
+        NodeMode::Safe => "routine playbooks run; changes need approval or earned autonomy",
+        NodeMode::Auto => "every proven playbook runs",
+    }
+}

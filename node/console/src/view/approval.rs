@@ -1,0 +1,109 @@
+//! A pending approval request: all that will run, and the form that answers it.
+
+use super::text::{prose, relative, sentence};
+use super::{Tone, badge, host_link, incident_link, playbook_link, steps};
+use crate::pages::Visit;
+use hale_api::ApprovalView;
+use hale_api::explain::hide_expressions;
+use hale_model::human::span;
+use maud::{Markup, html};
+use std::time::Duration;
+
+/// Below this, the remaining time is shown as urgent.
+const URGENT_TIME_LEFT: Duration = Duration::from_secs(300);
+
+pub(crate) fn impact_badge(impact: &str) -> Markup {
+    match impact {
+        "routine" => badge(Tone::Info, "Routine"),
+        "change" => badge(Tone::Warn, "Change"),
+        _ => badge(Tone::Warn, "Unknown impact"),
+    }
+}
+
+pub(crate) fn impact_meaning(impact: &str) -> &'static str {
+    match impact {
+        "routine" => "It restarts a service, frees disposable space or ends idle sessions.",
+        _ => "It can change configuration, data or other work on the host.",
+    }
+}
+
+pub(crate) fn time_left(v: &Visit, approval: &ApprovalView) -> Markup {
+    match approval.expires_at.since(v.now) {
+        left if left.as_secs() == 0 => badge(Tone::Bad, "Expiring"),
+        left if left < URGENT_TIME_LEFT => badge(Tone::Bad, &format!("{} left", span(left))),
+        left => badge(Tone::Neutral, &format!("{} left", span(left))),
+    }
+}
+
+/// Returns the card of a request. Outside its incident's page it also shows the evidence.
+pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
+    let review = &a.review;
+    html! {
+        article.card.approval id=(a.id) {
+            h2 {
+                "Run " (playbook_link(&a.playbook)) " on " (host_link(&a.host))
+                @if let Some(service) = &review.service { " for " (service) } "?"
+            }
+            p.meta {
+                (impact_badge(&review.impact)) (time_left(v, a))
+                span {
+                    "requested " (relative(a.asked_at, v.now))
+                    @if let Some(requester) = &review.requested_by { " by " (requester) }
+                }
+            }
+            @if let Some(summary) = &review.summary { p.lead { (summary) } }
+            dl {
+                @if has_incident && review.requested_by.is_none() {
+                    dt { "Incident" }
+                    dd {
+                        (incident_link(&a.incident, if review.title.is_empty() { a.incident.as_str() } else { &review.title }))
+                        @for line in &review.evidence { p.log { (line) } }
+                    }
+                }
+                dt { "Will run" } dd { (steps(&review.steps)) }
+                dt { "Impact" } dd { (impact_meaning(&review.impact)) }
+                dt { "Rollback" }
+                dd {
+                    @if review.rollback.is_empty() {
+                        "None. " (review.no_rollback_reason.as_deref().unwrap_or_default())
+                    } @else { (steps(&review.rollback)) }
+                }
+                dt { "Reason" } dd { (prose(&sentence(&hide_expressions(&a.rationale)))) }
+                @if a.approvals_needed > 1 {
+                    dt { "Approvals" }
+                    dd {
+                        (a.approvals.len()) " of " (a.approvals_needed)
+                        @for actor in &a.approvals { ", " (actor.name) }
+                    }
+                }
+            }
+            details {
+                summary { "Parameters, verification and plan digest" }
+                @for (name, value) in &review.params { p.log { (name) " = " (value) } }
+                (steps(&review.verification))
+                p.log { (a.plan_digest) }
+            }
+            (form(v, a))
+        }
+    }
+}
+
+fn form(v: &Visit, approval: &ApprovalView) -> Markup {
+    if !v.may("approve") {
+        let role = v.me.role;
+        return html! { p.muted { "Your role is " (role) ". Only an approver can respond." } };
+    }
+    html! {
+        form.inline method="post" action={ "/ui/approvals/" (approval.id) } {
+            (v.form_fields())
+            input type="hidden" name="plan_digest" value=(approval.plan_digest);
+            // Enter in the comment activates the first button, and must not approve.
+            button hidden disabled {}
+            label.wide { "Comment for the audit log" input name="comment" maxlength="500"; }
+            div.actions {
+                button.primary name="answer" value="approve" { "Approve" }
+                button name="answer" value="deny" { "Deny" }
+            }
+        }
+    }
+}

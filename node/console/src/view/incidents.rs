@@ -1,0 +1,96 @@
+//! Lists of incidents, and the words for their states.
+
+use super::text::{relative, seconds};
+use super::{Tone, badge, host_link, incident_link, playbook_link};
+use crate::pages::Visit;
+use hale_api::IncidentRow;
+use hale_model::{IncidentState, OutcomeStatus, Route, Severity};
+use maud::{Markup, html};
+
+/// Each outcome with its label and tone.
+pub(crate) const OUTCOMES: [(OutcomeStatus, &str, Tone); 10] = [
+    (OutcomeStatus::Success, "Fixed", Tone::Good),
+    (
+        OutcomeStatus::SelfResolved,
+        "Recovered by itself",
+        Tone::Good,
+    ),
+    (OutcomeStatus::Escalated, "Escalated", Tone::Warn),
+    (OutcomeStatus::WouldHaveRun, "Would have run", Tone::Info),
+    (OutcomeStatus::Denied, "Denied", Tone::Warn),
+    (OutcomeStatus::Expired, "Approval expired", Tone::Warn),
+    (OutcomeStatus::Aborted, "Stopped by a check", Tone::Warn),
+    (OutcomeStatus::RolledBack, "Rolled back", Tone::Bad),
+    (OutcomeStatus::Failed, "Failed", Tone::Bad),
+    (OutcomeStatus::Abandoned, "Interrupted", Tone::Bad),
+];
+
+pub(crate) fn outcome_badge(status: OutcomeStatus) -> Markup {
+    let found = OUTCOMES.iter().find(|(outcome, ..)| *outcome == status);
+    let (label, tone) = found.map_or((status.as_str(), Tone::Neutral), |(_, l, t)| (*l, *t));
+    badge(tone, label)
+}
+
+/// Shows the severity of an open incident. A resolved one must not look urgent.
+pub(crate) fn state_badge(state: IncidentState, severity: Severity) -> Markup {
+    match (state, severity) {
+        (IncidentState::Resolved, _) => badge(Tone::Neutral, "Resolved"),
+        (_, Severity::Critical) => badge(Tone::Bad, "Critical"),
+        (_, Severity::Warning) => badge(Tone::Warn, "Warning"),
+        (_, Severity::Info) => badge(Tone::Info, "Info"),
+    }
+}
+
+/// Returns whether Hale has given up on an open incident, or may not act on it.
+pub(crate) fn is_left_to_operator(row: &IncidentRow) -> bool {
+    match row.outcome {
+        Some(OutcomeStatus::Success | OutcomeStatus::SelfResolved) => false,
+        Some(_) => true,
+        None => row.route == Some(Route::Escalate),
+    }
+}
+
+fn progress(v: &Visit, row: &IncidentRow) -> Markup {
+    let is_open = row.state == IncidentState::Open;
+    match (row.outcome, row.route) {
+        _ if v.approvals.iter().any(|a| a.incident == row.id) => {
+            badge(Tone::Warn, "Needs approval")
+        }
+        (Some(OutcomeStatus::Success), _) if is_open => badge(Tone::Info, "Ran, recovering"),
+        (Some(status), _) => outcome_badge(status),
+        (None, _) if !is_open => html! {},
+        (None, Some(Route::Escalate)) => badge(Tone::Warn, "Nothing will run"),
+        (None, Some(_)) => badge(Tone::Info, "In progress"),
+        (None, None) => badge(Tone::Info, "Diagnosing"),
+    }
+}
+
+/// Returns one list item per incident.
+pub(crate) fn items<'a>(v: &Visit, rows: impl IntoIterator<Item = &'a IncidentRow>) -> Markup {
+    html! {
+        @for row in rows {
+            li id=(row.id) {
+                p.title { (incident_link(&row.id, &row.title)) }
+                p.meta {
+                    (state_badge(row.state, row.severity))
+                    (progress(v, row))
+                    span { (host_link(&row.host)) @if let Some(service) = &row.service { " / " (service) } }
+                    @if let Some(playbook) = row.proposed() { (playbook_link(playbook)) }
+                    (relative(row.opened_at, v.now))
+                    @if let Some(end) = row.resolved_at {
+                        span { "lasted " (seconds(end.since(row.opened_at).as_secs_f64())) }
+                    }
+                    @if row.from_audit_log { span { "from the audit log" } }
+                }
+            }
+        }
+    }
+}
+
+/// Lists incidents, or explains that there are none.
+pub(crate) fn list(v: &Visit, rows: &[IncidentRow], if_none: &str) -> Markup {
+    match rows.is_empty() {
+        true => super::empty(if_none),
+        false => html! { ul.rows { (items(v, rows)) } },
+    }
+}
