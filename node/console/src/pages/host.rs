@@ -106,8 +106,8 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
         }
         (section("Incidents", &history))
         @if let Ok(status) = &status {
-            (section("Charts", &view::or_problem(&readings, |_| charts)))
             (section("Services", &service_table(status, rows.as_deref().unwrap_or_default(), known)))
+            (section("Charts", &view::or_problem(&readings, |_| charts)))
             (section("Sources", &source_table(status)))
         }
         (section("Maintenance", &pause))
@@ -119,7 +119,7 @@ fn state(v: &Visit, status: &Status, windows: &[Window]) -> Markup {
     html! {
         p.meta {
             @if !windows.is_empty() { a.badge.info href="#maintenance" { "Maintenance" } }
-            span { (status.environment) }
+            span { "in " (status.environment) }
             span { "mode " (status.mode) }
             span { "Hale " (status.version) }
             span { "started " (relative(status.started_at, v.now)) }

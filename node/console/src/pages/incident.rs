@@ -7,7 +7,7 @@ pub(super) mod runs;
 use super::{Visit, list};
 use crate::params::{Params, segment};
 use crate::view::layout::Page;
-use crate::view::text::{clock, prose, relative, seconds, sentence, utc, words};
+use crate::view::text::{clock, prose, relative, seconds, sentence, title, utc, words};
 use crate::view::{self, Tone, approval, badge, banner, incidents, section};
 use hale_api::explain::{self, hide_expressions};
 use hale_api::{AlertView, EntryPage, EntryView, IncidentView, Problem, Why};
@@ -37,12 +37,12 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
     let charts = evidence::charts(v, &view, &runs).await;
     let body = html! {
         p.crumb { a href="/ui/incidents" { "Incidents" } " / " (incident.id) }
-        h1.long { (incident.title) }
+        h1.long { (title(&incident.title)) }
         p.meta {
             (incidents::state_badge(incident.state, incident.severity))
             @if let (Some(status), None) = (why.incident.outcome, pending) { (incidents::outcome_badge(status)) }
             span { (view::host_link(&incident.host)) @if let Some(service) = &incident.service { " / " (service) } }
-            span { (incident.environment) }
+            @if !incident.environment.is_empty() { span { "in " (incident.environment) } }
             span { "opened " (relative(incident.opened_at, v.now)) }
         }
         @if view.recorded.is_some() { (banner(Tone::Warn, &from_audit_log(&view))) }
@@ -55,7 +55,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
         @if let Some(decision) = &why.decision { (decision::sections(decision)) }
         (section("Audit entries", &view::or_problem(&entries, |entries| audit(v, &view, entries))))
     };
-    Ok(Page::live(&incident.title, body))
+    Ok(Page::live(title(&incident.title), body))
 }
 
 async fn entries(v: &Visit) -> Result<Vec<EntryView>, Problem> {
@@ -96,7 +96,7 @@ fn summary(v: &Visit, view: &IncidentView, why: &Why, alert: Option<&AlertView>)
     html! {
         dl #summary .card {
             @if let Some(cause) = why.decision.as_ref().and_then(|d| d.cause()) {
-                dt { "Cause" } dd { (sentence(&words(&cause))) }
+                dt { "Cause" } dd { (sentence(&cause)) }
             }
             dt { "Action" } dd { strong { (plain(&action)) } }
             @if outcome.is_some() || view.recorded.is_none() { dt { "Reason" } dd { (plain(&reason)) } }
@@ -142,6 +142,8 @@ fn timeline(why: &Why) -> Markup {
         Stage::Detected => Some(("detected", event.text.clone())),
         Stage::Confident => Some(("decided", event.text.clone())),
         Stage::Resolved => Some(("resolved", event.text.clone())),
+        // The rest of the text is the command that approves.
+        Stage::Asked => Some(("asked", event.text.split(": `hale").next()?.to_owned())),
         _ => explain::timeline_row(event),
     };
     let rows = Vec::from_iter(why.story.iter().filter_map(|e| Some((e.at, row(e)?))));

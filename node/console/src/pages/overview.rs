@@ -5,7 +5,7 @@ use crate::background::State;
 use crate::params::url;
 use crate::view::approval::{impact_badge, time_left};
 use crate::view::layout::Page;
-use crate::view::text::{prose, relative, seconds, sentence};
+use crate::view::text::{prose, relative, seconds, sentence, title};
 use crate::view::{self, Tone, badge, figure, health, incidents, maintenance, section};
 use hale_api::{Fleet, FleetHost, HostHealth, IncidentRow, Problem};
 use hale_model::human::{count, many};
@@ -131,7 +131,7 @@ fn headline(v: &Visit, fleet: &Fleet, triage: &Triage<'_>, pending: usize) -> Ma
     let (tone, text) = match triage.count(v) as u64 {
         items @ 1.. => (
             if is_severe { Tone::Bad } else { Tone::Warn },
-            many(items, "thing needs a person", "things need a person"),
+            many(items, "item needs a person", "items need a person"),
         ),
         _ if pending > 0 => (Tone::Neutral, format!("Checking {hosts}")),
         _ if !fleet.incidents.is_empty() => (Tone::Info, format!("{open}, no person needed yet")),
@@ -141,7 +141,7 @@ fn headline(v: &Visit, fleet: &Fleet, triage: &Triage<'_>, pending: usize) -> Ma
     html! {
         div #headline .headline.(tone.class()) {
             h1 { (text) }
-            p { (hosts) " · " (open) " · " (many(v.approvals.len() as u64, "pending approval", "pending approvals")) }
+            p { (hosts) " · " (open) }
         }
     }
 }
@@ -154,7 +154,7 @@ fn attention(v: &Visit, triage: &Triage<'_>) -> Markup {
                     div {
                         p.title {
                             @if a.review.requested_by.is_none() && !a.review.title.is_empty() {
-                                (view::incident_link(&a.incident, &a.review.title))
+                                (view::incident_link(&a.incident, title(&a.review.title)))
                             } @else { "Run " (a.playbook) " on " (a.host) }
                         }
                         p.meta {
@@ -180,7 +180,7 @@ fn attention(v: &Visit, triage: &Triage<'_>) -> Markup {
             (more(triage.problems.len(), "/ui/hosts?health=warning"))
             @for note in triage.notes.iter().take(MAX_LISTED) {
                 li {
-                    p.title { a href="/ui/cluster#problem-notes" { (note.title) } }
+                    p.title { a href="/ui/cluster#problem-notes" { (title(&note.title)) } }
                     p.meta { (badge(Tone::Warn, "Keeps recurring")) span { (note.times) " times in 30 days" } }
                 }
             }

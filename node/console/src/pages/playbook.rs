@@ -53,7 +53,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
         p.crumb { a href="/ui/playbooks" { "Playbooks" } " / " (row.name) }
         h1.long { (row.name) }
         @if let Some(summary) = &row.summary { p.lead { (summary) } }
-        (traits(row))
+        (traits(v, row))
         dl.card {
             dt { "Applies when" } dd { (row.description) }
             dt { "Impact" } dd { (impact_meaning(&row.impact)) }
@@ -75,11 +75,10 @@ fn steps_of(part: &Value) -> Vec<ReviewStep> {
     let step = |step: &Value| {
         let (name, action) = (step["name"].as_str().unwrap_or_default(), &step["action"]);
         let mut shown = ReviewStep::new(name, action, step["when"].as_str());
-        if let ("condition", Some(condition)) = (
-            action["type"].as_str().unwrap_or_default(),
-            action["condition"].as_str(),
-        ) {
-            shown.does = format!("require {}", condition.trim());
+        match (action["type"].as_str(), action["condition"].as_str()) {
+            (Some("condition"), Some(holds)) => shown.does = format!("require {}", holds.trim()),
+            (Some("service"), _) if !shown.does.contains(' ') => shown.does += " the service",
+            _ => {}
         }
         if let Some(expected) = step["expect"].as_str() {
             shown.does += &format!("\nexpect {}", expected.trim());

@@ -38,7 +38,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
         (forms::filters(PATH, !v.params.is_empty(), &fields))
         p.muted { (many(all.len() as u64, "playbook", "playbooks")) ", with their autonomy on " (v.status.host) "." }
         @if all.is_empty() { (view::empty("No playbook matches. `hale playbook new NAME` starts your own.")) }
-        @else { ul.rows { @for row in forms::page_of(&v.params, &all) { (item(row)) } } }
+        @else { ul.rows { @for row in forms::page_of(&v.params, &all) { (item(v, row)) } } }
         (forms::pager(PATH, &v.params, all.len()))
     };
     let body = html! {
@@ -66,24 +66,25 @@ fn is_wanted(v: &Visit, row: &PlaybookRow) -> bool {
     v.params.get("impact").is_none_or(|i| i == row.impact) && forms::matches(&v.params, &text)
 }
 
-fn item(row: &PlaybookRow) -> Markup {
+fn item(v: &Visit, row: &PlaybookRow) -> Markup {
     let first_sentence = row.description.split_inclusive(". ").next();
     html! {
         li {
             p.title { (playbook_link(&row.name)) }
             p { (row.summary.as_deref().or(first_sentence).unwrap_or_default()) }
-            (traits(row))
+            (traits(v, row))
         }
     }
 }
 
 /// Returns a playbook's impact, autonomy and track record in one line.
-pub(super) fn traits(row: &PlaybookRow) -> Markup {
+pub(super) fn traits(v: &Visit, row: &PlaybookRow) -> Markup {
     html! {
         p.meta {
             (impact_badge(&row.impact))
             @match (row.unattended, row.level.as_str()) {
                 (true, _) => (badge(Tone::Good, "Runs unattended")),
+                _ if v.status.mode == NodeMode::Observe => (badge(Tone::Neutral, "Only recorded")),
                 (_, "shadow") => (badge(Tone::Neutral, "Only recorded")),
                 _ => (badge(Tone::Neutral, "Needs approval")),
             }

@@ -1,6 +1,6 @@
 //! A pending approval request: all that will run, and the form that answers it.
 
-use super::text::{prose, relative, sentence};
+use super::text::{prose, relative, sentence, title};
 use super::{Tone, badge, host_link, incident_link, playbook_link, steps};
 use crate::pages::Visit;
 use hale_api::ApprovalView;
@@ -22,8 +22,8 @@ pub(crate) fn impact_badge(impact: &str) -> Markup {
 
 pub(crate) fn impact_meaning(impact: &str) -> &'static str {
     match impact {
-        "routine" => "It restarts a service, frees disposable space or ends idle sessions.",
-        _ => "It can change configuration, data or other work on the host.",
+        "routine" => "Routine: it changes no configuration and no stored data.",
+        _ => "Change: it can alter configuration, data or other work on the host.",
     }
 }
 
@@ -56,7 +56,7 @@ pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
                 @if has_incident && review.requested_by.is_none() {
                     dt { "Incident" }
                     dd {
-                        (incident_link(&a.incident, if review.title.is_empty() { a.incident.as_str() } else { &review.title }))
+                        (incident_link(&a.incident, if review.title.is_empty() { a.incident.to_string() } else { title(&review.title) }))
                         @for line in &review.evidence { p.log { (line) } }
                     }
                 }
@@ -68,7 +68,7 @@ pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
                         "None. " (review.no_rollback_reason.as_deref().unwrap_or_default())
                     } @else { (steps(&review.rollback)) }
                 }
-                dt { "Reason" } dd { (prose(&sentence(&hide_expressions(&a.rationale)))) }
+                dt { "Reason" } dd { (reason(&a.rationale)) }
                 @if a.approvals_needed > 1 {
                     dt { "Approvals" }
                     dd {
@@ -86,6 +86,14 @@ pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
             (form(v, a))
         }
     }
+}
+
+/// Shows why a plan needs approval, without the arithmetic of its confidence.
+fn reason(rationale: &str) -> Markup {
+    let parts = rationale.split_once(" (similarity ");
+    let short = parts.and_then(|(head, rest)| Some(format!("{head}{}", rest.split_once(')')?.1)));
+    let text = hide_expressions(short.as_deref().unwrap_or(rationale));
+    prose(&sentence(&text))
 }
 
 fn form(v: &Visit, approval: &ApprovalView) -> Markup {

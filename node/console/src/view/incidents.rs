@@ -1,6 +1,6 @@
 //! Lists of incidents, and the words for their states.
 
-use super::text::{relative, seconds};
+use super::text::{relative, seconds, title};
 use super::{Tone, badge, host_link, incident_link, playbook_link};
 use crate::pages::Visit;
 use hale_api::IncidentRow;
@@ -70,7 +70,7 @@ pub(crate) fn items<'a>(v: &Visit, rows: impl IntoIterator<Item = &'a IncidentRo
     html! {
         @for row in rows {
             li id=(row.id) {
-                p.title { (incident_link(&row.id, &row.title)) }
+                p.title { (incident_link(&row.id, title(&row.title))) }
                 p.meta {
                     (state_badge(row.state, row.severity))
                     (progress(v, row))

@@ -45,7 +45,6 @@ impl Run {
 /// Returns the recorded runs, and from the timeline the steps that no readable record has.
 pub(super) fn collect(entries: &[EntryView], why: &Why) -> Vec<Run> {
     let records = entries.iter().filter_map(|entry| {
-        // The same decoder as everywhere else keeps a second copy out of the binary.
         serde_json::from_slice::<Record>(entry.body.to_string().as_bytes()).ok()
     });
     let records = Vec::from_iter(records);
@@ -98,8 +97,10 @@ pub(super) fn sections(runs: &[Run], running: Option<&ExecutionView>) -> Markup 
                     @if let Some(status) = run.status { (incidents::outcome_badge(status)) }
                 }
                 @for ((name, stage), lines) in PHASES.iter().zip(&run.phases).filter(|(_, l)| !l.is_empty()) {
-                    p.label { (name) }
-                    @for line in lines { (step(line, *stage == Stage::Acted)) }
+                    @let steps = html! { @for line in lines { (step(line, *stage == Stage::Acted)) } };
+                    @if *stage == Stage::Checked && lines.iter().all(is_uneventful) {
+                        details.step { summary.label { (name) ": none of " (lines.len()) " failed" } (steps) }
+                    } @else { p.label { (name) } (steps) }
                 }
             }
         }
@@ -111,6 +112,10 @@ pub(super) fn sections(runs: &[Run], running: Option<&ExecutionView>) -> Markup 
         }
     };
     html! { @if !content.0.is_empty() { (section("Steps", &content)) } }
+}
+
+fn is_uneventful(line: &LogLine) -> bool {
+    matches!(line.status, StepStatus::Success | StepStatus::Skipped)
 }
 
 pub(crate) fn status_badge(status: StepStatus) -> Markup {
@@ -151,6 +156,7 @@ fn step(line: &LogLine, is_change: bool) -> Markup {
 fn output(result: &Value) -> String {
     let field = |(name, value): (&String, &Value)| match value {
         Value::Null => vec![],
+        _ if name == "dropped_bytes" && *value == 0 => vec![],
         Value::String(text) if text.trim().is_empty() => vec![],
         Value::String(text) if text.trim_end().contains('\n') => {
             vec![format!("{name}:"), text.trim_end().to_owned()]
