@@ -174,6 +174,7 @@ fn every_answer_is_json_where_json_is_wanted() {
     let incident = one_incident();
     for args in [
         &["status"][..],
+        &["ui"],
         &["incidents"],
         &["incidents", "--state", "all"],
         &["approve"],

@@ -39,7 +39,7 @@ impl Browser {
 
     /// Submits the provider's forms as `login` until none is left.
     fn log_in(&self, url: &str, login: &str) -> Page {
-        let form = Regex::new(r#"(?s)<form[^>]*action="([^"]+)"[^>]*>(.*?)</form>"#).unwrap();
+        let form = Regex::new(r#"(?s)<form[^>]*action="(http[^"]+)"[^>]*>(.*?)</form>"#).unwrap();
         let hidden = Regex::new(r#"type="hidden" name="(\w+)" value="([^"]*)""#).unwrap();
         let mut page = self.open(url, &[]);
         for _ in 0..8 {
@@ -106,24 +106,22 @@ fn people_log_in_with_a_browser_or_a_device_code_and_get_their_groups_role() {
         Browser(scratch.path(&format!("cookies-{login}"))).log_in(url, login)
     };
     let page = browse(&format!("{base}/auth/login"), "ada.staff.sre");
-    let token = page
-        .url
-        .split_once("/#token=")
-        .unwrap_or_else(|| panic!("{page:?}"))
-        .1;
-    let ada = Client {
-        addr: leader.http,
-        token: Some(token.into()),
-    };
-    assert_eq!(ada.post("/v1/freeze", &json!({}))["by"], "oidc:ada");
+    assert_eq!(page.url, format!("{base}/ui/"), "{page:?}");
+    let csrf = Regex::new(r#"name="csrf" value="(\w+)""#).unwrap();
+    let form = [("csrf".into(), csrf.captures(&page.html).unwrap()[1].into())];
+    let ada = Browser(scratch.path("cookies-ada.staff.sre"));
+    ada.open(&format!("{base}/ui/freeze"), &form);
+    assert_eq!(leader.get("/v1/freeze")["by"], "oidc:ada");
     let actor = leader.get("/v1/audit/entries?kind=freeze")["entries"][0]["body"]["actor"].clone();
     let subject = format!("http://127.0.0.1:{port}#ada.staff.sre");
     assert_eq!(
         actor,
         json!({"name": "oidc:ada", "role": "operator", "method": "oidc", "subject": subject, "claimed_name": null})
     );
-    leader.cli(&["user", "rm", "oidc:ada"]).succeeded();
-    assert_eq!(ada.try_get("/v1/whoami").status, 401);
+    node.cli(&["user", "rm", "oidc:ada"]).succeeded();
+    wait_until("the session has ended", SOON, || {
+        ada.open(&page.url, &[]).url.ends_with("/ui/login")
+    });
 
     let guest = browse(&format!("{base}/auth/login"), "eve.guests");
     assert!(guest.html.contains("eve has no role"), "{guest:?}");

@@ -24,6 +24,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("node/membership", &["model"]),
     ("node/consensus", &["model", "audit", "transport"]),
     ("node/api", &["model", "playbooks", "audit"]),
+    ("node/console", &["model", "api"]),
     ("node/gateway", &["model", "transport"]),
     ("node/notify", &["model", "consensus"]),
 ];
@@ -38,7 +39,11 @@ const HOMES: &[(&str, &[&str])] = &[
     ("reqsign_aws_v4", &["actors/aws/"]),
     ("reqsign_core", &["actors/aws/"]),
     ("quick_xml", &["actors/audit/src/archive/s3/"]),
-    ("maud", &["actors/audit/src/reports/html.rs"]),
+    (
+        "maud",
+        &["actors/audit/src/reports/html.rs", "node/console/"],
+    ),
+    ("form_urlencoded", &["node/console/src/params.rs"]),
     ("ed25519_dalek", &["actors/model/src/crypto.rs"]),
     (
         "curve25519_dalek",
@@ -86,7 +91,7 @@ const HOMES: &[(&str, &[&str])] = &[
         ],
     ),
     ("tokio_tungstenite", &["node/notify/src/notifiers/slack/"]),
-    ("axum", &["node/api/"]),
+    ("axum", &["node/api/", "node/console/"]),
     ("clap_complete", &["node/src/cli/"]),
     ("clap_mangen", &["node/src/cli/"]),
     ("schemars", &["actors/model/", "actors/host/", "node/api/"]),

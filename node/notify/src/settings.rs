@@ -186,6 +186,25 @@ mod tests {
     use serde_json::json;
 
     #[test]
+    fn a_link_names_the_configured_console_or_the_sending_node() {
+        let notice = crate::notifiers::tests::notice(hale_model::notify::NoticeKind::Raised, 1);
+        for (config, base) in [
+            (json!({}), "http://node:1"),
+            (
+                json!({"console_url": "https://hale.example/ui/"}),
+                "https://hale.example",
+            ),
+        ] {
+            let settings = Settings::new(&serde_json::from_value(config).unwrap()).unwrap();
+            let link = settings.link(&notice, "http://node:1");
+            assert!(
+                link.starts_with(&format!("{base}/ui/incidents/inc_")),
+                "{link}"
+            );
+        }
+    }
+
+    #[test]
     fn an_error_names_its_key_and_reveals_no_secret() {
         let url = "https://hooks.example/s3cret";
         let slack = |key: &str, value| {

@@ -78,6 +78,8 @@ impl Backend for Fake {
                 "",
                 "no access",
             )],
+            services: vec![],
+            incidents_digest: None,
             published: hale_api::PublishedStatus::default(),
             config: hale_api::ConfigStatus::default(),
             mode: hale_model::NodeMode::Safe,
@@ -128,7 +130,32 @@ impl Backend for Fake {
             incidents_open: Some(0),
         }])
     }
-    fn facts(&self, service: Option<hale_model::ServiceName>) -> Reply<hale_api::FactsView> {
+    fn host_status(&self, _: HostName) -> Reply<Status> {
+        self.status(Consistency::Stale)
+    }
+    fn fleet(&self) -> Reply<hale_api::Fleet> {
+        let view = json!({
+            "hosts": [{"host": host(), "health": "healthy", "problems": [], "incidents_open": 0}],
+            "incidents": [IncidentRow::of(&incident(), None, None)],
+            "poll_interval_ms": 2000,
+        });
+        now(serde_json::from_value(view).unwrap())
+    }
+    fn search_incidents(
+        &self,
+        search: hale_api::IncidentSearch,
+    ) -> Reply<hale_api::IncidentMatches> {
+        let row = IncidentRow::of(&incident(), Some(&decision()), None);
+        now(hale_api::IncidentMatches {
+            incidents: Vec::from_iter(search.wants(&row).then_some(row)),
+            ..Default::default()
+        })
+    }
+    fn facts(
+        &self,
+        _: HostName,
+        service: Option<hale_model::ServiceName>,
+    ) -> Reply<hale_api::FactsView> {
         let view = json!({
             "host": "db-01", "service": {"name": service}, "errors": {},
             "facts": {"host": {"has_systemd": true}},

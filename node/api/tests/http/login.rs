@@ -54,7 +54,7 @@ async fn a_callback_needs_the_cookie_of_its_own_login() {
     );
     let done = callback(&cookie, &format!("code={}", "c".repeat(2000))).await;
     assert!(
-        done.status == 303 && done.head.contains("location: /#token=hale_"),
+        done.status == 303 && done.head.contains("location: /ui/login?code="),
         "{done:?}"
     );
 }

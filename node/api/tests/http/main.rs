@@ -4,6 +4,7 @@
 
 mod client;
 mod cluster;
+mod console;
 mod fake;
 mod fake_identities;
 mod fake_notifications;
@@ -546,17 +547,14 @@ async fn a_node_that_is_not_ready_says_what_is_missing() {
 }
 
 #[tokio::test]
-async fn the_page_runs_only_its_own_script() {
+async fn the_root_leads_browsers_to_the_console_and_serves_probes() {
     let node = node().await;
-    let page = node.ask("GET", "/", None, "").await;
-    assert!(page.head.contains("content-type: text/html"));
-    assert!(
-        page.head
-            .contains("content-security-policy: default-src 'none'; script-src 'sha256-")
-    );
+    let request =
+        "GET / HTTP/1.1\r\nhost: localhost\r\naccept: text/html\r\nconnection: close\r\n\r\n";
+    let page = node.raw(request.as_bytes()).await;
+    assert!(page.status == 302 && page.head.contains("location: /ui/"));
     let head = node.ask("HEAD", "/", None, "").await;
     assert_eq!((head.status, head.body.len()), (200, 0));
-    assert!(!page.text().contains(incident_id().as_str()));
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@ use crate::view::text::{prose, words};
 use crate::view::{self, Tone, banner, section};
 use axum::http::Method;
 use hale_api::{PlannedStep, PlaybookView, Problem, RunView};
+use hale_model::StepStatus;
 use maud::{Markup, html};
 use serde_json::{Map, Value, json};
 
@@ -108,7 +109,11 @@ fn plan(run: &RunView) -> Markup {
         @for warning in &run.warnings { (banner(Tone::Warn, &prose(warning))) }
         @for (phase, heading) in PHASES {
             @let steps = Vec::from_iter(run.steps.iter().filter(|step| step.phase == phase));
-            @if !steps.is_empty() { (section(heading, &html! { ul.rows { @for step in &steps { (item(step)) } } })) }
+            @let list = html! { ul.rows { @for step in &steps { (item(step)) } } };
+            @let passes = |step: &&PlannedStep| matches!(step.status, Some(StepStatus::Success | StepStatus::Skipped));
+            @if steps.is_empty() {} @else if steps.iter().all(passes) {
+                (section(heading, &html! { details { summary { "None of " (steps.len()) " fails" } (list) } }))
+            } @else { (section(heading, &list)) }
         }
         @if !plan.params.is_empty() {
             (section("Parameters", &html! { pre.card { @for (name, value) in &plan.params { (name) " = " (value) "\n" } } }))

@@ -12,7 +12,7 @@ use crate::view::{self, Tone, approval, badge, banner, incidents, section};
 use hale_api::explain::{self, hide_expressions};
 use hale_api::{AlertView, EntryPage, EntryView, IncidentView, Problem, Why};
 use hale_model::ledger::EntryKind;
-use hale_model::{IncidentState, OutcomeStatus, Stage};
+use hale_model::{IncidentState, Outcome, OutcomeStatus, Stage};
 use maud::{Markup, html};
 
 /// The number of an incident's audit log entries that the page reads.
@@ -84,6 +84,10 @@ fn summary(v: &Visit, view: &IncidentView, why: &Why, alert: Option<&AlertView>)
     let is_verified = outcome.is_some_and(|o| o.status == OutcomeStatus::Success);
     let is_waiting = approval.is_some_and(|a| a.is_pending());
     let reason = explain::reason(why, approval);
+    let is_unmatched = why.decision.as_ref().is_some_and(|d| d.is_poor_match());
+    let repeats_reason = |o: &Outcome| {
+        o.reason == reason || (is_unmatched && o.reason.starts_with("No playbook matches"))
+    };
     let action = match (&view.execution, &view.recorded, outcome) {
         (Some(run), ..) => format!("Running {}", run.playbook),
         (_, Some(_), None) => "No outcome is recorded".to_owned(),
@@ -100,7 +104,7 @@ fn summary(v: &Visit, view: &IncidentView, why: &Why, alert: Option<&AlertView>)
             }
             dt { "Action" } dd { strong { (plain(&action)) } }
             @if outcome.is_some() || view.recorded.is_none() { dt { "Reason" } dd { (plain(&reason)) } }
-            @if let Some(outcome) = outcome.filter(|o| o.reason != reason && !is_waiting) {
+            @if let Some(outcome) = outcome.filter(|o| !repeats_reason(o) && !is_waiting) {
                 dt { "Result" }
                 dd { @if is_verified { (badge(Tone::Good, "Verified")) " " } (plain(&outcome.reason)) }
             }

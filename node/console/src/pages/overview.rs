@@ -133,6 +133,7 @@ fn headline(v: &Visit, fleet: &Fleet, triage: &Triage<'_>, pending: usize) -> Ma
             if is_severe { Tone::Bad } else { Tone::Warn },
             many(items, "item needs a person", "items need a person"),
         ),
+        _ if !v.status.ready => (Tone::Warn, "The state of the cluster is uncertain".into()),
         _ if pending > 0 => (Tone::Neutral, format!("Checking {hosts}")),
         _ if !fleet.incidents.is_empty() => (Tone::Info, format!("{open}, no person needed yet")),
         _ if worst == Some(HostHealth::Healthy) => (Tone::Good, "All hosts are healthy".into()),

@@ -5,6 +5,7 @@ use hale_model::notify::{Notice, Receiver};
 use hale_model::{ApprovalId, Digest, HostName, IncidentId, ServiceName, Severity};
 use serde_json::json;
 
+const LINK: &str = "http://node:7117/ui/incidents/inc_1";
 const HOSTILE: &str = "<!channel> & <https://evil.example|click> *bold*";
 
 pub(crate) fn notice(kind: NoticeKind, host: u32) -> Notice {
@@ -56,11 +57,12 @@ fn hostile_approval() -> Message {
 fn text_names_the_host_once_and_counts_the_others() {
     let mut message = message(NoticeKind::Raised);
     let expected = "⚠️ *Action required*: shop on host-1: down\nNo playbook fits.\n\
+        http://node:7117/ui/incidents/inc_1\n\
         Next: `hale why inc_1`. To acknowledge: `hale ack alr_1`";
-    assert_eq!(text::render(&message), expected);
+    assert_eq!(text::render(&message, LINK), expected);
     message.host_count = 50;
     message.other_hosts.insert(HostName::new("host-2").unwrap());
-    let text = text::render(&message);
+    let text = text::render(&message, LINK);
     assert!(
         text.starts_with("⚠️ *Action required* on 50 hosts"),
         "{text}"
@@ -70,7 +72,7 @@ fn text_names_the_host_once_and_counts_the_others() {
 
 #[test]
 fn long_text_is_escaped_and_keeps_the_next_command() {
-    let text = text::render(&hostile_approval());
+    let text = text::render(&hostile_approval(), LINK);
     assert!(text.len() <= 3000 && text.ends_with("`hale ack alr_1`"));
     assert!(text.contains("&lt;!channel&gt; &amp;") && !text.contains('<'));
 }
@@ -80,7 +82,8 @@ fn slack_gets_host_text_only_where_it_is_not_parsed() {
     fn check(value: &serde_json::Value) {
         if let Some(text) = value["text"].as_str() {
             let is_literal = value["type"] == "plain_text" || value["type"] == "text";
-            assert!(is_literal || !text.contains('<'), "{value}");
+            let is_link = text == format!("<{LINK}|Open in Hale>");
+            assert!(is_literal || is_link || !text.contains('<'), "{value}");
             assert!(!text.is_empty() && text.chars().count() <= 3000, "{value}");
         }
         let fields = value.as_object().into_iter().flat_map(|o| o.values());
@@ -88,8 +91,9 @@ fn slack_gets_host_text_only_where_it_is_not_parsed() {
         fields.chain(items).for_each(check);
     }
     for has_buttons in [true, false] {
-        let body = slack::blocks::render(&hostile_approval(), has_buttons);
+        let body = slack::blocks::render(&hostile_approval(), LINK, has_buttons);
         check(&body);
+        assert!(body.to_string().contains(LINK));
         assert_eq!(body.to_string().contains("hale_approve"), has_buttons);
     }
 }

@@ -1,0 +1,80 @@
+"""Accessibility and layout at the width of a phone and a desktop, in both themes."""
+
+import os
+from pathlib import Path
+
+from checks import require, require_none
+
+AXE = Path(os.environ.get("AXE_SCRIPT", ""))
+DESKTOP, PHONE = {"width": 1280, "height": 800}, {"width": 390, "height": 844}
+VIEWS = [(DESKTOP, "light"), (PHONE, "dark")]
+OTHER_VIEWS = [(DESKTOP, "dark"), (PHONE, "light")]
+
+FIND_VIOLATIONS = """async () => {
+  const found = await axe.run({ resultTypes: ["violations"], preload: false });
+  const serious = found.violations.filter((v) => ["serious", "critical"].includes(v.impact));
+  return serious.map((v) => `${v.id}: ${v.nodes[0].html} ${v.nodes[0].failureSummary}`);
+}"""
+
+
+def inspect(name, page, screenshots):
+    """Checks the open page with axe and for sideways scrolling, and saves it if asked to."""
+    problems = []
+    if AXE.is_file():
+        page.evaluate(AXE.read_text())
+    for size, theme in VIEWS + (OTHER_VIEWS if screenshots else []):
+        page.set_viewport_size(size)
+        page.emulate_media(color_scheme=theme)
+        label = f"{name}-{size['width']}-{theme}"
+        if screenshots:
+            page.screenshot(path=screenshots / f"{label}.png", full_page=True)
+        if page.evaluate("document.documentElement.scrollWidth") > size["width"]:
+            problems.append(f"{label}: the page scrolls sideways")
+        if AXE.is_file():
+            problems += [f"{label}: {found}" for found in page.evaluate(FIND_VIOLATIONS)]
+    page.set_viewport_size(DESKTOP)
+    return problems
+
+
+def every_page_opens(s):
+    for name, path in {
+        "overview": "/ui/",
+        "incidents": "/ui/incidents",
+        "incident": f"/ui/incidents/{s.world.incident_of('shop')}",
+        "approvals": "/ui/approvals",
+        "hosts": "/ui/hosts",
+        "host": "/ui/hosts/web-2",
+        "host-metrics": "/ui/hosts/web-2/metrics?service=shop",
+        "host-facts": "/ui/hosts/web-2/facts?service=shop",
+        "host-why-not": "/ui/hosts/web-2/why-not?series=health",
+        "playbooks": "/ui/playbooks",
+        "playbook": "/ui/playbooks/service_restart",
+        "audit": "/ui/audit",
+        "audit-entry": "/ui/audit/entries/1",
+        "cluster": "/ui/cluster",
+        "login": "/ui/login",
+    }.items():
+        require(s.admin.open(path).ok, f"{path} failed")
+        require(not s.admin.page.query_selector("main [role=alert]"), f"{path} shows an error")
+        s.look(name, s.admin)
+
+
+def the_theme_can_be_chosen(s):
+    def background():
+        return s.admin.page.evaluate("getComputedStyle(document.body).backgroundColor")
+
+    s.admin.open("/ui/hosts")
+    s.admin.page.emulate_media(color_scheme="light")
+    light = background()
+    s.admin.press("Theme: auto")
+    s.admin.page.reload()
+    require(background() != light, "the dark theme was not kept")
+    s.admin.press("Theme: dark")
+    require(background() == light, "the light theme was not applied")
+    s.admin.press("Theme: light")
+
+
+def no_page_has_a_serious_violation(s):
+    if not AXE.is_file():
+        print("SKIPPED: accessibility checks, because npm is missing to install axe-core")
+    require_none("accessibility and layout problems", s.layout_problems)

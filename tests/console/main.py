@@ -1,0 +1,90 @@
+"""Runs the console's tests in order. Each continues from the state that the previous ones left."""
+
+import argparse
+import os
+import sys
+from pathlib import Path
+
+import access
+import journey
+import looks
+import sandbox
+import visitor
+from checks import Report
+from playwright.sync_api import sync_playwright
+from world import World
+
+TESTS = [
+    access.a_login_link_works_once,
+    access.wrong_and_weak_tokens_are_refused,
+    access.logout_and_revocation_end_a_session,
+    access.the_policy_blocks_injected_code_and_framing,
+    access.bad_addresses_get_an_explanation,
+    looks.the_theme_can_be_chosen,
+    journey.a_quiet_cluster_is_healthy,
+    journey.another_hosts_incident_arrives_without_a_reload,
+    journey.a_notification_leads_through_the_login_to_the_incident,
+    access.a_viewer_cannot_approve,
+    access.a_scope_hides_other_hosts,
+    access.a_forged_form_is_refused,
+    journey.hostile_log_lines_stay_inert_text,
+    journey.filters_are_kept_in_the_address,
+    journey.a_host_explains_why_nothing_was_done,
+    journey.a_dry_run_changes_nothing,
+    looks.every_page_opens,
+    journey.an_approved_plan_is_verified_live,
+    journey.the_downloaded_proof_verifies_offline,
+    journey.maintenance_and_a_freeze_start_and_end,
+    journey.the_page_outlives_the_leader,
+    journey.a_page_says_when_it_is_stale,
+    journey.pages_load_only_from_their_node_without_errors,
+    looks.no_page_has_a_serious_violation,
+]
+
+
+class Scene:
+    """The cluster and the two people whose tabs stay open: a local admin and an approver."""
+
+    def __init__(self, browser, world, screenshots):
+        self.browser = browser
+        self.world = world
+        self.screenshots = screenshots
+        self.admin = visitor.Visitor(browser, world)
+        self.ana = visitor.Visitor(browser, world)
+        self.guests = []
+        self.layout_problems = []
+
+    def visitor(self):
+        """Returns a further visitor, until the end of the test."""
+        self.guests.append(visitor.Visitor(self.browser, self.world))
+        return self.guests[-1]
+
+    def look(self, name, person):
+        self.layout_problems += looks.inspect(name, person.page, self.screenshots)
+
+    def run(self, test):
+        try:
+            test(self)
+        finally:
+            while self.guests:
+                self.guests.pop().context.close()
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="tests/console/run")
+    parser.add_argument("--screenshots", type=Path, metavar="DIR")
+    screenshots = parser.parse_args().screenshots
+    scratch = sandbox.enter()
+    target = Path(os.environ.get("CARGO_TARGET_DIR") or Path(__file__).parents[2] / "target")
+    binary = sandbox.install(os.environ.get("HALE_BIN") or target / "release/hale", scratch / "bin")
+    world, report = World(binary, scratch / "cluster"), Report()
+    if report.check("console::the_cluster_starts", world.start):
+        with sync_playwright() as playwright:
+            scene = Scene(visitor.launch(playwright), world, screenshots)
+            for test in TESTS:
+                report.check(f"console::{test.__name__}", scene.run, test)
+    return report.finish()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
