@@ -81,6 +81,14 @@ def a_scope_hides_other_hosts(s):
         require_equal(path, dba.open(path).status, 403)
 
 
+def a_hidden_incident_does_not_make_its_host_healthy(s):
+    bill = s.visitor().log_in("bill")
+    bill.sees(".tile[href$=web-2]", "Critical")
+    for path in ["/ui/", "/ui/incidents", "/ui/hosts/web-2"]:
+        bill.open(path)
+        require("shop" not in bill.page.locator("main").inner_text(), f"{path} shows the shop")
+
+
 def a_forged_form_is_refused(s):
     path, form = approval_form(s)
     own = form | {"csrf": s.ana.csrf_token()}

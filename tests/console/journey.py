@@ -145,6 +145,24 @@ def the_downloaded_proof_verifies_offline(s):
     s.ana.sees("#last-30-days", "median")
 
 
+def a_manual_run_needs_two_people_and_can_be_denied(s):
+    console = s.world.console
+    console.cli("policy", "set", "two", "--approvers", "2")
+    request = {"by": "operator", "host": "web-2", "service": "shop"}
+    console.fetch("POST", "/v1/playbooks/service_restart/run", request)
+    (approval,) = wait_for("the request", s.world.approvals)
+    s.ana.open(f"/ui/incidents/{approval['incident']}")
+    s.ana.sees("h1", "asks to run service_restart")
+    s.ana.sees("#summary", "Waiting for approval")
+    s.ana.press("Approve")
+    s.ana.sees("#notice", "Recorded approval 1 of 2")
+    expect(s.ana.page.get_by_role("button", name="Approve")).to_have_count(0)
+    s.ana.press("Deny")
+    s.ana.sees("#notice", "Denied service_restart")
+    require_equal("pending approvals", s.world.approvals(), [])
+    console.cli("policy", "rm", "two")
+
+
 def maintenance_and_a_freeze_start_and_end(s):
     s.admin.open("/ui/hosts/db-1")
     s.admin.page.get_by_label("Reason").fill("kernel upgrade")
@@ -178,7 +196,10 @@ def the_page_outlives_the_leader(s):
     s.admin.sees("#missing", "1 host did not respond: db-1")
     s.admin.sees(".tile[href$=db-1]", "Down")
     s.look("overview-host-down", s.admin)
+    s.ana.open("/ui/hosts/db-1/why-not")
+    s.ana.sees("main", "Only the host knows")
     s.ana.open("/ui/hosts/db-1")
+    s.ana.sees("#incidents", "State unknown")
     s.ana.sees("#state", "db-1 did not respond")
     s.ana.page.get_by_label("Reason").fill("replacing the disk")
     s.ana.press("Start maintenance")

@@ -105,6 +105,7 @@ restart_command = ["{script}"]
         cluster.form(self.nodes)
         self.add_user("ana", "--role", "approver")
         self.add_user("vic", "--role", "viewer")
+        self.add_user("bill", "--role", "viewer", "--service", "billing")
         self.add_user("dba", "--role", "approver", "--host", "db-1")
 
     def add_user(self, name, *options):

@@ -10,6 +10,8 @@ const REQUEST_TIMEOUT_MS = 10000;
 const MAX_AGE_MS = 8000;
 // How long approval buttons are disabled after their card has moved.
 const SETTLE_DELAY_MS = 1000;
+// How long a chart keeps the readout that the pointer selected.
+const READOUT_HOLD_MS = 4000;
 const THEMES = ["auto", "dark", "light"];
 const SHORTCUTS = { o: 0, i: 1, a: 2, h: 3, p: 4, l: 5, c: 6 };
 
@@ -46,13 +48,15 @@ function switchTheme() {
 
 // Live updates
 
+const pointed = { chart: null, at: 0 };
+
 // Makes `old` look like `fresh`, and keeps what the visitor typed, unfolded or focused.
 function patch(old, fresh) {
   if (old.nodeType !== Node.ELEMENT_NODE) {
     if (old.nodeValue !== fresh.nodeValue) old.nodeValue = fresh.nodeValue;
     return;
   }
-  if (old.matches(".chart:hover")) return;
+  if (old === pointed.chart && Date.now() - pointed.at < READOUT_HOLD_MS) return;
   for (const name of new Set([...old.getAttributeNames(), ...fresh.getAttributeNames()])) {
     const value = fresh.getAttribute(name);
     if (name === "open" || value === old.getAttribute(name)) continue;
@@ -126,6 +130,8 @@ async function refresh() {
     const page = request.response;
     if (page?.getElementById("login")) return location.reload();
     if (request.status === 200 && page?.getElementById("main")) {
+      // An error page that has recovered can turn out to be a page without updates.
+      if (!page.getElementById("main").hasAttribute("data-live")) return location.reload();
       guardApprovals(() => ["main", "menu"].forEach((id) => patch(byId(id), page.getElementById(id))));
       document.title = page.title;
       Object.assign(live, { updatedAt: Date.now(), failure: "" });
@@ -152,6 +158,7 @@ function showReadout(event) {
   const svg = event.target.closest?.(".chart svg");
   if (!svg) return;
   const [chart, box] = [svg.closest(".chart"), svg.getBoundingClientRect()];
+  Object.assign(pointed, { chart, at: Date.now() });
   const x = ((event.clientX - box.left) / box.width) * 1000;
   const distance = (readout) => Math.abs(parseInt(readout, 10) - x);
   const nearest = chart.dataset.readouts.split("|").reduce((a, b) => (distance(b) < distance(a) ? b : a));

@@ -4,7 +4,7 @@ use crate::pages::{Visit, audit};
 use crate::params::{Params, segment};
 use crate::router::Reply;
 use axum::http::{HeaderValue, Method, header};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use hale_api::{ApprovalView, Code, Problem, StartedWindow, TrustView};
 use hale_model::ledger::{ApprovalState, Window};
 use serde_json::{Value, json};
@@ -35,15 +35,11 @@ pub(crate) async fn answer(v: &Visit) -> Answered {
     }));
     // An approved run is followed on its incident's page. A manual run has none until it ends.
     let is_running = answer == "approve" && !approval.is_pending();
-    let next = match is_running && approval.review.severity.is_some() {
-        true if approval.review.requested_by.is_none() => {
-            format!("/ui/incidents/{}", approval.incident)
-        }
-        _ => v.url.clone(),
+    let next = match is_running && approval.review.requested_by.is_none() {
+        true => format!("/ui/incidents/{}", approval.incident),
+        false => v.url.clone(),
     };
-    Ok(Reply::Raw(
-        axum::response::Redirect::to(&next).into_response(),
-    ))
+    Ok(Reply::Raw(Redirect::to(&next).into_response()))
 }
 
 pub(crate) async fn start_maintenance(v: &Visit) -> Answered {

@@ -17,8 +17,10 @@ const ROOT_PAGE: &str = "<!doctype html><html lang=\"en\"><title>Hale</title>\
 pub(crate) async fn fleet(c: Call) -> Answered {
     let mut fleet = c.backend().fleet().await?;
     fleet.hosts.retain(|view| c.check_host(&view.host).is_ok());
-    (fleet.incidents).retain(|row| c.sees(&row.host, row.service.as_ref()));
-    fleet.count_incidents();
+    fleet.count_incidents(|row| c.sees(&row.host, row.service.as_ref()));
+    for view in fleet.hosts.iter_mut().filter(|h| !c.sees(&h.host, None)) {
+        view.problems.clear();
+    }
     c.json(&fleet)
 }
 
@@ -61,7 +63,13 @@ pub(crate) async fn search_incidents(c: Call) -> Answered {
 pub(crate) async fn host_status(c: Call) -> Answered {
     let host: HostName = c.part("host")?;
     c.check_host(&host)?;
-    c.json(&c.backend().host_status(host).await?)
+    let mut status = c.backend().host_status(host.clone()).await?;
+    if !c.sees(&host, None) {
+        status.services.retain(|name| c.sees(&host, Some(name)));
+        status.sources.clear();
+        status.problems.clear();
+    }
+    c.json(&status)
 }
 
 pub(crate) async fn host_facts(c: Call) -> Answered {

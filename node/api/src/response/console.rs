@@ -42,7 +42,7 @@ pub struct FleetHost {
     pub mode: Option<NodeMode>,
     /// The problems of its node, including sources that it cannot read.
     pub problems: Vec<String>,
-    /// The number of its open incidents.
+    /// The number of its open incidents in the caller's scope.
     pub incidents_open: u64,
 }
 
@@ -58,14 +58,15 @@ pub struct Fleet {
 }
 
 impl Fleet {
-    /// Adds the incidents to their hosts' counts and health.
-    pub fn count_incidents(&mut self) {
+    /// Adds the incidents to their hosts' health, and keeps and counts the visible ones. A host must
+    /// not look healthy because its incident is hidden.
+    pub fn count_incidents(&mut self, is_visible: impl Fn(&IncidentRow) -> bool) {
         for row in &self.incidents {
             let found = self.hosts.binary_search_by(|h| h.host.cmp(&row.host));
             let Some(host) = found.ok().and_then(|at| self.hosts.get_mut(at)) else {
                 continue;
             };
-            host.incidents_open += 1;
+            host.incidents_open += u64::from(is_visible(row));
             if matches!(host.health, HostHealth::Healthy | HostHealth::Warning) {
                 host.health = match row.severity {
                     Severity::Critical => HostHealth::Critical,
@@ -73,6 +74,7 @@ impl Fleet {
                 };
             }
         }
+        self.incidents.retain(is_visible);
     }
 }
 

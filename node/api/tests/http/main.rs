@@ -17,7 +17,7 @@ mod schema;
 mod streams;
 
 use client::{Answer, TOKEN, node};
-use fixtures::{incident_id, timeline_event};
+use fixtures::timeline_event;
 use serde_json::{Value, json};
 use std::sync::atomic::Ordering;
 

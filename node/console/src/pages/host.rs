@@ -11,7 +11,7 @@ use crate::view::text::{prose, relative, sentence};
 use crate::view::{self, Tone, badge, banner, cell, incidents, maintenance, section};
 use hale_api::{Code, IncidentMatches, IncidentRow, Problem, Status};
 use hale_model::ledger::Window;
-use hale_model::{HostName, IncidentState, Reading, ServiceName, SourceState};
+use hale_model::{HostName, Reading, ServiceName, SourceState};
 use maud::{Markup, html};
 
 const TABS: [(&str, &str); 4] = [
@@ -57,36 +57,32 @@ fn no_response(host: &HostName, problem: &Problem) -> Markup {
 }
 
 /// Returns a host's last incidents, which come from the audit log if it does not respond.
-async fn recent(
-    v: &Visit,
-    host: &HostName,
-    state: &str,
-    limit: usize,
-) -> Result<Vec<IncidentRow>, Problem> {
-    let query = Params::default().with("host", host).with("state", state);
-    let path = query.with("limit", limit).url("/v1/fleet/incidents");
-    Ok(v.api.get::<IncidentMatches>(&path).await?.incidents)
+async fn recent(v: &Visit, host: &HostName) -> Result<IncidentMatches, Problem> {
+    let query = Params::default().with("host", host).with("state", "all");
+    let path = query.with("limit", 1000).url("/v1/fleet/incidents");
+    v.api.get(&path).await
 }
 
 pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
     let host = host(v)?;
     let (status, rows, readings, windows) = tokio::join!(
         status(v, &host),
-        recent(v, &host, "all", 1000),
+        recent(v, &host),
         metrics::readings(v, &host, ""),
         list::<Window>(&v.api, "/v1/maintenance?consistency=stale"),
     );
     let (status, mut windows) = (status?, windows?);
     windows.retain(|window| window.concerns(&host));
-    let rows = rows.map(|mut rows| {
-        rows.sort_by_key(|row| row.state != IncidentState::Open);
+    let rows = rows.map(|found| {
+        let mut rows = found.incidents;
+        rows.sort_by_key(|row| !incidents::is_open(row));
         rows
     });
     let known = readings.as_deref().unwrap_or_default();
     let charts = metrics::charts(v, &host, metrics::key_series(known).take(MAX_CHARTS)).await;
     let history = view::or_problem(&rows, |rows| {
         html! {
-            (incidents::list(v, &rows[..rows.len().min(MAX_INCIDENTS)], "This host has had no incident."))
+            (incidents::list(v, &rows[..rows.len().min(MAX_INCIDENTS)], "No incident of this host is known."))
             @if rows.len() > MAX_INCIDENTS { p { a href=(url("/ui/incidents", "host", &host)) { "All incidents of this host" } } }
         }
     });
@@ -106,9 +102,9 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
         }
         (section("Incidents", &history))
         @if let Ok(status) = &status {
-            (section("Services", &service_table(status, rows.as_deref().unwrap_or_default(), known)))
+            (section("Services", &service_table(status, rows.as_deref().unwrap_or_default(), readings.as_deref().ok())))
             (section("Charts", &view::or_problem(&readings, |_| charts)))
-            (section("Sources", &source_table(status)))
+            @if v.me.scope.services.is_empty() { (section("Sources", &source_table(status))) }
         }
         (section("Maintenance", &pause))
     };
@@ -129,7 +125,11 @@ fn state(v: &Visit, status: &Status, windows: &[Window]) -> Markup {
     }
 }
 
-fn service_table(status: &Status, incidents: &[IncidentRow], readings: &[Reading]) -> Markup {
+fn service_table(
+    status: &Status,
+    incidents: &[IncidentRow],
+    readings: Option<&[Reading]>,
+) -> Markup {
     if status.services.is_empty() {
         return view::empty(
             "No service is configured or was discovered. Add a `[services.NAME]` section to this host's configuration.",
@@ -137,11 +137,10 @@ fn service_table(status: &Status, incidents: &[IncidentRow], readings: &[Reading
     }
     let base = format!("/ui/hosts/{}", status.host);
     let row = |name: &ServiceName| {
-        let is_open = |row: &&IncidentRow| {
-            row.state == IncidentState::Open && row.service.as_ref() == Some(name)
-        };
+        let is_open =
+            |row: &&IncidentRow| incidents::is_open(row) && row.service.as_ref() == Some(name);
         let is_check = |r: &&Reading| r.service.as_ref() == Some(name) && metrics::is_liveness(r);
-        let is_up = readings
+        let is_up = (readings.unwrap_or_default())
             .iter()
             .filter(is_check)
             .map(|r| r.value > 0.0)
@@ -151,11 +150,12 @@ fn service_table(status: &Status, incidents: &[IncidentRow], readings: &[Reading
             match is_up {
                 Some(true) => badge(Tone::Good, "Up"),
                 Some(false) => badge(Tone::Bad, "Down"),
-                None => badge(Tone::Neutral, "No check"),
+                None if readings.is_some() => badge(Tone::Neutral, "No check"),
+                None => badge(Tone::Neutral, "Unknown"),
             },
             html! {
                 @for row in incidents.iter().filter(is_open) {
-                    (view::incident_link(&row.id, incidents::state_badge(row.state, row.severity))) " "
+                    (view::incident_link(&row.id, incidents::state_badge(row))) " "
                 }
             },
             html! {

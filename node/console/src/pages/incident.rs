@@ -10,7 +10,7 @@ use crate::view::layout::Page;
 use crate::view::text::{clock, prose, relative, seconds, sentence, title, utc, words};
 use crate::view::{self, Tone, approval, badge, banner, incidents, section};
 use hale_api::explain::{self, hide_expressions};
-use hale_api::{AlertView, EntryPage, EntryView, IncidentView, Problem, Why};
+use hale_api::{AlertView, EntryPage, EntryView, IncidentView, Problem, RecordedDetails, Why};
 use hale_model::ledger::EntryKind;
 use hale_model::{IncidentState, Outcome, OutcomeStatus, Stage};
 use maud::{Markup, html};
@@ -27,10 +27,18 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
         list::<AlertView>(&v.api, "/v1/alerts?consistency=stale"),
         entries(v),
     );
-    let (view, why) = (view?, why?);
-    let (incident, known) = (&view.incident, entries.as_deref().unwrap_or_default());
+    let (mut view, why) = (view?, why?);
     // This node's ledger knows the request even if the incident's host does not respond.
-    let pending = v.approvals.iter().find(|a| a.incident == incident.id);
+    let pending = v.approvals.iter().find(|a| a.incident == view.incident.id);
+    view.approval = pending.cloned().or(view.approval);
+    if let (Some(request), Some(_)) = (pending, &view.recorded) {
+        view.incident.title = match &request.review.requested_by {
+            Some(name) => format!("{name} asks to run {}", request.playbook),
+            None if request.review.title.is_empty() => view.incident.title,
+            None => request.review.title.clone(),
+        };
+    }
+    let (incident, known) = (&view.incident, entries.as_deref().unwrap_or_default());
     let alerts = alerts.unwrap_or_default();
     let alert = alerts.iter().find(|a| a.incidents.contains(&incident.id));
     let runs = runs::collect(known, &why);
@@ -39,13 +47,13 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
         p.crumb { a href="/ui/incidents" { "Incidents" } " / " (incident.id) }
         h1.long { (title(&incident.title)) }
         p.meta {
-            (incidents::state_badge(incident.state, incident.severity))
+            @if is_manual(&view) { (badge(Tone::Neutral, "Manual run")) } @else { (incidents::state_badge(&why.incident)) }
             @if let (Some(status), None) = (why.incident.outcome, pending) { (incidents::outcome_badge(status)) }
             span { (view::host_link(&incident.host)) @if let Some(service) = &incident.service { " / " (service) } }
             @if !incident.environment.is_empty() { span { "in " (incident.environment) } }
             span { "opened " (relative(incident.opened_at, v.now)) }
         }
-        @if view.recorded.is_some() { (banner(Tone::Warn, &from_audit_log(&view))) }
+        @if view.recorded.is_some() && !is_manual(&view) { (banner(Tone::Warn, &from_audit_log(&view))) }
         (summary(v, &view, &why, alert))
         @if let Some(request) = pending { (approval::card(v, request, false)) }
         (charts)
@@ -65,6 +73,16 @@ async fn entries(v: &Visit) -> Result<Vec<EntryView>, Problem> {
         .with("consistency", "stale");
     let page: EntryPage = v.api.get(&query.url("/v1/audit/entries")).await?;
     Ok(page.entries)
+}
+
+/// Returns whether this is a run that a person started without an incident. Only the audit log has it.
+fn is_manual(view: &IncidentView) -> bool {
+    let is_requested = view
+        .approval
+        .iter()
+        .any(|a| a.review.requested_by.is_some());
+    let has_no_signals = view.recorded.iter().any(|r| r.evidence.is_empty());
+    has_no_signals && (is_requested || view.outcome.is_some())
 }
 
 fn from_audit_log(view: &IncidentView) -> Markup {
@@ -90,7 +108,15 @@ fn summary(v: &Visit, view: &IncidentView, why: &Why, alert: Option<&AlertView>)
     };
     let action = match (&view.execution, &view.recorded, outcome) {
         (Some(run), ..) => format!("Running {}", run.playbook),
-        (_, Some(_), None) => "No outcome is recorded".to_owned(),
+        (_, Some(_), None) if !is_waiting => "No outcome is recorded".to_owned(),
+        (
+            _,
+            Some(RecordedDetails {
+                playbook: Some(name),
+                ..
+            }),
+            Some(_),
+        ) => explain::action(why, approval).replace("a playbook", name),
         _ => explain::action(why, approval),
     };
     let is_unmeasured = |stage, detail: &serde_json::Value| {
@@ -103,25 +129,29 @@ fn summary(v: &Visit, view: &IncidentView, why: &Why, alert: Option<&AlertView>)
                 dt { "Cause" } dd { (sentence(&cause)) }
             }
             dt { "Action" } dd { strong { (plain(&action)) } }
-            @if outcome.is_some() || view.recorded.is_none() { dt { "Reason" } dd { (plain(&reason)) } }
+            @if outcome.is_some() || view.recorded.is_none() {
+                dt { @if view.recorded.is_some() { "Result" } @else { "Reason" } } dd { (plain(&reason)) }
+            }
             @if let Some(outcome) = outcome.filter(|o| !repeats_reason(o) && !is_waiting) {
                 dt { "Result" }
                 dd { @if is_verified { (badge(Tone::Good, "Verified")) " " } (plain(&outcome.reason)) }
             }
             @if let Some(by) = approval.and_then(|a| a.answered_by.as_ref()) { dt { "Answered by" } dd { (by) } }
-            dt { "Now" }
-            dd {
-                @match (incident.resolved_at, doubt) {
-                    (Some(_), Some(event)) => (plain(&event.text)),
-                    (Some(end), None) => {
-                        "Resolved " (relative(end, v.now)) ", after "
-                        (seconds(end.since(incident.opened_at).as_secs_f64())) "."
+            @if !is_manual(view) {
+                dt { "Now" }
+                dd {
+                    @match (incident.resolved_at, doubt) {
+                        (Some(_), Some(event)) => (plain(&event.text)),
+                        (Some(end), None) => {
+                            "Resolved " (relative(end, v.now)) ", after "
+                            (seconds(end.since(incident.opened_at).as_secs_f64())) "."
+                        }
+                        (None, _) if view.recorded.is_some() => "No recovery is recorded.",
+                        (None, _) => "Still open.",
                     }
-                    (None, _) if view.recorded.is_some() => "No recovery is recorded.",
-                    (None, _) => "Still open.",
-                }
-                @if incident.recurrence_30d > 0 {
-                    " Earlier occurrences in the last 30 days: " (incident.recurrence_30d) "."
+                    @if incident.recurrence_30d > 0 {
+                        " Earlier occurrences in the last 30 days: " (incident.recurrence_30d) "."
+                    }
                 }
             }
             @if let Some(alert) = alert.filter(|_| incident.state == IncidentState::Open) {

@@ -1,10 +1,10 @@
 //! `/ui/incidents`: the incidents of all hosts, with the filters in the URL.
 
 use super::Visit;
+use crate::view;
 use crate::view::forms::{self, PAGE_SIZE};
 use crate::view::incidents::{self, OUTCOMES};
 use crate::view::layout::Page;
-use crate::view::{self, health};
 use hale_api::{Code, IncidentMatches, Problem};
 use hale_model::human::many;
 use maud::{Markup, html};
@@ -32,8 +32,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
     };
     let results = view::or_problem(&found, |found| {
         html! {
-            (health::missing(&Vec::from_iter(&found.silent), found.pending.len()))
-            (incidents::list(v, &found.incidents, if_none))
+            (incidents::matches(v, found, if_none))
             (forms::pager(PATH, &v.params, found.total as usize))
             p.muted {
                 (many(found.total, "incident", "incidents")) ". "

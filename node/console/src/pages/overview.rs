@@ -137,7 +137,8 @@ fn headline(v: &Visit, fleet: &Fleet, triage: &Triage<'_>, pending: usize) -> Ma
         _ if pending > 0 => (Tone::Neutral, format!("Checking {hosts}")),
         _ if !fleet.incidents.is_empty() => (Tone::Info, format!("{open}, no person needed yet")),
         _ if worst == Some(HostHealth::Healthy) => (Tone::Good, "All hosts are healthy".into()),
-        _ => (Tone::Neutral, "Nothing needs a person".into()),
+        _ if v.me.scope.is_everything() => (Tone::Neutral, "Nothing needs a person".into()),
+        _ => (Tone::Neutral, "Nothing in your scope needs a person".into()),
     };
     html! {
         div #headline .headline.(tone.class()) {

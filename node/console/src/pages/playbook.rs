@@ -43,11 +43,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
     let playbook = playbook?;
     let row = &playbook.row;
     let uses = view::or_problem(&uses, |found| {
-        incidents::list(
-            v,
-            &found.incidents,
-            "No recent incident has led to this playbook.",
-        )
+        incidents::matches(v, found, "No recent incident has led to this playbook.")
     });
     let body = html! {
         p.crumb { a href="/ui/playbooks" { "Playbooks" } " / " (row.name) }

@@ -45,7 +45,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
         h1 { "Playbooks" }
         @if v.params.is_empty() && (is_observing || observed.total > 0) {
             (section("What would have run", &html! {
-                (incidents::list(v, &observed.incidents, "Nothing so far. A host in `observe` mode records here each playbook that it would have run."))
+                (incidents::matches(v, &observed, "Nothing so far. A host in `observe` mode records here each playbook that it would have run."))
                 @if observed.total > observed.incidents.len() as u64 {
                     p { a href={ "/ui/" (WOULD_HAVE_RUN) } { "All " (observed.total) } }
                 }
@@ -53,7 +53,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
         }
         (section("Library", &library))
     };
-    Ok(Page::live("Playbooks", body))
+    Ok(Page::live("Playbooks", body).incomplete_if(!observed.pending.is_empty()))
 }
 
 fn is_wanted(v: &Visit, row: &PlaybookRow) -> bool {

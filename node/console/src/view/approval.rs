@@ -101,15 +101,20 @@ fn form(v: &Visit, approval: &ApprovalView) -> Markup {
         let role = v.me.role;
         return html! { p.muted { "Your role is " (role) ". Only an approver can respond." } };
     }
+    let has_approved = approval.approvals.iter().any(|a| a.name == v.me.name);
+    // The run would be refused at once, and the approval would be lost.
+    let is_frozen = v.status.freeze.frozen;
     html! {
-        form.inline method="post" action={ "/ui/approvals/" (approval.id) } {
+        @if has_approved { p.muted { "You have approved. The plan waits for another approver." } }
+        @else if is_frozen { p.muted { "Resume remediation on the overview before you approve." } }
+        form.inline #{ "answer-" (approval.id) } method="post" action={ "/ui/approvals/" (approval.id) } {
             (v.form_fields())
             input type="hidden" name="plan_digest" value=(approval.plan_digest);
             // Enter in the comment activates the first button, and must not approve.
             button hidden disabled {}
             label.wide { "Comment for the audit log" input name="comment" maxlength="500"; }
             div.actions {
-                button.primary name="answer" value="approve" { "Approve" }
+                @if !has_approved && !is_frozen { button.primary #{ "approve-" (approval.id) } name="answer" value="approve" { "Approve" } }
                 button name="answer" value="deny" { "Deny" }
             }
         }

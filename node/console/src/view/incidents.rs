@@ -3,7 +3,7 @@
 use super::text::{relative, seconds, title};
 use super::{Tone, badge, host_link, incident_link, playbook_link};
 use crate::pages::Visit;
-use hale_api::IncidentRow;
+use hale_api::{IncidentMatches, IncidentRow};
 use hale_model::{IncidentState, OutcomeStatus, Route, Severity};
 use maud::{Markup, html};
 
@@ -31,10 +31,16 @@ pub(crate) fn outcome_badge(status: OutcomeStatus) -> Markup {
     badge(tone, label)
 }
 
+/// Returns whether an incident is known to be open. The audit log omits most recoveries.
+pub(crate) fn is_open(row: &IncidentRow) -> bool {
+    row.state == IncidentState::Open && !row.from_audit_log
+}
+
 /// Shows the severity of an open incident. A resolved one must not look urgent.
-pub(crate) fn state_badge(state: IncidentState, severity: Severity) -> Markup {
-    match (state, severity) {
+pub(crate) fn state_badge(row: &IncidentRow) -> Markup {
+    match (row.state, row.severity) {
         (IncidentState::Resolved, _) => badge(Tone::Neutral, "Resolved"),
+        _ if row.from_audit_log => badge(Tone::Neutral, "State unknown"),
         (_, Severity::Critical) => badge(Tone::Bad, "Critical"),
         (_, Severity::Warning) => badge(Tone::Warn, "Warning"),
         (_, Severity::Info) => badge(Tone::Info, "Info"),
@@ -51,7 +57,7 @@ pub(crate) fn is_left_to_operator(row: &IncidentRow) -> bool {
 }
 
 fn progress(v: &Visit, row: &IncidentRow) -> Markup {
-    let is_open = row.state == IncidentState::Open;
+    let is_open = is_open(row);
     match (row.outcome, row.route) {
         _ if v.approvals.iter().any(|a| a.incident == row.id) => {
             badge(Tone::Warn, "Needs approval")
@@ -72,7 +78,7 @@ pub(crate) fn items<'a>(v: &Visit, rows: impl IntoIterator<Item = &'a IncidentRo
             li id=(row.id) {
                 p.title { (incident_link(&row.id, title(&row.title))) }
                 p.meta {
-                    (state_badge(row.state, row.severity))
+                    (state_badge(row))
                     (progress(v, row))
                     span { (host_link(&row.host)) @if let Some(service) = &row.service { " / " (service) } }
                     @if let Some(playbook) = row.proposed() { (playbook_link(playbook)) }
@@ -84,6 +90,14 @@ pub(crate) fn items<'a>(v: &Visit, rows: impl IntoIterator<Item = &'a IncidentRo
                 }
             }
         }
+    }
+}
+
+/// Lists the result of a search, and the hosts that it does not cover.
+pub(crate) fn matches(v: &Visit, found: &IncidentMatches, if_none: &str) -> Markup {
+    html! {
+        (super::health::missing(&Vec::from_iter(&found.silent), found.pending.len()))
+        (list(v, &found.incidents, if_none))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::*;
 use hale_api::explain::playbook;
+use hale_model::ledger::ApprovalState;
 use hale_model::{Digest, NodeId};
 use serde_json::{Value, json};
 use unicode_width::UnicodeWidthStr;

@@ -5,7 +5,7 @@ use crate::pages::Visit;
 use crate::view::chart::{self, Mark};
 use crate::view::layout::Page;
 use crate::view::text::{prose, sentence, utc};
-use crate::view::{self, cell, forms, incidents, section};
+use crate::view::{self, cell, forms, health, incidents, section};
 use hale_api::explain::{self, Seen, hide_expressions};
 use hale_api::{Code, IncidentRow, IncidentView, Problem, SeriesView, Why};
 use hale_model::human::number;
@@ -22,13 +22,13 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
         (forms::input(&v.params, "Series", "text", "series"))
     };
     let answer = match moment(v.params.get("at"), v.now) {
-        Ok(at) => answer(v, &host, at).await?,
-        Err(problem) => view::problem(&problem),
+        Ok(at) => answer(v, &host, at).await,
+        Err(problem) => Err(problem),
     };
     let body = html! {
         (super::heading(&host, "/why-not"))
         (forms::filters(&format!("/ui/hosts/{host}/why-not"), !v.params.is_empty(), &fields))
-        (answer)
+        (view::or_problem(&answer, Markup::clone))
     };
     Ok(Page::fixed(
         format!("Why was nothing done on {host}?"),
@@ -59,7 +59,13 @@ fn moment(text: Option<&str>, now: Timestamp) -> Result<Timestamp, Problem> {
 }
 
 async fn answer(v: &Visit, host: &HostName, at: Timestamp) -> Result<Markup, Problem> {
-    let mut rows = super::recent(v, host, "all", 1000).await?;
+    let found = super::recent(v, host).await?;
+    if !found.silent.is_empty() {
+        let why =
+            "Only the host knows why it did not act. Its summary lists what the audit log has.";
+        return Ok(html! { (health::missing(&[host], 0)) (view::empty(why)) });
+    }
+    let mut rows = found.incidents;
     rows.retain(|row| explain::was_open(row, at));
     let mut explained = Vec::new();
     for row in rows.iter().take(MAX_EXAMINED) {
@@ -67,7 +73,7 @@ async fn answer(v: &Visit, host: &HostName, at: Timestamp) -> Result<Markup, Pro
     }
     let needs_series = rows.is_empty() || v.params.get("series").is_some();
     let series = match needs_series {
-        true => Some(series(v, host, at).await?),
+        true => Some(view::or_problem(&series(v, host, at).await, Markup::clone)),
         false => None,
     };
     Ok(html! {
