@@ -2,8 +2,14 @@
 //! configuration is still watched.
 
 mod check;
+mod checks;
+mod databases;
+mod logs;
 
+pub use checks::*;
+pub use databases::*;
 pub use hale_host::health::Probe;
+pub use logs::*;
 
 use crate::error::Error;
 use crate::journald::JournalConfig;
@@ -13,8 +19,7 @@ use crate::sensors::kubernetes::KubernetesConfig;
 use crate::syslog::SyslogConfig;
 use core::net::SocketAddr;
 use hale_model::ConfigDuration;
-use hale_model::products::{POSTGRESQL_PORT, Protocol, REDIS_PORT};
-use hale_model::{HostName, Level, ServiceName};
+use hale_model::{HostName, ServiceName};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -128,248 +133,6 @@ pub struct ServiceConfig {
     /// Its unit, where systemd runs it: `nginx.service`.
     #[serde(default)]
     pub unit: Option<String>,
-}
-
-/// A PostgreSQL server. Its user needs the role `pg_monitor` to see other users' sessions.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct PostgresConfig {
-    /// What to call it where there are several; becomes the label `instance`.
-    pub name: Option<String>,
-    /// `postgres://user@host:port/dbname`, instead of the single fields.
-    pub url: Option<Secret>,
-    /// A host name, an address, or the directory of a Unix socket.
-    pub host: String,
-    /// Its port.
-    pub port: u16,
-    /// The user.
-    pub user: String,
-    /// The database.
-    pub dbname: String,
-    /// The environment variable that holds the password.
-    pub password_env: Option<String>,
-    /// The file that holds the password.
-    pub password_file: Option<PathBuf>,
-    /// The service it is.
-    pub service: Option<ServiceName>,
-    /// How long it may take to answer.
-    pub timeout: ConfigDuration,
-    /// How long a query of an application may run before that is told. If unset, only what is longer
-    /// than usual is.
-    pub longest_query: Option<ConfigDuration>,
-    /// Whether a node that runs as root connects as the owner of the socket, for peer authentication.
-    pub peer: bool,
-    /// Whether discovery added this sensor.
-    #[serde(skip)]
-    pub is_found: bool,
-}
-
-impl Default for PostgresConfig {
-    fn default() -> Self {
-        Self {
-            name: None,
-            url: None,
-            host: "/var/run/postgresql".to_owned(),
-            port: POSTGRESQL_PORT,
-            user: "postgres".to_owned(),
-            dbname: "postgres".to_owned(),
-            password_env: None,
-            password_file: None,
-            service: ServiceName::new("postgresql").ok(),
-            timeout: ConfigDuration::secs(3),
-            longest_query: None,
-            peer: false,
-            is_found: false,
-        }
-    }
-}
-
-impl PostgresConfig {
-    /// Returns the path of the server's socket, if `host` is its directory.
-    pub fn socket(&self) -> PathBuf {
-        PathBuf::from(format!("{}/.s.PGSQL.{}", self.host, self.port))
-    }
-}
-
-/// A MariaDB or MySQL server, asked by its own client program.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct MysqlConfig {
-    /// What to call it where there are several; becomes the label `instance`.
-    pub name: Option<String>,
-    /// The client program.
-    pub client: String,
-    /// How it reaches the server and logs in: `["--defaults-file=/etc/hale/mysql.cnf"]`. By the usual socket as the
-    /// user that the node runs as, if unset.
-    pub connect: Vec<String>,
-    /// The service it is.
-    pub service: Option<ServiceName>,
-    /// How long it may take to answer.
-    pub timeout: ConfigDuration,
-    /// Whether it was found on the host, and nobody asked for it to be watched.
-    #[serde(skip)]
-    pub is_found: bool,
-    /// Whether this sensor, although it was found, must report that the server is down.
-    #[serde(skip)]
-    pub is_probe: bool,
-}
-
-impl MysqlConfig {
-    /// Returns how to reach the server.
-    pub fn server(&self) -> hale_host::clients::mysql::Server {
-        let (client, connect) = (self.client.clone(), self.connect.clone());
-        hale_host::clients::mysql::Server { client, connect }
-    }
-}
-
-impl Default for MysqlConfig {
-    fn default() -> Self {
-        Self {
-            name: None,
-            client: "mysql".to_owned(),
-            connect: Vec::new(),
-            service: ServiceName::new("mariadb").ok(),
-            timeout: ConfigDuration::secs(3),
-            is_found: false,
-            is_probe: false,
-        }
-    }
-}
-
-/// A Redis server.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct RedisConfig {
-    /// What to call it where there are several; becomes the label `instance`.
-    pub name: Option<String>,
-    /// `host:port`.
-    pub address: String,
-    /// The environment variable that holds the password.
-    pub password_env: Option<String>,
-    /// The file that holds the password.
-    pub password_file: Option<PathBuf>,
-    /// The service it is.
-    pub service: Option<ServiceName>,
-    /// How long it may take to answer.
-    pub timeout: ConfigDuration,
-    /// Whether discovery added this sensor.
-    #[serde(skip)]
-    pub is_found: bool,
-}
-
-impl Default for RedisConfig {
-    fn default() -> Self {
-        Self {
-            name: None,
-            address: format!("127.0.0.1:{REDIS_PORT}"),
-            password_env: None,
-            password_file: None,
-            service: ServiceName::new("redis").ok(),
-            timeout: ConfigDuration::secs(2),
-            is_found: false,
-        }
-    }
-}
-
-/// Log files to follow.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct LogConfig {
-    /// An absolute path; its parts may hold `*`, `?` and `[…]`: `/var/log/postgresql/*.log`.
-    pub path: String,
-    /// The service that writes them.
-    #[serde(default)]
-    pub service: Option<ServiceName>,
-    /// Lines below this level are counted and not told.
-    #[serde(default = "check::warning")]
-    pub min_level: Level,
-    /// Whether to read files from their beginning when they are first seen, not their end.
-    #[serde(default)]
-    pub from_beginning: bool,
-    /// Whether a syslog daemon writes the files, so that each line names its program.
-    #[serde(default)]
-    pub syslog: bool,
-}
-
-/// A health check of a service. Exactly one of `http`, `tcp`, `unix` and `pid_file` says what is
-/// asked.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct HealthConfig {
-    /// The service.
-    pub service: ServiceName,
-    /// What to call the check; `SERVICE-http`, `SERVICE-tcp`, … if unset.
-    #[serde(default)]
-    pub name: Option<String>,
-    /// `http://host:port/path`, or https: it must answer with the expected status.
-    #[serde(default, alias = "url")]
-    pub http: Option<String>,
-    /// `host:port`: it must accept a connection.
-    #[serde(default)]
-    pub tcp: Option<String>,
-    /// What `tcp` is asked once it is connected; found by itself where the software is known.
-    #[serde(default)]
-    pub speaks: Option<Protocol>,
-    /// The path of a socket: it must accept a connection.
-    #[serde(default)]
-    pub unix: Option<PathBuf>,
-    /// A file with a process id: the process must be alive and no zombie.
-    #[serde(default)]
-    pub pid_file: Option<PathBuf>,
-    /// The status that `http` must answer with; any of 200 to 399 if unset.
-    #[serde(default)]
-    pub expect_status: Option<u16>,
-    /// How often it asks; in each round if unset, and not more often.
-    #[serde(default)]
-    pub interval: Option<ConfigDuration>,
-    /// How long it may take.
-    #[serde(default = "check::two_seconds")]
-    pub timeout: ConfigDuration,
-    /// In how many rounds in a row it has to fail before that is told. One that waits in vain for longer
-    /// than a round fails in all that it takes.
-    #[serde(default = "check::two")]
-    pub failures: u32,
-}
-
-impl HealthConfig {
-    /// Returns a check with default settings. The caller must set exactly one target.
-    pub fn new(service: ServiceName) -> Self {
-        Self {
-            service,
-            name: None,
-            http: None,
-            tcp: None,
-            speaks: None,
-            unix: None,
-            pid_file: None,
-            expect_status: None,
-            interval: None,
-            timeout: check::two_seconds(),
-            failures: check::two(),
-        }
-    }
-}
-
-/// A program that checks something and speaks as monitoring plugins do: it exits with 0 if all is
-/// well, 1 for a warning, 2 if it is critical, 3 if it can't find out; its first line is for people,
-/// and what follows `|` are values.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CheckConfig {
-    /// What to call it; becomes the label `check`.
-    pub name: String,
-    /// The service it is about.
-    #[serde(default)]
-    pub service: Option<ServiceName>,
-    /// The program and its arguments.
-    pub argv: Vec<String>,
-    /// How often it runs, and not more often than the host is read: if unset as often, but for at most once
-    /// a second and at least every ten. One that fails runs again a second later.
-    #[serde(default)]
-    pub interval: Option<ConfigDuration>,
-    /// How long it may take.
-    #[serde(default = "check::five_seconds")]
-    pub timeout: ConfigDuration,
 }
 
 /// A directory whose size is watched.

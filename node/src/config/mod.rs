@@ -3,6 +3,7 @@
 
 pub(crate) mod access;
 pub(crate) mod audit;
+mod declared;
 mod discovery;
 pub(crate) mod embeddings;
 mod error;

@@ -1,12 +1,8 @@
-//! What a configuration must keep to besides its types; and the defaults that are no constants.
+//! Validates the configuration beyond its types.
 
-use super::{
-    CheckConfig, HealthConfig, LogConfig, MIN_INTERVAL, PostgresConfig, Probe, TelemetryConfig,
-};
+use super::{MIN_INTERVAL, TelemetryConfig, checks, databases, logs};
 use crate::error::Error;
 use hale_model::ConfigDuration;
-use hale_model::Level;
-use std::collections::BTreeSet;
 
 /// The most sources of one kind.
 const MAX_SOURCES: usize = 100;
@@ -31,41 +27,16 @@ pub(super) fn all(config: &TelemetryConfig) -> Result<(), Error> {
     }
     counts(config)?;
     config.otlp.iter().try_for_each(|otlp| otlp.validate())?;
-    postgres(&config.postgres)?;
+    databases::validate(config)?;
     crate::prometheus::validate(config)?;
-    let names = config.mysql.iter().map(|m| m.name.as_deref());
-    instances("mysql", names)?;
-    let names = config.redis.iter().map(|r| r.name.as_deref());
-    instances("redis", names)?;
     for (i, log) in config.logs.iter().enumerate() {
-        log_path(i, log)?;
+        logs::validate(i, log)?;
     }
     config.kubernetes.iter().try_for_each(|k| k.validate())?;
     config.aws.iter().try_for_each(|aws| aws.validate())?;
     config.syslog.iter().try_for_each(|s| s.validate())?;
     config.journal.iter().try_for_each(|j| j.validate())?;
-    let mut checks = BTreeSet::new();
-    for (i, health) in config.health.iter().enumerate() {
-        let probe = health.probe(i)?;
-        if !checks.insert(health.label(&probe)) {
-            return Err(Error::config(
-                format!("health[{i}].name"),
-                "another check has this name",
-                "a unique name for each check of a service",
-            ));
-        }
-    }
-    let mut names = BTreeSet::new();
-    for (i, check) in config.checks.iter().enumerate() {
-        if !names.insert(&check.name) {
-            return Err(Error::config(
-                format!("checks[{i}].name"),
-                "another check has this name",
-                "a unique name for each check",
-            ));
-        }
-        own_check(i, check)?;
-    }
+    checks::validate(config)?;
     for (i, directory) in config.directories.iter().enumerate() {
         if !directory.path.is_absolute() {
             return Err(Error::config(
@@ -76,33 +47,6 @@ pub(super) fn all(config: &TelemetryConfig) -> Result<(), Error> {
         }
     }
     limits(config)
-}
-
-fn own_check(i: usize, check: &CheckConfig) -> Result<(), Error> {
-    let wrong = |field: &str, why: &str, expected: &str| {
-        Err(Error::config(format!("checks[{i}].{field}"), why, expected))
-    };
-    let program = check.argv.first().map(String::as_str).unwrap_or_default();
-    if check.name.is_empty() || check.name.len() > 100 {
-        return wrong("name", "empty or longer than 100 bytes", "a short name");
-    }
-    // A program's name alone is looked up where the system keeps its programs.
-    let is_relative = program.contains('/') && !program.starts_with('/');
-    if program.is_empty() || is_relative || check.argv.iter().any(|a| a.contains('\0')) {
-        return wrong(
-            "argv",
-            "the first element is not a program name or an absolute path",
-            "[\"/usr/lib/nagios/plugins/check_load\", \"-w\", \"5\"]",
-        );
-    }
-    let is_range = |i: ConfigDuration| (MIN_INTERVAL..=ConfigDuration::secs(86_400)).contains(&i);
-    if check.interval.is_some_and(|i| !is_range(i)) {
-        return wrong("interval", "out of range", "a duration up to \"1d\"");
-    }
-    if check.timeout < MIN_INTERVAL || check.timeout > ConfigDuration::secs(60) {
-        return wrong("timeout", "out of range", "a duration up to \"1m\"");
-    }
-    Ok(())
 }
 
 fn counts(config: &TelemetryConfig) -> Result<(), Error> {
@@ -153,137 +97,10 @@ fn limits(config: &TelemetryConfig) -> Result<(), Error> {
     Ok(())
 }
 
-fn postgres(all: &[PostgresConfig]) -> Result<(), Error> {
-    instances("postgres", all.iter().map(|p| p.name.as_deref()))?;
-    for (i, p) in all.iter().enumerate() {
-        if p.password_env.is_some() && p.password_file.is_some() {
-            return Err(Error::config(
-                format!("postgres[{i}]"),
-                "password_env and password_file are both set",
-                "one of them",
-            ));
-        }
-        let Some(url) = &p.url else { continue };
-        let url = url.reveal();
-        if !(url.starts_with("postgres://") || url.starts_with("postgresql://")) {
-            return Err(Error::config(
-                format!("postgres[{i}].url"),
-                "not a PostgreSQL URL",
-                "\"postgres://user@host:5432/dbname\"",
-            ));
-        }
-        if ["sslmode=require", "sslmode=verify"]
-            .iter()
-            .any(|s| url.contains(s))
-        {
-            return Err(Error::config(
-                format!("postgres[{i}].url"),
-                "TLS to PostgreSQL is not supported: a node monitors only the servers on its own host",
-                "the server's Unix socket directory as host, or a loopback address",
-            ));
-        }
-    }
-    Ok(())
-}
-
-/// Several servers of a kind need names, or their series would be the same.
-fn instances<'a>(field: &str, names: impl Iterator<Item = Option<&'a str>>) -> Result<(), Error> {
-    let mut seen = BTreeSet::new();
-    for (i, name) in names.enumerate() {
-        if !seen.insert(name.unwrap_or_default()) {
-            return Err(Error::config(
-                format!("{field}[{i}].name"),
-                "another server has the same name or is also unnamed",
-                "a unique name for each server, such as name = \"orders\"",
-            ));
-        }
-    }
-    Ok(())
-}
-
-fn log_path(i: usize, log: &LogConfig) -> Result<(), Error> {
-    if log.syslog && log.service.is_some() {
-        return Err(Error::config(
-            format!("logs[{i}].service"),
-            "with syslog = true, each line's program determines its service",
-            "only one of service and syslog",
-        ));
-    }
-    if !log.path.starts_with('/') || log.path.contains("**") || log.path.len() > 1024 {
-        return Err(Error::config(
-            format!("logs[{i}].path"),
-            "the path is relative, contains ** or is too long",
-            "an absolute path such as \"/var/log/nginx/*.log\"",
-        ));
-    }
-    Ok(())
-}
-
-impl HealthConfig {
-    /// What the check asks; `i` is its place in the list, for the error.
-    ///
-    /// # Errors
-    /// If none or several of its targets are set, or the target makes no sense.
-    pub fn probe(&self, i: usize) -> Result<Probe, Error> {
-        let at = |field: &str| format!("health[{i}].{field}");
-        if self.timeout > ConfigDuration::secs(60)
-            || self.timeout < ConfigDuration(std::time::Duration::from_millis(10))
-        {
-            return Err(Error::config(at("timeout"), "out of range", "10ms to 60s"));
-        }
-        match (&self.http, &self.tcp, &self.unix, &self.pid_file) {
-            (Some(url), None, None, None) => Probe::of_url(url).ok_or_else(|| {
-                Error::config(
-                    at("http"),
-                    "not an HTTP or HTTPS URL",
-                    "\"http://127.0.0.1:8080/healthz\"",
-                )
-            }),
-            (None, Some(address), None, None) => Some(address)
-                .filter(|a| hale_host::health::split_address(a).is_some())
-                .map(|a| Probe::Tcp(a.clone(), self.speaks))
-                .ok_or_else(|| {
-                    Error::config(at("tcp"), "the port is missing", "\"127.0.0.1:5432\"")
-                }),
-            (None, None, Some(path), None) => Ok(Probe::Unix(path.clone())),
-            (None, None, None, Some(path)) => Ok(Probe::PidFile(path.clone())),
-            _ => Err(Error::config(
-                format!("health[{i}]"),
-                "the check needs exactly one target",
-                "one of http, tcp, unix and pid_file",
-            )),
-        }
-    }
-
-    /// The check's name, as its series and events carry it.
-    pub fn label(&self, probe: &Probe) -> String {
-        match &self.name {
-            Some(name) => name.clone(),
-            None => format!("{}-{}", self.service, probe.kind()),
-        }
-    }
-}
-
-pub(super) fn warning() -> Level {
-    Level::Warning
-}
-
-pub(super) fn two_seconds() -> ConfigDuration {
-    ConfigDuration::secs(2)
-}
-
-pub(super) fn five_seconds() -> ConfigDuration {
-    ConfigDuration::secs(5)
-}
-
-pub(super) fn two() -> u32 {
-    2
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::RedisConfig;
+    use crate::config::*;
     use expect_test::{Expect, expect};
     use hale_model::ServiceName;
 

@@ -1,0 +1,111 @@
+//! The sensors that a `[services.NAME]` section implies.
+
+use super::Facts;
+use super::error::{ConfigError, invalid};
+use hale_model::{Level, ServiceName};
+use hale_telemetry::config::{
+    DirectoryConfig, HealthConfig, LogConfig, ServiceConfig, TelemetryConfig,
+};
+use hale_telemetry::discovery::addresses::curl_health_url;
+use serde_json::Value;
+use std::path::PathBuf;
+
+/// The facts of a declared service that imply sensors.
+pub(super) struct DeclaredSensors {
+    service: ServiceName,
+    health_url: Option<String>,
+    pid_file: Option<PathBuf>,
+    log_path: Option<String>,
+    log_dir: Option<PathBuf>,
+    unit: Option<String>,
+}
+
+impl DeclaredSensors {
+    /// Extracts the facts, and checks the types of all facts that Hale itself interprets.
+    pub(super) fn parse(name: &str, facts: &Facts) -> Result<Self, ConfigError> {
+        let error = |fact: &str, why: &str| invalid(format!("services.{name}.{fact}"), why);
+        let service = ServiceName::new(name).map_err(|e| error("", &e.to_string()))?;
+        let text = |fact: &str| match facts.get(fact) {
+            None => Ok(None),
+            Some(Value::String(s)) => Ok(Some(s.clone())),
+            Some(_) => Err(error(fact, "must be a quoted string")),
+        };
+        text("software")?;
+        if facts.get("keep_running").is_some_and(|v| !v.is_boolean()) {
+            return Err(error(
+                "keep_running",
+                "must be true or false, without quotes",
+            ));
+        }
+        let is_argv = |v: &Value| {
+            v.as_array()
+                .is_some_and(|a| !a.is_empty() && a.iter().all(Value::is_string))
+        };
+        for command in ["restart_command", "reload_command"] {
+            if facts.get(command).is_some_and(|v| !is_argv(v)) {
+                let why =
+                    r#"must be a list of strings, e.g. ["/usr/sbin/service", "shop", "restart"]"#;
+                return Err(error(command, why));
+            }
+        }
+        Ok(Self {
+            service,
+            health_url: text("health_url")?,
+            pid_file: text("pid_file")?.map(PathBuf::from),
+            log_path: text("log_path")?,
+            log_dir: text("log_dir")?.map(PathBuf::from),
+            unit: text("unit")?,
+        })
+    }
+
+    pub(super) fn add_to(self, telemetry: &mut TelemetryConfig) {
+        if telemetry.health.iter().all(|h| h.service != self.service) {
+            let check = self.health_check(telemetry);
+            telemetry.health.extend(check);
+        }
+        if let Some(path) = self.log_path
+            && !telemetry.logs.iter().any(|l| l.path == path)
+        {
+            telemetry.logs.push(LogConfig {
+                path,
+                service: Some(self.service.clone()),
+                min_level: Level::Warning,
+                from_beginning: false,
+                syslog: false,
+            });
+        }
+        if let Some(path) = self.log_dir
+            && !telemetry.directories.iter().any(|d| d.path == path)
+        {
+            telemetry.directories.push(DirectoryConfig {
+                path,
+                service: Some(self.service.clone()),
+            });
+        }
+        match telemetry
+            .services
+            .iter_mut()
+            .find(|s| s.name == self.service)
+        {
+            Some(monitored) => monitored.unit = monitored.unit.take().or(self.unit),
+            None => telemetry.services.push(ServiceConfig {
+                name: self.service,
+                processes: Vec::new(),
+                unit: self.unit,
+            }),
+        }
+    }
+
+    /// Returns a check of the health URL, else of the URL in a `curl` check, else of the PID file.
+    fn health_check(&self, telemetry: &TelemetryConfig) -> Option<HealthConfig> {
+        let checks = telemetry.checks.iter();
+        let mut own = checks.filter(|c| c.service.as_ref() == Some(&self.service));
+        let curl_url = own.find_map(|c| curl_health_url(&c.argv));
+        let mut check = HealthConfig::new(self.service.clone());
+        match self.health_url.clone().or(curl_url) {
+            Some(url) => check.http = Some(url),
+            None => check.pid_file = Some(self.pid_file.clone()?),
+        }
+        Some(check)
+    }
+}
