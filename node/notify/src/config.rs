@@ -22,8 +22,8 @@ pub struct NotifyConfig {
     pub(crate) webhook_url_env: Option<String>,
     /// How long a message waits for other hosts with the same fault.
     pub(crate) group_wait: ConfigDuration,
-    /// The base URL of the links to the console.
-    pub(crate) console_url: Option<String>,
+    /// The base URL of the links to the console. One with a password is refused, but never shown.
+    pub(crate) console_url: Option<Secret>,
     pub(crate) slack: BTreeMap<String, SlackConfig>,
     pub(crate) pagerduty: BTreeMap<String, PagerDutyConfig>,
     pub(crate) webhook: BTreeMap<String, WebhookConfig>,
