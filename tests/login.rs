@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use hale_tests::{
-    Client, Ended, Fleet, Guarded, Node, SOON, Scratch, free_port, hale_command, run, skipped,
+    Ended, Fleet, Guarded, Node, SOON, Scratch, free_port, hale_command, run, skipped,
     wait_for, wait_until,
 };
 use regex::Regex;
