@@ -3,8 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use hale_tests::{
-    Ended, Fleet, Guarded, Node, SOON, Scratch, free_port, hale_command, run, skipped,
-    wait_for, wait_until,
+    Ended, Fleet, Guarded, Node, SOON, Scratch, free_port, hale_command, run, skipped, wait_for,
+    wait_until,
 };
 use regex::Regex;
 use serde_json::json;

@@ -55,7 +55,8 @@ impl Settings {
         let mut settings = Self {
             notifiers: text_webhook(config)?.into_iter().collect(),
             group_wait: config.group_wait.0,
-            console_url: (config.console_url.as_ref().map(|url| console_url(&url.0))).transpose()?,
+            console_url: (config.console_url.as_ref().map(|url| console_url(&url.0)))
+                .transpose()?,
             routes: config.routes.clone(),
         };
         for (name, section) in &config.slack {

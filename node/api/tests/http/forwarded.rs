@@ -36,14 +36,19 @@ const NEEDS_THE_TOKEN: &str = "/v1/console/links";
 #[tokio::test]
 async fn a_member_cannot_create_a_login_link() {
     let (internal, _, _stop) = internal();
-    let answer = internal.call("POST", NEEDS_THE_TOKEN, "{}".into(), LIMIT).await;
+    let answer = internal
+        .call("POST", NEEDS_THE_TOKEN, "{}".into(), LIMIT)
+        .await;
     assert_eq!(code(&answer), (403, "forbidden".into()));
 }
 
 #[tokio::test]
 async fn every_route_answers_a_member_as_it_answers_a_client() {
     let (internal, _, _stop) = internal();
-    for route in ROUTES.iter().filter(|r| !r.is_redirect() && r.path != NEEDS_THE_TOKEN) {
+    for route in ROUTES
+        .iter()
+        .filter(|r| !r.is_redirect() && r.path != NEEDS_THE_TOKEN)
+    {
         let method = route.verb.as_str().to_uppercase();
         let body = route
             .body
@@ -59,7 +64,10 @@ async fn every_route_answers_a_member_as_it_answers_a_client() {
 #[tokio::test]
 async fn the_receiver_checks_the_role_of_a_forwarded_request_itself() {
     let (internal, _, _stop) = internal();
-    for route in ROUTES.iter().filter(|r| r.access == Access::Token && r.path != NEEDS_THE_TOKEN) {
+    for route in ROUTES
+        .iter()
+        .filter(|r| r.access == Access::Token && r.path != NEEDS_THE_TOKEN)
+    {
         let (method, path) = (
             route.verb.as_str().to_uppercase(),
             crate::filled(route.path),
