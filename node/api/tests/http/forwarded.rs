@@ -37,7 +37,7 @@ const NEEDS_THE_TOKEN: &str = "/v1/console/links";
 async fn a_member_cannot_create_a_login_link() {
     let (internal, _, _stop) = internal();
     let answer = internal
-        .call("POST", NEEDS_THE_TOKEN, "{}".into(), LIMIT)
+        .call("POST", NEEDS_THE_TOKEN, r#"{"by":"ana"}"#.into(), LIMIT)
         .await;
     assert_eq!(code(&answer), (403, "forbidden".into()));
 }
