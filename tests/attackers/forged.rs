@@ -47,7 +47,7 @@ pub(crate) fn now_ms() -> i64 {
 /// A hello with its proof for one connection.
 pub(crate) fn hello(token: &JoinToken, name: &str, exported: &[u8; 32]) -> Vec<u8> {
     let hello = Hello::new(token, super::fleet::host(name), "0.0.0", now_ms());
-    let proven = Proven::new(&hello, &token.verifier(), End::Stranger, exported).unwrap();
+    let proven = Proven::new(&hello, &token.verifier(), End::Joiner, exported).unwrap();
     wire::encode(&proven).unwrap()
 }
 

@@ -134,7 +134,7 @@ impl World {
         let clock_ms = self.wall() + node.skew_ms;
         let (token, host) = (&node.invitation.token, node.host.clone());
         let hello = Hello::new(token, host, "1.0.0", clock_ms);
-        let said = Proven::new(&hello, &token.verifier(), End::Stranger, &exported);
+        let said = Proven::new(&hello, &token.verifier(), End::Joiner, &exported);
         let Some(admission) = said
             .ok()
             .and_then(|s| self.consider(member, n, &s, &exported))
@@ -169,7 +169,7 @@ impl World {
         hello.check(self.wall()).ok()?;
         let token = TokenId::new(hello.token.clone()).ok()?;
         let known = self.ledger.token(&token)?;
-        if !said.holds(&known.verifier, End::Stranger, exported) || !known.live {
+        if !said.holds(&known.verifier, End::Joiner, exported) || !known.live {
             return None;
         }
         let (node, by) = (self.nodes[stranger].id, &self.nodes[member].key);

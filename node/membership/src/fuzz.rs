@@ -126,7 +126,7 @@ fn join(bytes: &[u8]) {
     }
     if let Ok(proven) = wire::decode::<Proven>(bytes) {
         let verifier = Digest::of(b"another token");
-        assert!(!proven.holds(&verifier, crate::join::End::Stranger, &[0; 32]));
+        assert!(!proven.holds(&verifier, crate::join::End::Joiner, &[0; 32]));
     }
     if let Ok(welcome) = wire::decode::<Welcome>(bytes) {
         let _ = crate::join::check_clocks(i64::MIN, welcome.clock_ms);

@@ -203,7 +203,7 @@ pub fn check_clocks(own_ms: i64, theirs_ms: i64) -> Result<(), Rejection> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
     /// Who wants in.
-    Stranger,
+    Joiner,
     /// Who lets in.
     Member,
 }
@@ -211,7 +211,7 @@ pub enum End {
 /// The proof that an end knows the token, over what it says and the connection it says it on.
 pub fn proof(verifier: &Digest, end: End, exported: &[u8; 32], said: &[u8]) -> Digest {
     let label: &[u8] = match end {
-        End::Stranger => b"hale-join-stranger-v1\0",
+        End::Joiner => b"hale-join-stranger-v1\0",
         End::Member => b"hale-join-member-v1\0",
     };
     Digest::keyed(verifier.as_bytes(), &[label, exported, said])
@@ -286,15 +286,15 @@ mod tests {
     fn a_proof_holds_for_its_token_its_end_its_connection_and_its_words_alone() {
         let (v, x) = (token().verifier(), [1; 32]);
         let hello = Hello::new(&token(), HostName::new("a").unwrap(), "1", 0);
-        let said = Proven::new(&hello, &v, End::Stranger, &x).unwrap();
-        assert!(said.holds(&v, End::Stranger, &x));
+        let said = Proven::new(&hello, &v, End::Joiner, &x).unwrap();
+        assert!(said.holds(&v, End::Joiner, &x));
         assert!(!said.holds(&v, End::Member, &x));
-        assert!(!said.holds(&v, End::Stranger, &[2; 32]));
+        assert!(!said.holds(&v, End::Joiner, &[2; 32]));
         let other = JoinToken::new("tok_abc123", [8; 32]).verifier();
-        assert!(!said.holds(&other, End::Stranger, &x));
+        assert!(!said.holds(&other, End::Joiner, &x));
         let mut changed = said.clone();
         changed.said[3] ^= 1;
-        assert!(!changed.holds(&v, End::Stranger, &x));
+        assert!(!changed.holds(&v, End::Joiner, &x));
     }
 
     #[test]

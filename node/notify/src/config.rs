@@ -22,7 +22,7 @@ pub struct NotifyConfig {
     pub(crate) webhook_url_env: Option<String>,
     /// How long a message waits for other hosts with the same fault.
     pub(crate) group_wait: ConfigDuration,
-    /// The base URL of the links to the console. One with a password is refused, but never shown.
+    /// The base URL of the links to the console. It can contain a password by mistake.
     pub(crate) console_url: Option<Secret>,
     pub(crate) slack: BTreeMap<String, SlackConfig>,
     pub(crate) pagerduty: BTreeMap<String, PagerDutyConfig>,

@@ -190,7 +190,7 @@ async fn send_hello(
         env!("CARGO_PKG_VERSION"),
         now().as_millis(),
     );
-    let proven = Proven::new(&hello, &params.token.verifier(), End::Stranger, &exported);
+    let proven = Proven::new(&hello, &params.token.verifier(), End::Joiner, &exported);
     let bytes = proven
         .and_then(|p| wire::encode(&p))
         .map_err(|e| e.to_string())?;
@@ -352,7 +352,7 @@ async fn handle_hello(
         }
     };
     let token = token.ok_or_else(|| Rejection::UnknownToken(hello.token.clone()))?;
-    if !proven.holds(&token.verifier, End::Stranger, &exported) {
+    if !proven.holds(&token.verifier, End::Joiner, &exported) {
         return Err(Rejection::WrongSecret(hello.token));
     }
     // A node that is already a member is retrying after a lost response.

@@ -170,9 +170,9 @@ impl NodeState {
             Consistency::Stale => format!("/v1/incidents/{id}?consistency=stale"),
             Consistency::Linearizable => format!("/v1/incidents/{id}"),
         };
-        let (host, request) = (self.host_of(&id).await, Request::get(path));
+        let ((host, record), request) = (self.locate(&id).await, Request::get(path));
         match self.find_on_host(host.as_ref(), request, unknown).await {
-            Err(error) => self.record_instead(id, error).await,
+            Err(error) => self.record_instead(id, record, error).await,
             found => found,
         }
     }
@@ -184,9 +184,9 @@ impl NodeState {
         unknown: Problem,
     ) -> Result<Why, Problem> {
         let request = Request::get(format!("/v1/incidents/{id}/why"));
-        let host = self.host_of(&id).await;
+        let (host, record) = self.locate(&id).await;
         let view = match self.find_on_host(host.as_ref(), request, unknown).await {
-            Err(error) => self.record_instead(id, error).await?,
+            Err(error) => self.record_instead(id, record, error).await?,
             found => return found,
         };
         Ok(Why {
@@ -198,8 +198,9 @@ impl NodeState {
         })
     }
 
-    /// Returns an incident's host, if it can be found without querying every host.
-    async fn host_of(self: &Arc<Self>, id: &IncidentId) -> Option<HostName> {
+    /// Returns an incident's host, if it can be found without querying every host, and its record if
+    /// that took a search of the audit log.
+    async fn locate(self: &Arc<Self>, id: &IncidentId) -> (Option<HostName>, Option<IncidentView>) {
         let in_ledger = |ledger: &Ledger| {
             let requested = ledger.approvals().find(|a| a.incident == *id);
             let mut alerted = ledger.outbox().alerts().flat_map(|alert| &alert.hosts);
@@ -208,10 +209,11 @@ impl NodeState {
         };
         let known = (self.fleet_cache.host_of(id)).or_else(|| self.consensus.read_stale(in_ledger));
         if known.is_some() {
-            return known;
+            return (known, None);
         }
         let recorded = timeout(LOOKUP_TIMEOUT, self.record_of(id.clone())).await;
-        Some(recorded.ok()?.ok()?.incident.host)
+        let record = recorded.ok().and_then(Result::ok);
+        (record.as_ref().map(|r| r.incident.host.clone()), record)
     }
 
     async fn record_of(self: &Arc<Self>, id: IncidentId) -> Result<IncidentView, Problem> {
@@ -226,8 +228,12 @@ impl NodeState {
     async fn record_instead(
         self: &Arc<Self>,
         id: IncidentId,
+        found: Option<IncidentView>,
         error: Problem,
     ) -> Result<IncidentView, Problem> {
+        if let Some(record) = found {
+            return Ok(record);
+        }
         self.record_of(id).await.map_err(|cause| {
             if cause.code != Code::NotFound {
                 tracing::warn!(%cause, "failed to search the audit log for an incident");

@@ -17,6 +17,9 @@ pub(crate) const REAL_HOSTS: usize = 3;
 /// Continues the `[cluster]` section. Only real nodes can vote. They load the whole playbook
 /// library, and `observe` keeps them from running any of it on this machine.
 const CONFIG: &str = "voters = 3\n\n[decision]\nmode = \"observe\"\n";
+/// Gives one real host an incident. Simulated hosts have no baselines to draw charts from.
+const FAILING_CHECK: &str =
+    "[[telemetry.health]]\nservice = \"shop\"\nunix = \"/nonexistent/shop.sock\"\n";
 /// A node rejects more than 8 concurrent joins.
 const MAX_JOINS: usize = 2;
 /// Hosts are announced to gossip in batches, before the leader reports them as down.
@@ -137,7 +140,8 @@ fn real_nodes() -> Fleet {
     fleet.found();
     for _ in 1..REAL_HOSTS {
         let added = fleet.add(fleet.joining());
-        fleet.members[added].sections = CONFIG.into();
+        let check = if added == 1 { FAILING_CHECK } else { "" };
+        fleet.members[added].sections = format!("{CONFIG}{check}");
         fleet.members[added].run();
     }
     fleet.settle();

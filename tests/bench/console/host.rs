@@ -148,7 +148,7 @@ async fn send_hello(
 ) -> Result<Answer, TransportError> {
     let link = endpoint.join(invitation.seed).await?;
     let (verifier, exported) = (invitation.token.verifier(), link.export(EXPORT_LABEL)?);
-    let proven = Proven::new(hello, &verifier, End::Stranger, &exported)?;
+    let proven = Proven::new(hello, &verifier, End::Joiner, &exported)?;
     let mut stream = link.open().await?;
     stream.send(HELLO, &wire::encode(&proven)?).await?;
     stream.finish();

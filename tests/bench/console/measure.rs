@@ -86,7 +86,10 @@ struct Bench<'a> {
 impl Bench<'_> {
     fn pages(&mut self) {
         let (history, host) = (&self.cluster.history, &self.cluster.hosts[0].name);
-        let (kept, forgotten) = (history.kept_by(0).pop().unwrap().id, history.forgotten());
+        let open = self.cluster.fleet.members[1].get("/v1/incidents");
+        let mut open = open["incidents"].as_array().unwrap().iter();
+        let kept = &open.find(|row| row["service"] == "shop").unwrap()["id"];
+        let (kept, forgotten) = (kept.as_str().unwrap(), history.forgotten());
         let other = &self.cluster.fleet.members[1].host;
         println!(
             "\nTimes in ms. `complete` is the time from the first load until all data is shown."
@@ -113,7 +116,7 @@ impl Bench<'_> {
             &format!("/ui/audit?kind=record&host={host}"),
             "/ui/cluster",
         ] {
-            let name = path.replace(kept.as_str(), "ID (on its host)");
+            let name = path.replace(kept, "ID (on its host)");
             let name = name.replace(forgotten.as_str(), "ID (only in the audit log)");
             self.page(&name, path);
         }
