@@ -4,7 +4,7 @@
 
 use hale_tests::{Ended, Fleet, Member, Start, free_port, skipped, wait_until};
 use serde_json::json;
-use std::net::{TcpListener, UdpSocket};
+use std::net::{Ipv6Addr, TcpListener, UdpSocket};
 use std::path::Path;
 use std::time::Duration;
 
@@ -50,6 +50,28 @@ fn hosts_join_by_any_seed_in_any_order_and_restart_with_the_same_command_line() 
     let chain = fleet.one_chain();
     let enrolled = chain.entries.iter().filter(|e| e["kind"] == "enrolment");
     assert_eq!(enrolled.count(), 5, "nobody was let in twice");
+}
+
+#[test]
+fn a_host_joins_over_ipv6_and_is_told_when_it_listens_on_ipv4_only() {
+    let mut fleet = Fleet::new(None);
+    fleet.members[0].udp.set_ip(Ipv6Addr::LOCALHOST.into());
+    fleet.found();
+    let created = fleet.members[0].cli(&["token", "create"]);
+    let seed = fleet.members[0].seed();
+    let line = format!("hale join '{seed}' --token ");
+    assert!(created.stdout.contains(&line), "{created}");
+
+    let token = fleet.token(1);
+    let on_ipv4 = stranger(&fleet, "v4", std::slice::from_ref(&seed), Some(&token));
+    told(&on_ipv4, &["only IPv6 addresses", "--bind '[::]:"]);
+
+    let joiner = fleet.add(Start::Join(vec![seed], Some(token)));
+    fleet.members[joiner]
+        .udp
+        .set_ip(Ipv6Addr::UNSPECIFIED.into());
+    fleet.members[joiner].run();
+    fleet.settle();
 }
 
 #[test]

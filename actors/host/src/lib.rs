@@ -5,6 +5,7 @@
 //! [`Journal`] clients run their tools with the runner that they are given.
 
 pub mod account;
+pub mod address;
 pub mod clients;
 pub mod command;
 pub mod facts;
@@ -16,6 +17,7 @@ pub mod proc;
 pub mod proxy_config;
 pub mod stop;
 pub mod systemd;
+pub mod tls;
 pub mod unit;
 
 pub use clients::Clients;

@@ -29,6 +29,9 @@ use std::time::Duration;
 /// The shortest interval: below it, reading /proc is most of what a host would do.
 pub const MIN_INTERVAL: ConfigDuration = ConfigDuration(Duration::from_millis(100));
 
+/// The length to which the kernel cuts a process's name.
+pub const MAX_COMM_BYTES: usize = 15;
+
 /// The section `telemetry` of a node's configuration.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -54,6 +57,8 @@ pub struct TelemetryConfig {
     pub redis: Vec<RedisConfig>,
     /// Where to listen for StatsD: `127.0.0.1:8125`. Off if unset.
     pub statsd: Option<SocketAddr>,
+    /// What a StatsD gauge's value with a sign means.
+    pub statsd_dialect: crate::statsd::Dialect,
     /// The OpenTelemetry receiver. Off if unset.
     pub otlp: Option<OtlpConfig>,
     /// Prometheus endpoints to scrape.
@@ -101,6 +106,7 @@ impl Default for TelemetryConfig {
             mysql: Vec::new(),
             redis: Vec::new(),
             statsd: None,
+            statsd_dialect: Default::default(),
             otlp: None,
             prometheus: Vec::new(),
             remote_write: None,
@@ -127,12 +133,24 @@ impl Default for TelemetryConfig {
 pub struct ServiceConfig {
     /// Its name.
     pub name: ServiceName,
-    /// The names of its processes as the kernel knows them (at most 15 bytes): `postgres`.
+    /// The names of its processes without a directory: `postgres`.
     #[serde(default)]
     pub processes: Vec<String>,
     /// Its unit, where systemd runs it: `nginx.service`.
     #[serde(default)]
     pub unit: Option<String>,
+}
+
+impl ServiceConfig {
+    /// Returns whether one of its processes has this name in the kernel.
+    pub fn has_process(&self, comm: &str) -> bool {
+        self.processes.iter().any(|name| kernel_name(name) == comm)
+    }
+}
+
+/// Returns what the kernel keeps of a process's name.
+pub fn kernel_name(name: &str) -> std::borrow::Cow<'_, str> {
+    String::from_utf8_lossy(&name.as_bytes()[..name.len().min(MAX_COMM_BYTES)])
 }
 
 /// A directory whose size is watched.
@@ -213,6 +231,11 @@ impl fmt::Debug for Secret {
 }
 
 impl TelemetryConfig {
+    /// Returns the logs that are configured by their own path, and not through a `log_dir`.
+    pub fn named_logs(&self) -> impl Iterator<Item = &LogConfig> {
+        self.logs.iter().filter(|log| !log.is_directory)
+    }
+
     /// Checks what the types can't say.
     ///
     /// # Errors

@@ -2,7 +2,7 @@
 
 use crate::jobs;
 use crate::limits::Drops;
-use crate::severity::{self, Parsed};
+use crate::log_line::{self, Joiner, Options, Parsed};
 use crate::template::{self, Book};
 use hale_model::{
     Event, EventKind, EventSource, Harm, Level, Sample, SeriesKey, ServiceName, Timestamp, redact,
@@ -42,7 +42,7 @@ impl Severity {
     /// Converts a syslog or journal priority. systemd and `logger` give all output the priority
     /// `info` or `notice`, so these 2 carry no information.
     pub fn of_priority(priority: u8) -> Self {
-        match severity::syslog_level(priority.into()) {
+        match log_line::syslog_level(priority.into()) {
             Level::Info => Self::Unknown,
             level => Self::Default(level),
         }
@@ -75,6 +75,8 @@ pub struct Folder {
     book: Book,
     pending: BTreeMap<(String, String), Event>,
     counts: BTreeMap<String, Counts>,
+    /// The last entry of each origin, while a stack trace can still follow it.
+    open: BTreeMap<String, (Joiner, Origin, Timestamp)>,
     jobs: BTreeSet<String>,
     max_events: usize,
     max_origins: usize,
@@ -92,6 +94,7 @@ impl Folder {
             book: Book::new(templates),
             pending: BTreeMap::new(),
             counts: BTreeMap::new(),
+            open: BTreeMap::new(),
             jobs: BTreeSet::new(),
             max_events,
             max_origins: usize::MAX,
@@ -129,34 +132,38 @@ impl Folder {
         counts
     }
 
-    /// Takes one line.
+    /// Takes one line of any format.
     pub fn take(&mut self, origin: &Origin, line: &str, at: Timestamp) {
-        self.fold(origin, line, &severity::parse(line), at);
+        self.take_parsed(origin, line, &log_line::parse(line), at);
     }
 
-    /// Takes one record of syslog, the journal or OTLP.
+    /// Takes one line and the result of parsing it.
+    pub fn take_parsed(&mut self, origin: &Origin, line: &str, parsed: &Parsed<'_>, at: Timestamp) {
+        self.count_line(origin, line, parsed);
+        self.join(origin, line, parsed, at);
+    }
+
+    /// Takes one record of syslog, the journal, OTLP or DogStatsD.
     pub fn take_record(&mut self, origin: &Origin, record: Record<'_>, at: Timestamp) {
         let default = match record.severity {
             Severity::Exact(level) | Severity::Default(level) => Some(level),
             Severity::Unknown => None,
         };
-        let mut parsed = severity::parse_with_default(record.text, default);
-        if let Severity::Exact(level) = record.severity {
-            parsed.level = level;
-            parsed.continues = false;
+        let options = Options {
+            default,
+            ..Options::default()
+        };
+        let parsed = log_line::parse_with(record.text, options);
+        self.count_line(origin, record.program, &parsed);
+        match record.severity {
+            Severity::Exact(level) => self.fold(origin, level, &parsed.message, at),
+            _ => self.join(origin, record.text, &parsed, at),
         }
-        self.fold(origin, record.program, &parsed, at);
     }
 
-    /// Counts a line and adds it to its event. `head` contains the name of the program.
-    fn fold(&mut self, origin: &Origin, head: &str, parsed: &Parsed<'_>, at: Timestamp) {
-        let counts = self.counts_of(origin);
-        counts.lines += 1;
-        match parsed.level {
-            Level::Warning => counts.warnings += 1,
-            Level::Error | Level::Critical => counts.errors += 1,
-            Level::Debug | Level::Info => {}
-        }
+    /// Counts a line, and notes the job that it starts. `head` contains the name of the program.
+    fn count_line(&mut self, origin: &Origin, head: &str, parsed: &Parsed<'_>) {
+        self.counts_of(origin).lines += 1;
         if let Some(job) = jobs::started(head, &parsed.message)
             && self.jobs.len() < MAX_JOBS
         {
@@ -165,10 +172,49 @@ impl Folder {
             template::truncate(&mut name, jobs::MAX_NAME_BYTES);
             self.jobs.insert(name);
         }
-        if parsed.continues || parsed.level < origin.min_level {
+    }
+
+    /// Adds a line to the origin's open entry, or else starts the next.
+    fn join(&mut self, origin: &Origin, line: &str, parsed: &Parsed<'_>, at: Timestamp) {
+        let open = self.open.get_mut(&origin.path);
+        if open.is_some_and(|(joiner, ..)| joiner.extend(parsed, line)) {
             return;
         }
-        let masked = redact::text(&parsed.message);
+        if let Some(open) = self.open.remove(&origin.path) {
+            self.close(open);
+        }
+        match Joiner::start(parsed).filter(|_| self.open.len() < self.max_events) {
+            Some(joiner) => {
+                let open = (joiner, origin.clone(), at);
+                self.open.insert(origin.path.clone(), open);
+            }
+            None if parsed.continues => {}
+            None => self.fold(origin, parsed.level, &parsed.message, at),
+        }
+    }
+
+    fn close(&mut self, (joiner, origin, at): (Joiner, Origin, Timestamp)) {
+        for entry in joiner.finish() {
+            self.fold(&origin, entry.level, &entry.message(), at);
+        }
+    }
+
+    /// Counts an entry by its level and adds it to its event.
+    fn fold(&mut self, origin: &Origin, level: Level, message: &str, at: Timestamp) {
+        let is_known = self.counts.contains_key(&origin.path);
+        let path = if is_known {
+            &origin.path
+        } else {
+            OTHER_ORIGINS
+        };
+        if let Some(counts) = self.counts.get_mut(path) {
+            counts.warnings += u64::from(level == Level::Warning);
+            counts.errors += u64::from(level >= Level::Error);
+        }
+        if level < origin.min_level {
+            return;
+        }
+        let masked = redact::text(message);
         let template = self.book.name(&masked);
         if template == template::OVERFLOW {
             self.drops.add("templates", 1);
@@ -177,7 +223,7 @@ impl Folder {
         if let Some(event) = self.pending.get_mut(&key) {
             event.count += 1;
             event.at = at;
-            event.level = event.level.max(parsed.level);
+            event.level = event.level.max(level);
             return;
         }
         if self.pending.len() >= self.max_events {
@@ -192,7 +238,7 @@ impl Folder {
             kind: EventKind::Log,
             fields: Default::default(),
             service: origin.service.clone(),
-            level: parsed.level,
+            level,
             template: key.1.clone(),
             message,
             count: 1,
@@ -208,6 +254,9 @@ impl Folder {
 
     /// Ends a round: the events, gravest first, the counts as samples, and what was dropped.
     pub fn flush(&mut self) -> (Vec<Sample>, Vec<Event>, Drops) {
+        for open in std::mem::take(&mut self.open).into_values() {
+            self.close(open);
+        }
         let mut events: Vec<Event> = std::mem::take(&mut self.pending).into_values().collect();
         events.sort_by(|a, b| b.level.cmp(&a.level).then(b.count.cmp(&a.count)));
         self.round += 1;
@@ -298,6 +347,59 @@ mod tests {
             ]
         );
         assert!(folder.flush().1.is_empty());
+    }
+
+    /// Returns the messages of a text's events, and `log.errors`.
+    fn entries(text: &str) -> (Vec<String>, f64) {
+        let mut folder = Folder::new(10, 10);
+        for line in text.lines().filter(|line| !line.is_empty()) {
+            folder.take(&origin(), line, Timestamp::default());
+        }
+        let (samples, events, _) = folder.flush();
+        let messages = events.into_iter().map(|event| event.message);
+        (messages.collect(), samples[2].value)
+    }
+
+    #[test]
+    fn a_stack_trace_is_one_event_with_its_exceptions() {
+        for (text, message) in [
+            (
+                "ERROR no order\njava.lang.IllegalStateException: closed\n\tat a.B.c(B.java:1)\n\
+                 Caused by: java.io.IOException: reset\n\tat a.B.d(B.java:2)\n\t... 3 more\nINFO next",
+                "no order: java.lang.IllegalStateException: closed: java.io.IOException: reset",
+            ),
+            (
+                "ERROR no order\nTraceback (most recent call last):\n  File \"a.py\"\nKeyError: 'a'\n\n\
+                 During handling of the above exception, another exception occurred:\n\n\
+                 Traceback (most recent call last):\n  File \"a.py\"\nqueue.Full",
+                "no order: KeyError: 'a': queue.Full",
+            ),
+            (
+                "Traceback (most recent call last):\n  File \"a.py\"\nOSError: disk",
+                "Traceback (most recent call last): OSError: disk",
+            ),
+            (
+                "panic: nil map\n\ngoroutine 1 [running]:\npanic({0x1, 0x2})\n\t/go/panic.go:1\n\
+                 main.onError()\n\t/a.go:3\nexit status 2",
+                "nil map",
+            ),
+            (
+                "thread 'main' panicked at a.rs:1:1:\nno error page\nnote: run with `RUST_BACKTRACE=1`",
+                "thread 'main' panicked at a.rs:1:1: no error page",
+            ),
+            (
+                "PHP Fatal error:  Uncaught\nStack trace:\n#0 a.php(1): error()\n#1 {main}",
+                "Uncaught",
+            ),
+        ] {
+            assert_eq!(entries(text), (vec![message.to_owned()], 1.0));
+        }
+    }
+
+    #[test]
+    fn an_exception_without_frames_is_an_event_of_its_own() {
+        let (messages, errors) = entries("ERROR no order\nTypeError: no cart\nINFO next");
+        assert_eq!((messages.len(), errors), (2, 2.0));
     }
 
     fn level_of(text: &str, severity: Severity) -> Option<Level> {

@@ -9,7 +9,7 @@ use crate::lines::Splitter;
 use crate::sensors::{Found, kernel, redis};
 use crate::system_log::SystemLog;
 use crate::template::MAX_TEMPLATE_BYTES;
-use crate::{journald, severity, snapshot, statsd, syslog};
+use crate::{journald, log_line, snapshot, statsd, syslog};
 use hale_hostile::Parser;
 use hale_model::ConfigDuration;
 use hale_model::{HostName, Level, ServiceName, Timestamp, redact};
@@ -178,7 +178,7 @@ fn log(bytes: &[u8]) {
     };
     let mut folder = Folder::new(16, 16);
     for line in &whole {
-        let parsed = severity::parse(line);
+        let parsed = log_line::parse(line);
         let masked = redact::text(&parsed.message);
         // Redacted text has nothing left to redact.
         assert!(redact::text(&masked).len() <= masked.len() + redact::MASK.len());

@@ -36,10 +36,10 @@ fn says(line: &str, program: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::severity;
+    use crate::log_line;
 
     fn of(line: &str) -> Option<String> {
-        let parsed = severity::parse(line);
+        let parsed = log_line::parse(line);
         started(line, &parsed.message).map(str::to_owned)
     }
 

@@ -7,6 +7,7 @@ pub struct Splitter {
     max: usize,
     partial: Vec<u8>,
     unfinished: u64,
+    is_cut: bool,
     cut: u64,
 }
 
@@ -17,6 +18,7 @@ impl Splitter {
             max,
             partial: Vec::new(),
             unfinished: 0,
+            is_cut: false,
             cut: 0,
         }
     }
@@ -35,9 +37,7 @@ impl Splitter {
 
     /// Ends the last line though no newline came: its file will not grow any more.
     pub fn finish(&mut self, sink: &mut impl FnMut(&str)) {
-        if self.unfinished > self.partial.len() as u64 {
-            self.cut += 1;
-        }
+        self.cut += u64::from(std::mem::take(&mut self.is_cut));
         while self.partial.last().is_some_and(|b| *b == b'\r') {
             self.partial.pop();
         }
@@ -59,10 +59,14 @@ impl Splitter {
         std::mem::take(&mut self.cut)
     }
 
+    /// Omits NUL bytes, which fill a file that was truncated under a writer that does not append.
     fn push(&mut self, bytes: &[u8]) {
-        let room = self.max.saturating_sub(self.partial.len());
-        self.partial
-            .extend_from_slice(&bytes[..bytes.len().min(room)]);
+        for text in bytes.split(|byte| *byte == 0) {
+            let room = self.max.saturating_sub(self.partial.len());
+            self.is_cut |= text.len() > room;
+            self.partial
+                .extend_from_slice(&text[..text.len().min(room)]);
+        }
         self.unfinished += bytes.len() as u64;
     }
 }

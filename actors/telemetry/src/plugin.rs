@@ -44,8 +44,8 @@ pub(crate) struct Value {
     pub(crate) harm: Harm,
 }
 
-/// The line for people, and the values.
-pub(crate) fn parse(text: &str) -> (String, Vec<Value>) {
+/// Returns the line for people, the values, and the number of those that were left out.
+pub(crate) fn parse(text: &str) -> (String, Vec<Value>, usize) {
     let mut lines = text.lines();
     // Some draw a line before they speak.
     let says = |line: &&str| line.chars().any(char::is_alphanumeric);
@@ -59,8 +59,16 @@ pub(crate) fn parse(text: &str) -> (String, Vec<Value>) {
         data.push(' ');
         data.push_str(more);
     }
-    let values = items(&data).filter_map(|item| value(&item));
-    (line.trim().to_owned(), values.take(MAX_VALUES).collect())
+    let mut items = items(&data);
+    // `U` says that the plugin could not determine the value.
+    items.retain(|item| !item.ends_with("=U") && !item.contains("=U;"));
+    let values: Vec<_> = items
+        .iter()
+        .filter_map(|i| value(i))
+        .take(MAX_VALUES)
+        .collect();
+    let dropped = items.len() - values.len();
+    (line.trim().to_owned(), values, dropped)
 }
 
 /// The line of a program's standard error that says what is wrong. Clients of databases say first what they
@@ -73,35 +81,40 @@ pub(crate) fn complaint(text: &str) -> Option<&str> {
     text.lines().find(complains).map(str::trim)
 }
 
-/// `label=value…` items: parted by spaces, but for those in single quotes.
-fn items(data: &str) -> impl Iterator<Item = String> {
-    let (mut all, mut item, mut quoted) = (vec![], String::new(), false);
-    for c in data.chars() {
-        match c {
-            '\'' => {
-                quoted = !quoted;
-                item.push(c);
-            }
-            c if c.is_whitespace() && !quoted => all.push(std::mem::take(&mut item)),
-            c => item.push(c),
+/// Splits at spaces, except those in single quotes or around `=`.
+fn items(data: &str) -> Vec<String> {
+    let mut is_quoted = false;
+    let words = data.split(|c: char| {
+        is_quoted ^= c == '\'';
+        c.is_whitespace() && !is_quoted
+    });
+    let mut all: Vec<String> = vec![];
+    for word in words.filter(|word| !word.is_empty()) {
+        let is_value = word.starts_with(|c: char| c.is_ascii_digit() || "-.U".contains(c));
+        match all.last_mut() {
+            Some(last) if word.starts_with('=') || last.ends_with('=') && is_value => *last += word,
+            _ => all.push(word.to_owned()),
         }
     }
-    all.push(item);
-    all.into_iter().filter(|i| !i.is_empty())
+    all
+}
+
+/// Splits a measurement into its number and its unit. A digit in the unit would belong to the number.
+fn measurement(text: &str) -> Option<(f64, &str)> {
+    let (number, unit) = text.split_at(text.rfind(|c: char| c.is_ascii_digit())? + 1);
+    Some((number.parse().ok().filter(|v: &f64| v.is_finite())?, unit))
 }
 
 fn value(item: &str) -> Option<Value> {
     let (label, rest) = item.rsplit_once('=')?;
+    if label.contains('=') && !label.starts_with('\'') {
+        return None;
+    }
     let label = label.trim_matches('\'').replace("''", "'");
+    // The format has no thousands separator, so a comma is a locale's decimal mark.
+    let rest = rest.trim_end_matches(',').replace(',', ".");
     let mut fields = rest.split(';');
-    let measured = fields.next()?;
-    let digits = |c: char| c.is_ascii_digit() || "+-.eE".contains(c);
-    let end = measured.find(|c| !digits(c)).unwrap_or(measured.len());
-    let value: f64 = measured[..end]
-        .parse()
-        .ok()
-        .filter(|v: &f64| v.is_finite())?;
-    let unit = &measured[end..];
+    let (value, unit) = measurement(fields.next()?)?;
     let (warning, critical) = (fields.next(), fields.next());
     let number = |f: Option<&str>| {
         f.and_then(|f| f.parse::<f64>().ok())
@@ -155,7 +168,7 @@ mod tests {
 
     #[test]
     fn a_line_and_its_values() {
-        let (line, values) = parse(
+        let (line, values, _) = parse(
             "DISK OK - free 40% | /=2643MB;5948;5958;0;5968 'my var'=40%;20:;10:\nmore\n| a=1c",
         );
         assert_eq!(line, "DISK OK - free 40%");
@@ -192,13 +205,22 @@ mod tests {
         for bad in ["a", "a=", "=1", "a=U", "a=1e999", "| | |", "a=nan"] {
             assert_eq!(parse(&format!("OK|{bad}")).1, [], "{bad}");
         }
-        assert_eq!(parse(""), (String::new(), vec![]));
+        assert_eq!(parse(""), (String::new(), vec![], 0));
+    }
+
+    #[test]
+    fn a_number_is_read_whole_or_counted_as_dropped() {
+        let text = "OK|time=0,734s;0,5:;;0;1,5 'a b' = 11.5% n=10events, big=1.234,5 a=1,b=2 u=U";
+        let (_, values, dropped) = parse(text);
+        let read: Vec<_> = values.iter().map(|v| (v.label.as_str(), v.value)).collect();
+        assert_eq!(read, [("time", 0.734), ("a b", 11.5), ("n", 10.0)]);
+        assert_eq!((values[0].bounds.map(|b| b.max), dropped), (Some(1.5), 2));
     }
 
     proptest! {
         #[test]
         fn any_text_can_be_read(text in "(.|\n){0,200}") {
-            let (_, values) = parse(&text);
+            let (_, values, _) = parse(&text);
             prop_assert!(values.len() <= MAX_VALUES && values.iter().all(|v| v.value.is_finite()));
         }
     }

@@ -2,9 +2,11 @@
 //! distributions and sets, with sample rates and DogStatsD's tags.
 
 mod aggregate;
+mod notices;
 
 pub use aggregate::Aggregate;
 
+use serde::Deserialize;
 use std::collections::BTreeMap;
 
 /// The longest metric name, in bytes; [`hale_model::series::MAX_LABEL_BYTES`] less the group's
@@ -14,6 +16,19 @@ pub const MAX_NAME_BYTES: usize = 200;
 pub const MAX_TAGS: usize = hale_model::series::MAX_LABELS;
 /// The most values in one line (`name:1:2:3|ms`).
 pub const MAX_VALUES: usize = 1_000;
+
+/// What a gauge's value with a sign means.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Dialect {
+    /// A negative value in a line with DogStatsD's tags or fields, and otherwise a change.
+    #[default]
+    Auto,
+    /// Always a change.
+    Etsy,
+    /// Always the value.
+    Dogstatsd,
+}
 
 /// What kind of metric a line tells of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,6 +67,8 @@ pub struct Metric<'a> {
     pub rate: f64,
     /// Its tags; a tag without a value has an empty one.
     pub tags: BTreeMap<String, String>,
+    /// Whether the line has a field that only DogStatsD defines.
+    pub is_dogstatsd: bool,
 }
 
 /// Why a line is no metric.
@@ -71,8 +88,8 @@ pub enum Malformed {
     BadRate,
     /// A name over [`MAX_NAME_BYTES`], or too many tags or values.
     TooLong,
-    /// An event or a service check of DogStatsD.
-    Unsupported,
+    /// An event or a service check of DogStatsD lacks a part, or has a wrong length or status.
+    BadNotice,
 }
 
 impl Malformed {
@@ -86,18 +103,22 @@ impl Malformed {
             Self::BadValue => "statsd_bad_value",
             Self::BadRate => "statsd_bad_rate",
             Self::TooLong => "statsd_too_long",
-            Self::Unsupported => "statsd_unsupported",
+            Self::BadNotice => "statsd_bad_notice",
         }
     }
 }
 
 /// The metrics of a datagram, one a line; empty lines are left out.
 pub fn datagram(bytes: &[u8]) -> impl Iterator<Item = Result<Metric<'_>, Malformed>> {
+    lines(bytes).map(|line| parse(line?))
+}
+
+fn lines(bytes: &[u8]) -> impl Iterator<Item = Result<&str, Malformed>> {
     bytes
         .split(|b| *b == b'\n')
         .map(<[u8]>::trim_ascii)
         .filter(|line| !line.is_empty())
-        .map(|line| parse(std::str::from_utf8(line).map_err(|_| Malformed::NotUtf8)?))
+        .map(|line| std::str::from_utf8(line).map_err(|_| Malformed::NotUtf8))
 }
 
 /// One line: `name:value|type|@rate|#tag:value,tag`.
@@ -105,9 +126,6 @@ pub fn datagram(bytes: &[u8]) -> impl Iterator<Item = Result<Metric<'_>, Malform
 /// # Errors
 /// What is wrong with it.
 pub fn parse(line: &str) -> Result<Metric<'_>, Malformed> {
-    if line.starts_with("_e{") || line.starts_with("_sc|") {
-        return Err(Malformed::Unsupported);
-    }
     let (name, rest) = line.split_once(':').ok_or(Malformed::NoValue)?;
     let mut fields = rest.split('|');
     let text = fields
@@ -117,6 +135,7 @@ pub fn parse(line: &str) -> Result<Metric<'_>, Malformed> {
     let kind = kind(fields.next().ok_or(Malformed::NoType)?)?;
     let name = clean(name).ok_or(Malformed::NoValue)?;
     let (mut rate, mut tags) = (1.0, BTreeMap::new());
+    let is_dogstatsd = fields.clone().any(|field| !field.starts_with('@'));
     for field in fields {
         if let Some(text) = field.strip_prefix('@') {
             rate = text
@@ -138,6 +157,7 @@ pub fn parse(line: &str) -> Result<Metric<'_>, Malformed> {
         values: values(kind, text)?,
         rate,
         tags,
+        is_dogstatsd,
     })
 }
 
@@ -238,7 +258,7 @@ mod tests {
 
     #[test]
     fn each_malformation_has_its_reason() {
-        use Malformed::{BadRate, BadValue, NoType, NoValue, TooLong, UnknownType, Unsupported};
+        use Malformed::{BadRate, BadValue, NoType, NoValue, TooLong, UnknownType};
         for (line, why) in [
             ("x", NoValue),
             (":1|c", NoValue),
@@ -251,8 +271,6 @@ mod tests {
             ("x:1|c|@0", BadRate),
             ("x:1|c|@2", BadRate),
             ("x:1|c|@y", BadRate),
-            ("_e{5,4}:title|text", Unsupported),
-            ("_sc|check|0", Unsupported),
         ] {
             assert_eq!(parse(line), Err(why), "{line}");
         }

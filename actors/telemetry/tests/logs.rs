@@ -4,7 +4,7 @@
     reason = "helpers of tests fail by panicking, as tests do"
 )]
 
-use hale_model::{Level, ServiceName, Timestamp};
+use hale_model::{ServiceName, SourceState, Timestamp};
 use hale_telemetry::config::{LimitsConfig, LogConfig};
 use hale_telemetry::sensors::Found;
 use hale_telemetry::sensors::logs::Logs;
@@ -51,12 +51,10 @@ impl Host {
 }
 
 fn follow(directory: &Path, pattern: &str, limits: LimitsConfig) -> Logs {
+    let path = directory.join(pattern).to_string_lossy().into_owned();
     let config = LogConfig {
-        path: directory.join(pattern).to_string_lossy().into_owned(),
-        service: ServiceName::new("shop").ok(),
-        min_level: Level::Warning,
-        syslog: false,
-        from_beginning: false,
+        is_directory: pattern.is_empty(),
+        ..LogConfig::new(path, ServiceName::new("shop").ok())
     };
     Logs::new(vec![config], limits, Some(directory.join("positions.json")))
 }
@@ -275,4 +273,82 @@ async fn files_over_the_limit_and_what_is_no_file_are_left_alone() {
         .filter(|s| s.series.metric == "log.lines")
         .count();
     assert_eq!(files, 3);
+    assert!(found.status[0].detail.contains("limits.files"));
+}
+
+#[tokio::test]
+async fn copytruncate_repeats_no_line_and_loses_none() {
+    for (pattern, restarts) in [("app.log*", false), ("app.log", false), ("app.log*", true)] {
+        let mut host = Host::new(pattern);
+        host.write("app.log", b"ERROR: old\n");
+        host.read().await;
+        for day in ["monday", "tuesday", "friday"] {
+            host.write("app.log", format!("ERROR: late {day}\n").as_bytes());
+            fs::copy(host.path("app.log"), host.path("app.log.1")).unwrap();
+            fs::write(host.path("app.log"), format!("ERROR: after {day}\n")).unwrap();
+            let expected = [(format!("after {day}"), 1), (format!("late {day}"), 1)];
+            if restarts {
+                host.restart(pattern);
+            }
+            assert_eq!(host.read().await, expected, "{pattern} {restarts}");
+            assert_eq!(host.read().await, said(&[]));
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_copy_that_is_seen_before_the_truncation_is_not_read() {
+    let mut host = Host::new("app*");
+    host.write("app.log", b"ERROR: old\n");
+    host.read().await;
+    fs::copy(host.path("app.log"), host.path("app-20260304.log")).unwrap();
+    host.write("app-2.log", b"ERROR: another worker\n");
+    assert_eq!(host.read().await, said(&[("another worker", 1)]));
+    fs::write(host.path("app.log"), "").unwrap();
+    assert_eq!(host.read().await, said(&[]));
+}
+
+#[tokio::test]
+async fn a_writer_that_does_not_append_loses_no_line_to_the_hole() {
+    use std::os::unix::fs::FileExt;
+    let mut host = Host::new("app.log");
+    let writer = fs::File::create(host.path("app.log")).unwrap();
+    writer.write_all_at(b"start\n", 0).unwrap();
+    host.read().await;
+    writer.set_len(0).unwrap();
+    writer
+        .write_all_at(b"FATAL gone\n", (100 << 20) + 100)
+        .unwrap();
+    assert_eq!(host.read().await, said(&[("gone", 1)]));
+}
+
+#[tokio::test]
+async fn a_directory_stands_for_its_logs_but_not_for_links_or_other_files() {
+    let mut host = Host::new("");
+    host.read().await;
+    for name in ["app.log", "error_log", "app.log.1", "orders.csv"] {
+        host.write(name, format!("ERROR: in {name}\n").as_bytes());
+    }
+    std::os::unix::fs::symlink(host.path("orders.csv"), host.path("link.log")).unwrap();
+    let expected = [("in app.log", 1), ("in error_log", 1)];
+    assert_eq!(host.read().await, said(&expected));
+}
+
+#[tokio::test]
+async fn a_file_without_the_configured_format_is_a_failing_source() {
+    let mut host = Host::new("app.log");
+    host.write("app.log", b"ERROR: text\n");
+    let config = serde_json::json!({
+        "path": host.path("app.log"), "format": "json", "from_beginning": true,
+    });
+    let config = serde_json::from_value(config).unwrap();
+    host.logs = Logs::new(vec![config], LimitsConfig::default(), None);
+    let found = host.logs.read(Timestamp::default()).await;
+    assert_eq!(messages(&found), said(&[("text", 1)]));
+    assert!(found.status[0].detail.contains("the format json"));
+    let line = r#"{"log":"{\"level\":50,\"msg\":\"inner\"}\n","stream":"stdout","time":"t"}"#;
+    host.write("app.log", format!("{line}\n").as_bytes());
+    let found = host.logs.read(Timestamp::default()).await;
+    assert_eq!(messages(&found), said(&[("inner", 1)]));
+    assert_eq!(found.status[0].state, SourceState::Working);
 }

@@ -1,7 +1,7 @@
 //! The Redis sensor on a real server.
 
 use hale_model::Timestamp;
-use hale_telemetry::config::RedisConfig;
+use hale_telemetry::config::{RedisConfig, Secret};
 use hale_telemetry::sensors::Found;
 use hale_telemetry::sensors::redis::Redis;
 use std::net::TcpListener;
@@ -47,7 +47,7 @@ async fn memory_and_clients_of_a_real_server_are_told_and_its_end_too() {
     std::fs::write(&password_file, "opensesame\n").unwrap();
     let config = RedisConfig {
         name: Some("cache".into()),
-        address: format!("127.0.0.1:{port}"),
+        address: Secret::new(format!("127.0.0.1:{port}")),
         password_file: Some(password_file),
         ..RedisConfig::default()
     };

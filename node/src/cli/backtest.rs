@@ -16,11 +16,12 @@ use std::time::Duration;
 #[command(
     group = ArgGroup::new("source").required(true),
     after_help = "\
-DIR holds CSV files of `timestamp,value` rows in UTC, in one directory per host. An optional
-series.json describes the files:
+DIR holds CSV files, in one directory per host. Each has a column of times in UTC and one or more
+of values, as Grafana and spreadsheets export them. An optional series.json describes the files:
   {\"db-01/disk.csv\": {\"series\": \"system.disk_usage_percent\", \"min\": 0, \"max\": 100, \"harm\": \"high\"}}
 
-`harm` is the direction in which the metric is unhealthy.
+`harm` is the direction in which the metric is unhealthy. `column`, `decimal` and `date_order`
+settle what a file leaves open; see docs/sources/csv.md.
 
 No playbook runs and no node is contacted. The metrics pass through the same baselines, correlation
 and decision logic as on a node. A node also has logs, events and playbook history, so its decisions
@@ -34,7 +35,7 @@ Examples:
   hale --json backtest recorded/ | jq .counts"
 )]
 pub(crate) struct BacktestArgs {
-    /// Directory of `timestamp,value` CSV files
+    /// CSV file, or directory of CSV files
     #[arg(value_name = "DIR", group = "source")]
     dir: Option<PathBuf>,
     /// OTLP/JSON metrics: one export request per line, or one in the whole file
@@ -175,6 +176,9 @@ fn print_report(report: &Report, limit: usize, out: &Out) -> Result<(), CliError
         number(c.interruptions_per_host_week),
         number(c.minutes_per_host_week)
     ))?;
+    if let Some(rows) = report.rows {
+        out.line(format!("  CSV rows    {rows}"))?;
+    }
     if c.series_weeks <= 0.0 {
         out.line(
             "All data falls in the warm-up period. Provide more history or lower --learn-days.",

@@ -25,10 +25,12 @@ pub(crate) enum BaselineCommand {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each IN/NAME.csv holds `timestamp,value` rows in UTC. An optional IN/series.json describes them:
+Each IN/NAME.csv has times in UTC and values (docs/sources/csv.md). An optional IN/series.json
+describes them:
   {\"NAME.csv\": {\"kind\": \"gauge\", \"min\": 0, \"max\": 100, \"tz\": \"Europe/Berlin\"}}
 
-Each OUT/NAME.csv has one row per input row, with these columns:
+Each OUT/NAME.csv, or OUT/NAME.SERIES.csv for a file with several series, has one row per input row,
+with these columns:
   anomaly_score  0 to 1, set where the score exceeds its level of the last 12 h; 0.5 is a warning
   alert          1 where an alert fires, with its severity
   sigma          deviation from the expected value, followed by the normal range
@@ -56,7 +58,7 @@ Examples:
 The baseline learns from all rows; --last-days only limits the plot. A series.json in the same
 directory is read if it exists.")]
 pub(crate) struct PlotArgs {
-    /// CSV file of `timestamp,value` rows in UTC
+    /// CSV file with times in UTC and values
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
     /// SVG file to write

@@ -69,7 +69,10 @@ pub(super) fn run(args: RestoreArgs, globals: &Globals, out: &Out) -> Result<Exi
         (None, None) => NewNode::on(this_host()?),
     };
     let settings = Settings {
-        bind: Some(args.bind.unwrap_or(cluster::DEFAULT_BIND)),
+        bind: Some(
+            args.bind
+                .unwrap_or_else(|| cluster::address_book::default_bind(&[])),
+        ),
         advertise: args.advertise,
         ..Settings::default()
     };

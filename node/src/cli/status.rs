@@ -66,6 +66,7 @@ pub(super) async fn run(
         None => s.ledger.members_alive < s.ledger.members_known,
     };
     let has_incidents_elsewhere = cluster.as_ref().is_some_and(|c| c.incidents_open > 0);
+    let has_failing_source = s.sources.iter().any(|s| s.state == SourceState::Failing);
     let (style, word) = match () {
         () if !s.ready || !s.problems.is_empty() => (Style::Bad, "unhealthy"),
         () if s.freeze.frozen => (Style::Warn, "frozen"),
@@ -73,6 +74,7 @@ pub(super) async fn run(
         () if s.incidents_open > 0 => (Style::Warn, "incidents open"),
         () if is_degraded => (Style::Warn, "cluster degraded"),
         () if has_incidents_elsewhere => (Style::Warn, "incidents open on other hosts"),
+        () if has_failing_source => (Style::Warn, "sources failing"),
         () => (Style::Good, "healthy"),
     };
     out.line(format!(

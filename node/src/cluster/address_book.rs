@@ -6,7 +6,7 @@ use hale_model::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
@@ -110,10 +110,12 @@ impl AddressBook {
     }
 }
 
-/// Returns this host's source address on the route to `towards`, or on the default route.
-pub(crate) fn own_ip(towards: Option<SocketAddr>) -> IpAddr {
-    // Connecting a UDP socket sends nothing; it only consults the routing table. 192.0.2.1 is
-    // reserved for documentation (RFC 5737).
+/// Returns this host's source address on the route to `towards`, or on the default route. A socket
+/// that is `bound` to IPv6 also receives IPv4.
+pub(crate) fn own_ip(bound: SocketAddr, towards: Option<SocketAddr>) -> IpAddr {
+    // Connecting a UDP socket sends nothing; it only consults the routing table. Both addresses are
+    // reserved for documentation (RFC 5737, RFC 3849).
+    let external_v6 = SocketAddr::from(([0x2001, 0xdb8, 0, 0, 0, 0, 0, 1], 9));
     let external = SocketAddr::from(([192, 0, 2, 1], 9));
     let routed = |to: SocketAddr| {
         let any: SocketAddr = match to {
@@ -125,10 +127,41 @@ pub(crate) fn own_ip(towards: Option<SocketAddr>) -> IpAddr {
         Some(socket.local_addr().ok()?.ip())
     };
     towards
+        .filter(|to| to.is_ipv4() || bound.is_ipv6())
         .and_then(routed)
         .or_else(|| routed(external))
         .or_else(local_ip)
+        .or_else(|| {
+            routed(external_v6)
+                .or_else(global_ipv6)
+                .filter(|_| bound.is_ipv6())
+        })
         .unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
+}
+
+/// Returns the address to listen on by default: all of IPv6 if `seeds`, or without any this host,
+/// have no IPv4 address, and otherwise all of IPv4.
+pub(crate) fn default_bind(seeds: &[SocketAddr]) -> SocketAddr {
+    let any_v6 = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), super::DEFAULT_BIND.port());
+    let needs_ipv6 = match seeds {
+        [] => own_ip(any_v6, None).is_ipv6(),
+        seeds => seeds.iter().all(SocketAddr::is_ipv6),
+    };
+    if needs_ipv6 {
+        any_v6
+    } else {
+        super::DEFAULT_BIND
+    }
+}
+
+/// Returns the lowest IPv6 address with global scope, for hosts without a default route.
+fn global_ipv6() -> Option<IpAddr> {
+    let table = std::fs::read_to_string("/proc/net/if_inet6").ok()?;
+    let global = table
+        .lines()
+        .filter(|line| line.split_whitespace().nth(3) == Some("00"));
+    let bits = global.filter_map(|line| u128::from_str_radix(line.get(..32)?, 16).ok());
+    bits.min().map(|bits| Ipv6Addr::from(bits).into())
 }
 
 /// Returns the lowest non-loopback address, for hosts without a default route.

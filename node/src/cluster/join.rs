@@ -2,7 +2,7 @@
 //! the connections, the ledger and the files.
 
 use super::Shared;
-use super::address_book::{AddressBook, Settings, own_ip};
+use super::address_book::{AddressBook, Settings, default_bind, own_ip};
 use crate::storage::data_dir::{DataDir, DataDirError};
 use crate::support::now;
 use hale_audit::enrolment::Enrolment;
@@ -42,6 +42,11 @@ pub(crate) enum JoinError {
     NoSeeds,
     #[error("cannot join: no join token was given; run `hale token create` on a member")]
     NoToken,
+    #[error(
+        "cannot join: the seeds have only IPv6 addresses, and this node listens on {0}; use \
+         --bind '[::]:{port}'", port = .0.port()
+    )]
+    NeedsIpv6(SocketAddr),
     #[error(transparent)]
     Transport(#[from] hale_transport::TransportError),
     #[error("{seed} rejected the join request: {why}")]
@@ -86,10 +91,18 @@ pub(crate) async fn join(params: JoinParams<'_>) -> Result<(), JoinError> {
     if params.settings.seeds.is_empty() {
         return Err(JoinError::NoSeeds);
     }
+    let mut seeds = Vec::new();
+    for seed in &params.settings.seeds {
+        seeds.extend(tokio::net::lookup_host(seed).await.into_iter().flatten());
+    }
+    let bind = params.settings.bind.unwrap_or_else(|| default_bind(&seeds));
+    if bind.is_ipv4() && !seeds.is_empty() && seeds.iter().all(SocketAddr::is_ipv6) {
+        return Err(JoinError::NeedsIpv6(bind));
+    }
     let config = Config {
         key: params.key.clone(),
         cluster: 0,
-        bind: params.settings.bind.unwrap_or(super::DEFAULT_BIND),
+        bind,
         trust: Trust {
             roster: Arc::new(|_| false),
             joins: Arc::new(|| false),
@@ -255,7 +268,7 @@ fn store_membership(
     if settings.advertise.is_none() && bound.ip().is_unspecified() {
         // Behind NAT the address that the member saw belongs to another machine, so the local
         // address of the route is used. Both are logged in case they differ.
-        let own = own_ip(Some(addr));
+        let own = own_ip(bound, Some(addr));
         tracing::info!(%own, seen = %welcome.seen_at, "advertising this address to other nodes; override it with --advertise");
     }
     copy.write(&params.data.join("ledger"))?;

@@ -202,7 +202,9 @@ impl BoundPort {
         let advertised = match settings.advertise {
             Some(addr) if addr.port() == 0 => SocketAddr::new(addr.ip(), bound.port()),
             Some(addr) => addr,
-            None if bound.ip().is_unspecified() => SocketAddr::new(own_ip(towards), bound.port()),
+            None if bound.ip().is_unspecified() => {
+                SocketAddr::new(own_ip(bound, towards), bound.port())
+            }
             None => bound,
         };
         let network = PeerNetwork {

@@ -2,13 +2,13 @@
 
 use super::Facts;
 use super::error::{ConfigError, invalid};
-use hale_model::{Level, ServiceName};
+use hale_model::ServiceName;
 use hale_telemetry::config::{
-    DirectoryConfig, HealthConfig, LogConfig, ServiceConfig, TelemetryConfig,
+    DirectoryConfig, HealthConfig, LogConfig, Probe, ServiceConfig, TelemetryConfig,
 };
 use hale_telemetry::discovery::addresses::curl_health_url;
 use serde_json::Value;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The facts of a declared service that imply sensors.
 pub(super) struct DeclaredSensors {
@@ -48,6 +48,11 @@ impl DeclaredSensors {
                 return Err(error(command, why));
             }
         }
+        if text("health_url")?.is_some_and(|url| Probe::of_url(&url).is_none()) {
+            let why = "must be an HTTP or HTTPS URL without credentials or spaces, e.g. \
+                       http://127.0.0.1:8080/healthz";
+            return Err(error("health_url", why));
+        }
         Ok(Self {
             service,
             health_url: text("health_url")?,
@@ -66,12 +71,15 @@ impl DeclaredSensors {
         if let Some(path) = self.log_path
             && !telemetry.logs.iter().any(|l| l.path == path)
         {
+            let service = Some(self.service.clone());
+            telemetry.logs.push(LogConfig::new(path, service));
+        }
+        if let Some(path) = self.log_dir.as_deref().and_then(Path::to_str)
+            && !telemetry.logs.iter().any(|l| l.path == path)
+        {
             telemetry.logs.push(LogConfig {
-                path,
-                service: Some(self.service.clone()),
-                min_level: Level::Warning,
-                from_beginning: false,
-                syslog: false,
+                is_directory: true,
+                ..LogConfig::new(path.to_owned(), Some(self.service.clone()))
             });
         }
         if let Some(path) = self.log_dir

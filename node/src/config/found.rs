@@ -49,7 +49,7 @@ impl Config {
         let mut checks = telemetry.health.iter().filter(|c| c.service == *service);
         let address = text(facts, "url").filter(|_| unit.is_none());
         product.is_some()
-            || monitored.is_some_and(|s| s.processes.contains(&server.process))
+            || monitored.is_some_and(|s| s.has_process(&server.process))
             || logs.any(|l| l.service.as_ref() == Some(service) && server.logs.contains(&l.path))
             || checks.any(|c| c.unix.as_ref().is_some_and(|s| server.sockets.contains(s)))
             || address
@@ -205,7 +205,7 @@ mod tests {
             panic!("{:?}", after.telemetry.redis);
         };
         assert_eq!(configured, &before.telemetry.redis[0]);
-        assert!(found.is_found && found.address == "127.0.0.1:7000");
+        assert!(found.is_found && found.address.reveal() == "127.0.0.1:7000");
         assert_eq!(after.telemetry.logs[0].path, redis().logs[0]);
     }
 }

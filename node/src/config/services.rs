@@ -74,6 +74,15 @@ impl Config {
                 }
             }
         }
+        // Playbooks that run `redis-cli` otherwise know only the host and the port.
+        for (service, server) in &self.executor.monitored.redis {
+            if let Some(options) = server.special_options() {
+                let known = self.executor.services.entry(service.clone()).or_default();
+                known
+                    .entry("redis_connect".into())
+                    .or_insert(options.into());
+            }
+        }
     }
 
     fn share_addresses(&mut self) {
@@ -82,7 +91,7 @@ impl Config {
         let mysql = self.telemetry.mysql.iter().rev();
         let monitored = &mut self.executor.monitored;
         monitored.redis = redis
-            .filter_map(|sensor| Some((sensor.service.clone()?, sensor.address.clone())))
+            .filter_map(|sensor| Some((sensor.service.clone()?, sensor.server().ok()?)))
             .collect();
         monitored.mysql = mysql
             .filter_map(|sensor| Some((sensor.service.clone()?, sensor.server())))
@@ -101,18 +110,11 @@ impl Config {
             });
             let secret = format!("database.{name}");
             let source = secret_source(&sensor.password_env, &sensor.password_file);
-            let url = match &sensor.url {
-                Some(url) => url.reveal().to_owned(),
-                None => format!(
-                    "host={} port={} user={} dbname={}",
-                    sensor.host, sensor.port, sensor.user, sensor.dbname
-                ),
-            };
             self.executor
                 .databases
                 .entry(name)
                 .or_insert(DatabaseConfig {
-                    url,
+                    url: sensor.connection_string(),
                     password_secret: source.is_some().then(|| secret.clone()),
                     service: sensor.service.clone(),
                     peer_socket: sensor.peer.then(|| sensor.socket()),

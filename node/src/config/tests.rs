@@ -32,7 +32,8 @@ fn service_facts_imply_sensors() {
         )
         .unwrap();
     assert_eq!(config.telemetry.health.len(), 1);
-    assert_eq!(config.telemetry.logs.len(), 1);
+    let logs = config.telemetry.logs.iter().map(|log| log.is_directory);
+    assert_eq!(logs.collect::<Vec<_>>(), [false, true]);
     assert_eq!(config.telemetry.directories.len(), 1);
 }
 

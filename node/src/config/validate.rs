@@ -90,10 +90,7 @@ impl ClusterConfig {
             return Err(invalid("cluster.advertise", why));
         }
         for seed in &self.seeds {
-            let port = seed
-                .rsplit_once(':')
-                .and_then(|(_, p)| p.parse::<u16>().ok());
-            if port.is_none_or(|p| p == 0) {
+            if hale_host::address::split(seed).is_none_or(|(_, port)| port == 0) {
                 let why = format!("`{seed}` is not HOST:PORT, e.g. db-1.internal:7118");
                 return Err(invalid("cluster.seeds", why));
             }
@@ -110,6 +107,12 @@ fn check_executor(executor: &ExecutorConfig) -> Result<(), ConfigError> {
     if !(MIN_TTL..=MAX_APPROVAL_TTL).contains(&executor.approval_ttl) {
         let why = "must be between 1s and 7d, e.g. 30m";
         return Err(invalid("executor.approval_ttl", why));
+    }
+    for (name, database) in &executor.databases {
+        let url = database
+            .url
+            .parse::<hale_host::clients::postgres::Address>();
+        url.map_err(|why| invalid(format!("executor.databases.{name}.url"), why))?;
     }
     if executor.max_runs == 0 || executor.max_waiting == 0 {
         let why =

@@ -138,7 +138,9 @@ pub(crate) struct InitResult {
 pub(crate) async fn init(config: Config) -> Result<InitResult, NodeError> {
     let (data, dir, key, host) = open_data_dir(&config)?;
     let mut settings = settings(&config, &data)?;
-    let bind = *settings.bind.get_or_insert(cluster::DEFAULT_BIND);
+    let bind = *settings
+        .bind
+        .get_or_insert_with(|| cluster::address_book::default_bind(&[]));
     let advertise = advertised(&settings, bind)?;
     let chain = SegmentChain::open(&data.join("chain"), Options::default());
     let chain = Arc::new(chain.map_err(NodeError::Chain)?);

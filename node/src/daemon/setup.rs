@@ -182,7 +182,7 @@ pub(crate) fn advertised(settings: &Settings, bind: SocketAddr) -> Result<Socket
     let bound = socket.local_addr().map_err(bind_error)?;
     Ok(match settings.advertise {
         Some(addr) => addr,
-        None if bound.ip().is_unspecified() => SocketAddr::new(own_ip(None), bound.port()),
+        None if bound.ip().is_unspecified() => SocketAddr::new(own_ip(bound, None), bound.port()),
         None => bound,
     })
 }

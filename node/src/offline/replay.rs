@@ -4,16 +4,19 @@
 pub(crate) mod decisions;
 mod plot;
 
-use super::recorded::{self, MetadataFile, RecordedError, Row, SeriesMetadata, io_error};
+use super::recorded::{
+    self, MetadataFile, RecordedError, Row, RowCounts, Series, SeriesMetadata, Table, io_error,
+};
 use hale_baseline::moment::LocalTime;
 use hale_baseline::replay::{Replay, ReplayRow};
 use hale_baseline::{Profile, Sensitivity};
 use indicatif::ProgressBar;
 use plot::Point;
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
 use std::io::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -38,39 +41,83 @@ pub(crate) struct Options {
 }
 
 /// Replays every CSV file under `input` into a file of the same name under `output`. Returns the
-/// number of files.
+/// number of series, and of rows.
 pub(crate) fn baseline(
     input: &Path,
     output: &Path,
     options: Options,
     bar: &ProgressBar,
-) -> Result<usize, ReplayError> {
+) -> Result<(usize, RowCounts), ReplayError> {
+    let (input, files) = recorded::files(input)?;
     let metadata = MetadataFile::read(input)?;
-    let files = recorded::files(input)?;
+    let (mut count, mut rows) = (0, RowCounts::default());
     bar.set_length(files.len() as u64);
     for name in &files {
-        let path = input.join(name);
-        let text = fs::read_to_string(&path).map_err(io_error(&path))?;
-        let file = File {
-            path: &path,
-            name,
-            text: &text,
-        };
-        let out = scored(&file, &metadata.of(name), options)?;
-        let target = output.join(name);
-        fs::create_dir_all(target.parent().unwrap_or(output)).map_err(io_error(output))?;
-        fs::write(&target, out).map_err(io_error(&target))?;
+        let about = metadata.of(name);
+        let table = Table::read(&input.join(name), &about)?;
+        bar.suspend(|| warn(&table.warnings));
+        for (target, series) in output_names(name, &table.series).iter().zip(&table.series) {
+            let out = scored(&File { name, series }, &about, options)?;
+            let target = output.join(target);
+            fs::create_dir_all(target.parent().unwrap_or(output)).map_err(io_error(output))?;
+            fs::write(&target, out).map_err(io_error(&target))?;
+        }
+        count += table.series.len();
+        rows += table.counts;
         bar.inc(1);
     }
     bar.finish_and_clear();
-    Ok(files.len())
+    match count {
+        0 => Err(no_values(input)),
+        _ => Ok((count, rows)),
+    }
 }
 
-/// A CSV file and its contents.
+fn no_values(path: &Path) -> ReplayError {
+    let (path, why) = (path.to_owned(), "no value was found".to_owned());
+    RecordedError::File { path, why }.into()
+}
+
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        writeln!(std::io::stderr(), "warning: {warning}").ok();
+    }
+}
+
+/// Returns a distinct file name for each series of the file `name`.
+fn output_names(name: &Path, all: &[Series]) -> Vec<PathBuf> {
+    if all.len() == 1 {
+        return vec![name.to_owned()];
+    }
+    let mut taken = BTreeSet::new();
+    let output = |(n, series): (usize, &Series)| {
+        let parts = series
+            .host
+            .iter()
+            .chain(series.labels.iter().map(|(_, value)| value));
+        let part = parts.map(String::as_str).collect::<Vec<_>>().join("-");
+        let part = part.chars().take(100);
+        let part: String = part
+            .map(|c| {
+                if c.is_ascii_alphanumeric() || c == '-' {
+                    c
+                } else {
+                    '_'
+                }
+            })
+            .collect();
+        match taken.insert(part.clone()) {
+            true => name.with_extension(format!("{part}.csv")),
+            false => name.with_extension(format!("{part}.{n}.csv")),
+        }
+    };
+    all.iter().enumerate().map(output).collect()
+}
+
+/// One series of a CSV file.
 struct File<'a> {
-    path: &'a Path,
     name: &'a Path,
-    text: &'a str,
+    series: &'a Series,
 }
 
 /// Calls `take` with each input row and its score.
@@ -78,7 +125,7 @@ fn each_row(
     file: &File<'_>,
     metadata: &SeriesMetadata,
     options: Options,
-    mut take: impl FnMut(&Row<'_>, &ReplayRow),
+    mut take: impl FnMut(&Row, &ReplayRow),
 ) -> Result<(), ReplayError> {
     let zone = metadata.tz.as_deref().unwrap_or("UTC");
     let local = LocalTime::named(zone).map_err(|source| ReplayError::Zone {
@@ -89,9 +136,19 @@ fn each_row(
     let window = Duration::from_secs(7 * 86_400);
     let mut replay = Replay::new(sample, options.sensitivity, local, window);
     replay.set_profile(options.profile);
-    for row in recorded::rows(file.path, file.text) {
-        let row = row?;
-        take(&row, &replay.row(row.at, row.number));
+    let mut rows: Vec<&Row> = file.series.rows.iter().collect();
+    // A recording with a few late rows keeps its order, so that the output matches it line by line.
+    if 100
+        * rows
+            .windows(2)
+            .filter(|pair| pair[1].at < pair[0].at)
+            .count()
+        > rows.len()
+    {
+        rows.sort_by_key(|row| row.at);
+    }
+    for row in rows {
+        take(row, &replay.row(row.at, row.number));
     }
     Ok(())
 }
@@ -125,14 +182,16 @@ pub(crate) fn plot_command(
     last_days: Option<u16>,
     json: bool,
 ) -> Result<ExitCode, ReplayError> {
-    let text = fs::read_to_string(file).map_err(io_error(file))?;
     let name = Path::new(file.file_name().unwrap_or_default());
     let metadata = MetadataFile::read(file.parent().unwrap_or(Path::new(".")))?;
-    let input = File {
-        path: file,
-        name,
-        text: &text,
-    };
+    let mut table = Table::read(file, &metadata.of(name))?;
+    if table.series.len() > 1 {
+        let warning = "only the first series is plotted; set \"column\" in series.json for another";
+        table.warnings.push(warning.into());
+    }
+    warn(&table.warnings);
+    let series = table.series.first().ok_or_else(|| no_values(file))?;
+    let input = File { name, series };
     let mut points = Vec::new();
     each_row(&input, &metadata.of(name), options, |written, row| {
         points.push(Point {
@@ -164,19 +223,14 @@ pub(crate) fn plot_command(
 #[cfg(any(test, fuzzing))]
 pub(crate) fn fuzzed(text: &str) {
     let name = Path::new("a.csv");
-    let counter = SeriesMetadata {
-        kind: hale_model::SeriesKind::Counter,
-        max: Some(100.0),
-        ..SeriesMetadata::default()
-    };
+    let mut counter = SeriesMetadata::default();
+    (counter.kind, counter.max) = (hale_model::SeriesKind::Counter, Some(100.0));
     for metadata in [SeriesMetadata::default(), counter] {
-        let file = File {
-            path: name,
-            name,
-            text,
-        };
-        if let Ok(out) = scored(&file, &metadata, Options::default()) {
-            assert!(out.lines().count() <= 1 + text.lines().count());
+        let table = Table::parse(name, text.as_bytes(), &metadata).unwrap_or_default();
+        for series in &table.series {
+            if let Ok(out) = scored(&File { name, series }, &metadata, Options::default()) {
+                assert_eq!(out.lines().count(), 1 + series.rows.len());
+            }
         }
     }
 }
@@ -189,8 +243,23 @@ pub(crate) fn baseline_command(
     json: bool,
 ) -> Result<ExitCode, ReplayError> {
     let bar = bar(json);
-    let count = baseline(input, output, options, &bar)?;
-    print_summary(json, count, "series", output);
+    let (count, rows) = baseline(input, output, options, &bar)?;
+    let RowCounts {
+        rows_read,
+        rows_skipped,
+    } = rows;
+    let line = match json {
+        true => serde_json::json!({
+            "series": count, "output": output, "rows_read": rows_read, "rows_skipped": rows_skipped,
+        })
+        .to_string(),
+        false => format!(
+            "{count} series replayed into {}\nCSV rows: {rows}",
+            output.display()
+        ),
+    };
+    // Ignore a closed pipe: the files are already written.
+    writeln!(std::io::stdout(), "{line}").ok();
     Ok(ExitCode::SUCCESS)
 }
 
@@ -200,16 +269,6 @@ fn bar(json: bool) -> ProgressBar {
     } else {
         ProgressBar::new(0)
     }
-}
-
-/// Prints the summary. Ignores a closed pipe, since the files are already written.
-fn print_summary(json: bool, count: usize, what: &str, output: &Path) {
-    let line = if json {
-        serde_json::json!({what: count, "output": output}).to_string()
-    } else {
-        format!("{count} {what} replayed into {}", output.display())
-    };
-    writeln!(std::io::stdout(), "{line}").ok();
 }
 
 #[cfg(test)]
@@ -226,7 +285,9 @@ mod tests {
             .collect();
         fs::write(input.join("sub/a.csv"), format!("timestamp,value\n{rows}")).unwrap();
         assert_eq!(
-            baseline(&input, &output, Options::default(), &ProgressBar::hidden()).unwrap(),
+            baseline(&input, &output, Options::default(), &ProgressBar::hidden())
+                .unwrap()
+                .0,
             1
         );
         assert_eq!(

@@ -63,7 +63,11 @@ impl NodeState {
         let view = created.ok_or_else(|| no_token(&id))?;
         let text = token.reveal();
         Ok(NewToken {
-            join: format!("hale join {} --token {text}", cluster.advertised),
+            // A shell would take the brackets of an IPv6 address for a pattern.
+            join: match cluster.advertised {
+                seed if seed.is_ipv6() => format!("hale join '{seed}' --token {text}"),
+                seed => format!("hale join {seed} --token {text}"),
+            },
             token: text,
             view,
         })

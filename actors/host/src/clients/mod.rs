@@ -38,8 +38,8 @@ pub struct Settings {
 pub struct Monitored {
     /// The client program and its options.
     pub mysql: BTreeMap<ServiceName, mysql::Server>,
-    /// The address, as `host:port`.
-    pub redis: BTreeMap<ServiceName, String>,
+    /// The address, the user and the use of TLS.
+    pub redis: BTreeMap<ServiceName, redis::Server>,
 }
 
 /// The clients of one node.

@@ -1,9 +1,11 @@
 //! PostgreSQL. One connection to each database is kept open, so that there is one when the server
 //! refuses new ones.
 
+mod address;
 mod query;
 mod values;
 
+pub use address::{Address, ConnectError, Driver};
 pub use query::Query;
 pub use values::read as read_value;
 
@@ -18,8 +20,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
-use tokio_postgres::config::SslMode;
-use tokio_postgres::{Client, Config, NoTls};
+use tokio_postgres::Client;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after a denied login, except for steps. The server logs each one as a fatal error, so
@@ -160,12 +161,10 @@ impl Databases {
             Server::Database(name) => return self.connect_unless_denied(name).await.map(drop),
             Server::Address(host, port) => (host, *port),
         };
-        Err(
-            match request_tls(Config::new().host(host).port(port)).await {
-                Some(error) => error,
-                None => Error::Connect(Refusal::Denied, "no login is configured".into()),
-            },
-        )
+        let address = format!("host='{}' port={port}", host.trim_matches(['[', ']'])).parse();
+        let address = address.map_err(|why| Error::Connect(Refusal::Unknown, why))?;
+        let denial = || Error::Connect(Refusal::Denied, "no login is configured".into());
+        Err(request_tls(address).await.unwrap_or_else(denial))
     }
 
     /// Runs a fact's query in a read-only transaction.
@@ -192,8 +191,9 @@ impl Databases {
     /// # Errors
     /// If there is no connection, the statement fails or a stop request cancels it.
     pub async fn run(&self, name: &str, query: &Query<'_>, stop: Stop) -> Result<Rows, Error> {
+        let (_, address) = self.config(name)?;
         if query.new_connection {
-            return query.run(&self.connect(name).await?, stop).await;
+            return query.run(&self.connect(name).await?, &address, stop).await;
         }
         let slot = self.slot(name);
         let mut slot = timeout(query.timeout, slot.lock()).await.map_err(|_| {
@@ -208,7 +208,7 @@ impl Databases {
             Some(client) => client,
             None => self.connect(name).await?,
         };
-        query.run(slot.insert(client), stop).await
+        query.run(slot.insert(client), &address, stop).await
     }
 
     fn of(&self, service: &ServiceName) -> Option<(&String, &DatabaseConfig)> {
@@ -229,8 +229,8 @@ impl Databases {
     async fn connect_unless_denied(&self, name: &str) -> Result<Client, Error> {
         let last = lock(&self.denied).get(name).cloned();
         if let Some((_, denial)) = last.filter(|(at, _)| at.elapsed() < LOGIN_RETRY_DELAY) {
-            let (_, mut to) = self.config(name)?;
-            return Err(request_tls(&mut to).await.unwrap_or(denial));
+            let (_, to) = self.config(name)?;
+            return Err(request_tls(to).await.unwrap_or(denial));
         }
         self.connect(name).await.inspect_err(|error| {
             if let Error::Connect(Refusal::Denied, _) = error {
@@ -239,7 +239,7 @@ impl Databases {
         })
     }
 
-    fn config(&self, name: &str) -> Result<(&DatabaseConfig, Config), Error> {
+    fn config(&self, name: &str) -> Result<(&DatabaseConfig, Address), Error> {
         let config = self.configured.get(name);
         let parsed = config.and_then(|config| Some((config, config.url.parse().ok()?)));
         parsed.ok_or_else(|| {
@@ -253,10 +253,11 @@ impl Databases {
         let unknown = |why| Error::Connect(Refusal::Unknown, why);
         let (config, mut to) = self.config(name)?;
         if let Some(secret) = &config.password_secret {
-            to.password((self.secrets)(secret.clone()).await.map_err(unknown)?);
+            to.config
+                .password((self.secrets)(secret.clone()).await.map_err(unknown)?);
         }
-        to.application_name("hale-executor");
-        let connect = Box::pin(async move { to.connect(NoTls).await });
+        to.config.application_name("hale-executor");
+        let connect = Box::pin(to.connect());
         let connect = async {
             match &config.peer_socket {
                 Some(socket) => crate::account::as_owner(socket, connect).await,
@@ -267,7 +268,10 @@ impl Databases {
         let (client, connection) = connected
             .map_err(|_| timed_out())?
             .map_err(|e| unknown(format!("cannot connect as the socket's owner: {e}")))?
-            .map_err(|e| refusal(&e))?;
+            .map_err(|error| match error {
+                ConnectError::Settings(why) => unknown(why),
+                ConnectError::Server(error) => refusal(&error),
+            })?;
         // It ends when the client is dropped.
         tokio::spawn(connection);
         lock(&self.denied).remove(name);
@@ -286,12 +290,10 @@ fn address(target: &Target) -> Option<Server> {
 
 /// Returns why the server does not respond to a request for TLS, which precedes any login and
 /// leaves no error in its log.
-async fn request_tls(to: &mut Config) -> Option<Error> {
-    let connect = Box::pin(to.ssl_mode(SslMode::Require).connect(NoTls));
-    match timeout(CONNECT_TIMEOUT, connect).await {
+async fn request_tls(to: Address) -> Option<Error> {
+    match timeout(CONNECT_TIMEOUT, Box::pin(to.ping())).await {
         Err(_) => Some(timed_out()),
-        Ok(Err(e)) if !e.to_string().contains("TLS") => Some(refusal(&e)),
-        Ok(_) => None,
+        Ok(error) => error.map(|e| refusal(&e)),
     }
 }
 

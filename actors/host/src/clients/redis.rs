@@ -1,58 +1,18 @@
 //! Redis and Valkey, over RESP 2 on a TCP or Unix socket.
 
-use super::{Clients, Error, Located, MAX_RESULT_BYTES, Refusal, option, shortened};
+mod server;
+
+pub use server::Server;
+
+use super::{Clients, Error, Located, MAX_RESULT_BYTES, Refusal, shortened};
 use crate::facts::Target;
-use hale_model::products::REDIS_PORT;
 use hale_model::redact::MASK;
 use serde_json::{Map, Number, Value};
 use std::io::{self, ErrorKind};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
-use tokio::net::{TcpStream, UnixStream};
 
 const MAX_LINE_BYTES: u64 = 4096;
 const MAX_NESTING: usize = 8;
-
-/// How to reach a server.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct Server {
-    /// `host:port`, or the path of a socket.
-    address: String,
-    user: Option<String>,
-    password: Option<String>,
-    /// The name of the secret that holds the password.
-    secret: Option<String>,
-    database: Option<String>,
-    /// An option in `redis_connect` that only `redis-cli` implements.
-    unsupported: Option<String>,
-}
-
-impl Server {
-    /// Returns a server that needs no login, by `host:port` or the path of its socket.
-    pub fn at(address: &str) -> Self {
-        Self {
-            address: address.to_owned(),
-            ..Self::default()
-        }
-    }
-
-    /// Reads the options of `redis-cli`.
-    fn with_options(options: &[String]) -> Self {
-        let value = |names: &[&str]| option(options, names).map(str::to_owned);
-        let host = option(options, &["-h"]).unwrap_or("127.0.0.1");
-        let port = value(&["-p"]).unwrap_or_else(|| REDIS_PORT.to_string());
-        let unsupported = options
-            .iter()
-            .find(|o| ["--tls", "-u"].contains(&o.as_str()));
-        Self {
-            address: value(&["-s"]).unwrap_or_else(|| format!("{host}:{port}")),
-            user: value(&["--user"]),
-            password: value(&["-a", "--pass"]),
-            secret: None,
-            database: value(&["-n"]),
-            unsupported: unsupported.cloned(),
-        }
-    }
-}
 
 impl Clients {
     /// Returns the Redis server that the target is or uses.
@@ -64,15 +24,12 @@ impl Clients {
                 .and_then(|n| self.settings.monitored.redis.get(n));
             let port = super::own_port(target).filter(|_| super::is_server(target, "redis"));
             let host = target.text("host").unwrap_or("127.0.0.1");
-            let address = sensor
-                .cloned()
-                .or(port.map(|port| format!("{host}:{port}")));
             let options = super::options(target, "redis_connect");
-            let server = options.map(|options| Server::with_options(&options));
-            let mut server = match (server, address) {
-                (Some(server), _) if server.unsupported.is_none() || sensor.is_none() => server,
-                (_, address) => Server::at(&address?),
-            };
+            let options =
+                options.filter(|o| sensor.and_then(Server::special_options).as_ref() != Some(o));
+            let mut server = (options.map(|options| Server::with_options(&options)))
+                .or_else(|| sensor.cloned())
+                .or_else(|| Some(Server::at(&crate::address::join(host, port?))))?;
             server.secret = name.and_then(|name| self.settings.passwords.get(&name).cloned());
             Some(server)
         })
@@ -86,25 +43,15 @@ impl Clients {
     /// If the server cannot be reached or rejects the login.
     pub async fn connect_to_redis(&self, server: &Server) -> Result<Connection, Error> {
         let unknown = |why| Error::Connect(Refusal::Unknown, why);
-        if let Some(option) = &server.unsupported {
-            let why = format!("`{option}` in `redis_connect` is not supported");
-            return Err(unknown(why));
-        }
-        let password = match (&server.password, &server.secret) {
-            (None, Some(name)) => Some((self.secrets)(name.clone()).await.map_err(unknown)?),
-            (password, _) => password.clone(),
-        };
-        let connect = async {
-            let mut connection = Connection::open(&server.address).await?;
-            if let Some(password) = &password {
-                connection.log_in(server.user.as_deref(), password).await?;
+        let password = match &server.secret {
+            Some(name) if !server.has_password() => {
+                Some((self.secrets)(name.clone()).await.map_err(unknown)?)
             }
-            if let Some(database) = &server.database {
-                connection.send(&["SELECT", database]).await?;
-            }
-            Ok(connection)
+            _ => None,
         };
-        connect.await.map_err(|e: io::Error| classify(&e))
+        Box::pin(server.connect(password))
+            .await
+            .map_err(|e| classify(&e))
     }
 }
 
@@ -138,17 +85,6 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects to `host:port`, or to the socket at an absolute path.
-    ///
-    /// # Errors
-    /// If the connection fails.
-    pub async fn open(address: &str) -> io::Result<Self> {
-        Ok(Self::over(match address.starts_with('/') {
-            true => Box::new(UnixStream::connect(address).await?),
-            false => Box::new(TcpStream::connect(address).await?),
-        }))
-    }
-
     fn over(stream: Box<dyn Stream>) -> Self {
         let stream = BufReader::new(stream);
         Self { stream, budget: 0 }

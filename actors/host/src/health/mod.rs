@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
+use url::{Position, Url};
 
 /// The limit for the status line.
 const MAX_STATUS_BYTES: usize = 1024;
@@ -144,22 +145,23 @@ pub struct Attempt {
 impl Probe {
     /// Returns the probe for an HTTP or HTTPS URL; `None` if it is neither.
     pub fn of_url(url: &str) -> Option<Self> {
-        let secure = url.strip_prefix("https://");
-        let rest = secure.or_else(|| url.strip_prefix("http://"))?;
-        let (host, path) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
-        // These characters would break out of the request line.
-        let breaks_out = url.bytes().any(|b| b.is_ascii_control() || b == b' ');
-        if host.is_empty() || host.contains('@') || breaks_out {
+        // The parser would silently drop or encode these characters.
+        let has_blanks = url.bytes().any(|b| b.is_ascii_control() || b == b' ');
+        let parsed = Url::parse(url)
+            .ok()
+            .filter(|_| !has_blanks && url.contains("://"))?;
+        if !parsed.username().is_empty() || parsed.password().is_some() {
             return None;
         }
-        if secure.is_some() {
-            return Some(Self::Https(url.to_owned()));
+        match parsed.scheme() {
+            "https" => Some(Self::Https(url.to_owned())),
+            "http" => Some(Self::Http {
+                address: format!("{}:{}", parsed.host_str()?, parsed.port_or_known_default()?),
+                host: parsed[Position::BeforeHost..Position::AfterPort].to_owned(),
+                path: parsed[Position::BeforePath..Position::AfterQuery].to_owned(),
+            }),
+            _ => None,
         }
-        Some(Self::Http {
-            address: split_address(host).map_or_else(|| format!("{host}:80"), |_| host.to_owned()),
-            host: host.to_owned(),
-            path: path.to_owned(),
-        })
     }
 
     /// Returns its kind, with which a check's default name ends.
@@ -177,10 +179,10 @@ impl Probe {
     pub fn endpoint(&self) -> Option<(String, u16)> {
         let (host, port) = match self {
             Self::Http { address, .. } | Self::Tcp(address, _) => {
-                split_address(address).map(|(host, port)| (host.to_owned(), port))?
+                crate::address::split(address).map(|(host, port)| (host.to_owned(), port))?
             }
             Self::Https(url) => {
-                let url = reqwest::Url::parse(url).ok()?;
+                let url = Url::parse(url).ok()?;
                 (url.host_str()?.to_owned(), url.port_or_known_default()?)
             }
             Self::Unix(_) | Self::PidFile(_) => return None,
@@ -247,12 +249,6 @@ impl Probe {
     }
 }
 
-/// Splits `host:port`.
-pub fn split_address(address: &str) -> Option<(&str, u16)> {
-    let (host, port) = address.rsplit_once(':')?;
-    Some((host, port.parse().ok()?)).filter(|_| !host.is_empty())
-}
-
 /// Returns the failure for an unexpected status.
 fn unexpected(status: u16, attempt: Attempt) -> Option<Failure> {
     let is_success = (200..400).contains(&status);
@@ -288,7 +284,7 @@ async fn ask_http(address: &str, host: &str, path: &str, attempt: Attempt) -> Re
 }
 
 async fn ask_https(url: &str, attempt: Attempt) -> Result<(), Failure> {
-    let url = reqwest::Url::parse(url).map_err(|e| https_failure(e.to_string()))?;
+    let url = Url::parse(url).map_err(|e| https_failure(e.to_string()))?;
     // The caller's timeout expires first.
     let timeout = attempt.timeout * 2;
     let response = http::send(reqwest::Method::GET, url, Trust::Unexpired, timeout).await;
@@ -380,5 +376,10 @@ mod tests {
         assert_eq!(endpoint("http://[::1]:81/"), Some(("::1".into(), 81)));
         assert_eq!(endpoint("http://shop/a b"), None);
         assert_eq!(endpoint("ftp://shop/"), None);
+        assert_eq!(endpoint("http://shop:80x/"), None);
+        let Some(Probe::Http { host, path, .. }) = Probe::of_url("HTTP://shop:81?a=1#b") else {
+            panic!("not an HTTP probe");
+        };
+        assert_eq!((&*host, &*path), ("shop:81", "/?a=1"));
     }
 }

@@ -42,7 +42,7 @@ pub(super) enum Spec {
     Redis(RedisConfig),
     Prometheus(Box<ScrapeConfig>, Duration, Limits, Ownership),
     RemoteWrite(RemoteWriteConfig, Limits, Ownership),
-    Statsd(SocketAddr, usize),
+    Statsd(SocketAddr, usize, crate::statsd::Dialect),
     Otlp(OtlpConfig, LimitsConfig, Vec<HostName>),
     Logs(Vec<LogConfig>, LimitsConfig),
     Syslog(SyslogConfig, LimitsConfig),
@@ -74,7 +74,11 @@ impl Spec {
                 .map(|receiver| Self::RemoteWrite(receiver, limits, own())),
         );
         if let Some(address) = config.statsd {
-            all.push(Self::Statsd(address, config.limits.statsd_series));
+            all.push(Self::Statsd(
+                address,
+                config.limits.statsd_series,
+                config.statsd_dialect,
+            ));
         }
         if let Some(otlp) = &config.otlp {
             all.push(Self::Otlp(
@@ -151,8 +155,8 @@ impl Spec {
             Self::RemoteWrite(config, limits, own) => {
                 Source::RemoteWrite(RemoteWrite::start(config, *limits, own.clone()).await)
             }
-            Self::Statsd(address, max_series) => {
-                let mut statsd = statsd::Statsd::new(*address, *max_series);
+            Self::Statsd(address, max_series, dialect) => {
+                let mut statsd = statsd::Statsd::new(*address, *max_series, *dialect);
                 // Listen at once, so that the first interval is not lost. An address in use is
                 // reported in each cycle, and must not keep the node from starting.
                 if let Err(e) = statsd.listen().await {

@@ -29,7 +29,7 @@ pub(super) fn all(config: &TelemetryConfig) -> Result<(), Error> {
     config.otlp.iter().try_for_each(|otlp| otlp.validate())?;
     databases::validate(config)?;
     crate::prometheus::validate(config)?;
-    for (i, log) in config.logs.iter().enumerate() {
+    for (i, log) in config.named_logs().enumerate() {
         logs::validate(i, log)?;
     }
     config.kubernetes.iter().try_for_each(|k| k.validate())?;
@@ -56,7 +56,7 @@ fn counts(config: &TelemetryConfig) -> Result<(), Error> {
         ("postgres", config.postgres.len(), MAX_SOURCES),
         ("mysql", config.mysql.len(), MAX_SOURCES),
         ("redis", config.redis.len(), MAX_SOURCES),
-        ("logs", config.logs.len(), MAX_SOURCES),
+        ("logs", config.named_logs().count(), MAX_SOURCES),
         ("health", config.health.len(), MAX_SOURCES),
         ("checks", config.checks.len(), MAX_SOURCES),
         ("directories", config.directories.len(), MAX_SOURCES),
@@ -135,7 +135,7 @@ mod tests {
         check(
             r#"{"intervall": "1s"}"#,
             expect![
-                "unknown field `intervall`, expected one of `interval`, `host`, `environment`, `tags`, `services`, `postgres`, `mysql`, `redis`, `statsd`, `otlp`, `prometheus`, `remote_write`, `logs`, `kubernetes`, `aws`, `syslog`, `journal`, `discover`, `forget_after`, `health`, `checks`, `directories`, `systemd`, `kernel`, `limits` at line 1 column 12"
+                "unknown field `intervall`, expected one of `interval`, `host`, `environment`, `tags`, `services`, `postgres`, `mysql`, `redis`, `statsd`, `statsd_dialect`, `otlp`, `prometheus`, `remote_write`, `logs`, `kubernetes`, `aws`, `syslog`, `journal`, `discover`, `forget_after`, `health`, `checks`, `directories`, `systemd`, `kernel`, `limits` at line 1 column 12"
             ],
         );
         check(
@@ -159,7 +159,7 @@ mod tests {
         check(
             r#"{"postgres": [{"url": "mysql://x"}]}"#,
             expect![[
-                r#"telemetry.postgres[0].url: not a PostgreSQL URL; expected "postgres://user@host:5432/dbname""#
+                r#"telemetry.postgres[0].url: not a PostgreSQL URL; expected "postgres://user@host:5432/dbname?sslmode=require""#
             ]],
         );
         check(

@@ -110,10 +110,10 @@ impl HealthConfig {
                 )
             }),
             (None, Some(address), None, None) => Some(address)
-                .filter(|a| hale_host::health::split_address(a).is_some())
+                .filter(|a| hale_host::address::split(a).is_some())
                 .map(|a| Probe::Tcp(a.clone(), self.speaks))
                 .ok_or_else(|| {
-                    Error::config(at("tcp"), "the port is missing", "\"127.0.0.1:5432\"")
+                    Error::config(at("tcp"), "not a host and a port", "\"127.0.0.1:5432\"")
                 }),
             (None, None, Some(path), None) => Ok(Probe::Unix(path.clone())),
             (None, None, None, Some(path)) => Ok(Probe::PidFile(path.clone())),

@@ -2,6 +2,8 @@
 
 use super::{Secret, TelemetryConfig};
 use crate::error::Error;
+use hale_host::clients::{postgres, redis};
+use hale_host::tls::{self, Verify};
 use hale_model::products::{POSTGRESQL_PORT, REDIS_PORT};
 use hale_model::{ConfigDuration, ServiceName};
 use serde::Deserialize;
@@ -24,6 +26,14 @@ pub struct PostgresConfig {
     pub user: String,
     /// The database.
     pub dbname: String,
+    /// libpq's `sslmode`.
+    pub sslmode: Option<String>,
+    /// The trusted certificates, or `system`.
+    pub sslrootcert: Option<String>,
+    /// The client's certificate.
+    pub sslcert: Option<String>,
+    /// Its key.
+    pub sslkey: Option<String>,
     /// The environment variable that holds the password.
     pub password_env: Option<String>,
     /// The file that holds the password.
@@ -51,6 +61,10 @@ impl Default for PostgresConfig {
             port: POSTGRESQL_PORT,
             user: "postgres".to_owned(),
             dbname: "postgres".to_owned(),
+            sslmode: None,
+            sslrootcert: None,
+            sslcert: None,
+            sslkey: None,
             password_env: None,
             password_file: None,
             service: ServiceName::new("postgresql").ok(),
@@ -63,6 +77,44 @@ impl Default for PostgresConfig {
 }
 
 impl PostgresConfig {
+    /// Returns `url`, or the single keys in libpq's form. It can contain a password.
+    pub fn connection_string(&self) -> String {
+        if let Some(url) = &self.url {
+            return url.reveal().to_owned();
+        }
+        let (host, port) = (self.host.trim_matches(['[', ']']), self.port.to_string());
+        let login = [
+            ("host", host),
+            ("port", &port),
+            ("user", &self.user),
+            ("dbname", &self.dbname),
+        ];
+        let pairs = login
+            .into_iter()
+            .chain(self.tls_keys())
+            .map(
+                |(key, value)| match value.is_empty() || value.contains([' ', '\'', '\\']) {
+                    true => format!(
+                        "{key}='{}'",
+                        value.replace('\\', "\\\\").replace('\'', "\\'")
+                    ),
+                    false => format!("{key}={value}"),
+                },
+            );
+        pairs.collect::<Vec<_>>().join(" ")
+    }
+
+    fn tls_keys(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let keys = [
+            ("sslmode", &self.sslmode),
+            ("sslrootcert", &self.sslrootcert),
+            ("sslcert", &self.sslcert),
+            ("sslkey", &self.sslkey),
+        ];
+        keys.into_iter()
+            .filter_map(|(key, value)| Some((key, value.as_deref()?)))
+    }
+
     /// Returns the path of the server's socket, if `host` is its directory.
     pub fn socket(&self) -> PathBuf {
         PathBuf::from(format!("{}/.s.PGSQL.{}", self.host, self.port))
@@ -120,8 +172,21 @@ impl Default for MysqlConfig {
 pub struct RedisConfig {
     /// What to call it where there are several; becomes the label `instance`.
     pub name: Option<String>,
-    /// `host:port`.
-    pub address: String,
+    /// `host:port`, the path of a socket, or a URL, which can contain a password.
+    pub address: Secret,
+    /// The ACL user.
+    #[serde(alias = "username")]
+    pub user: Option<String>,
+    /// Whether to use TLS. A `rediss://` URL and each of the files imply it.
+    pub tls: bool,
+    /// Whether to check the server's certificate.
+    pub tls_verify: bool,
+    /// The trusted certificates, instead of the system's.
+    pub ca_file: Option<PathBuf>,
+    /// The client's certificate.
+    pub cert_file: Option<PathBuf>,
+    /// Its key.
+    pub key_file: Option<PathBuf>,
     /// The environment variable that holds the password.
     pub password_env: Option<String>,
     /// The file that holds the password.
@@ -139,7 +204,13 @@ impl Default for RedisConfig {
     fn default() -> Self {
         Self {
             name: None,
-            address: format!("127.0.0.1:{REDIS_PORT}"),
+            address: Secret::new(format!("127.0.0.1:{REDIS_PORT}")),
+            user: None,
+            tls: false,
+            tls_verify: true,
+            ca_file: None,
+            cert_file: None,
+            key_file: None,
             password_env: None,
             password_file: None,
             service: ServiceName::new("redis").ok(),
@@ -149,7 +220,45 @@ impl Default for RedisConfig {
     }
 }
 
+impl RedisConfig {
+    /// Returns how to reach the server, without the password of `password_env` or `password_file`.
+    ///
+    /// # Errors
+    /// If the address is invalid.
+    pub fn server(&self) -> Result<redis::Server, String> {
+        let mut server: redis::Server = self.address.reveal().parse()?;
+        server.user = self.user.clone().or(server.user);
+        if server.tls.is_some() || self.tls || self.ca_file.is_some() || self.cert_file.is_some() {
+            server.tls = Some(tls::Settings {
+                verify: if self.tls_verify {
+                    Verify::Issuer
+                } else {
+                    Verify::Nothing
+                },
+                ca_file: self.ca_file.clone(),
+                cert_file: self.cert_file.clone(),
+                key_file: self.key_file.clone(),
+            });
+        }
+        Ok(server)
+    }
+
+    /// Returns the host and the port, unless the address is a socket.
+    pub fn endpoint(&self) -> Option<(String, u16)> {
+        let server = self.server().ok()?;
+        let (host, port) = hale_host::address::split(server.address())?;
+        Some((host.to_owned(), port))
+    }
+}
+
 pub(super) fn validate(config: &TelemetryConfig) -> Result<(), Error> {
+    for (i, redis) in config.redis.iter().enumerate() {
+        let forms = "\"127.0.0.1:6379\", \"/run/redis/redis.sock\" or \"rediss://user@host:6379\"";
+        let field = format!("redis[{i}].address");
+        redis
+            .server()
+            .map_err(|why| Error::config(field, why, forms))?;
+    }
     postgres(&config.postgres)?;
     instances("mysql", config.mysql.iter().map(|m| m.name.as_deref()))?;
     instances("redis", config.redis.iter().map(|r| r.name.as_deref()))
@@ -165,24 +274,20 @@ fn postgres(all: &[PostgresConfig]) -> Result<(), Error> {
                 "one of them",
             ));
         }
-        let Some(url) = &p.url else { continue };
-        let url = url.reveal();
-        if !(url.starts_with("postgres://") || url.starts_with("postgresql://")) {
-            return Err(Error::config(
-                format!("postgres[{i}].url"),
-                "not a PostgreSQL URL",
-                "\"postgres://user@host:5432/dbname\"",
-            ));
-        }
-        if ["sslmode=require", "sslmode=verify"]
-            .iter()
-            .any(|s| url.contains(s))
-        {
-            return Err(Error::config(
-                format!("postgres[{i}].url"),
-                "TLS to PostgreSQL is not supported: a node monitors only the servers on its own host",
-                "the server's Unix socket directory as host, or a loopback address",
-            ));
+        let field = match p.url {
+            Some(_) => format!("postgres[{i}].url"),
+            None => format!("postgres[{i}]"),
+        };
+        let text = p.connection_string();
+        let is_url = text.starts_with("postgres://") || text.starts_with("postgresql://");
+        let problem = match (&p.url, p.tls_keys().next()) {
+            (Some(_), _) if !is_url => Some("not a PostgreSQL URL".to_owned()),
+            (Some(_), Some((key, _))) => Some(format!("with url, {key} is one of its parameters")),
+            _ => text.parse::<postgres::Address>().err(),
+        };
+        if let Some(problem) = problem {
+            let example = "\"postgres://user@host:5432/dbname?sslmode=require\"";
+            return Err(Error::config(field, problem, example));
         }
     }
     Ok(())

@@ -1,11 +1,10 @@
 //! Finds the address at which a service accepts clients.
 
 use crate::sensors::running::RunningUnit;
-use hale_model::products::{self, POSTGRESQL_PORT};
+use hale_model::products;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
-use tokio_postgres::config::Host;
 
 /// The host assumed for a service of which only the port is known.
 pub const LOCALHOST: &str = "127.0.0.1";
@@ -56,7 +55,9 @@ pub fn base_url(url: &str) -> &str {
     let endpoints = ["/-/healthy", "/-/ready", "/api/health"];
     let base = endpoints.iter().find_map(|path| url.strip_suffix(path));
     let start = url.find("://").map_or(0, |at| at + 3);
-    let end = url[start..].find('/').map_or(url.len(), |at| start + at);
+    let end = url[start..]
+        .find(['/', '?', '#'])
+        .map_or(url.len(), |at| start + at);
     base.unwrap_or(&url[..end])
 }
 
@@ -106,15 +107,9 @@ pub fn curl_health_url(argv: &[String]) -> Option<String> {
 
 /// Returns the host and port in a PostgreSQL connection string.
 pub(super) fn postgres_address(url: &str) -> Option<(String, u16)> {
-    let url: tokio_postgres::Config = url.parse().ok()?;
-    let host = match url.get_hosts().first()? {
-        Host::Tcp(name) => name.clone(),
-        Host::Unix(path) => path.to_string_lossy().into_owned(),
-    };
-    Some((
-        host,
-        url.get_ports().first().copied().unwrap_or(POSTGRESQL_PORT),
-    ))
+    url.parse::<hale_host::clients::postgres::Address>()
+        .ok()?
+        .endpoint()
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ struct Instance<'a> {
 /// product becomes a service of its own, named after the instance or its port.
 pub fn assign_services(config: &mut TelemetryConfig, declared: &[DeclaredService<'_>]) {
     let caches = config.redis.iter_mut().map(|cache| Instance {
-        port: port_of(&cache.address),
+        port: cache.endpoint().map_or(0, |(_, port)| port),
         name: &mut cache.name,
         service: &mut cache.service,
     });
@@ -52,11 +52,6 @@ pub fn assign_services(config: &mut TelemetryConfig, declared: &[DeclaredService
         let service = database.service.as_ref().map(ToString::to_string);
         database.name = database.name.take().or(service);
     }
-}
-
-fn port_of(address: &str) -> u16 {
-    let port = address.rsplit(':').next();
-    port.and_then(|p| p.parse().ok()).unwrap_or_default()
 }
 
 fn assign(product: &str, instances: Vec<Instance<'_>>, declared: &[DeclaredService<'_>]) {

@@ -50,7 +50,7 @@ pub fn addresses(config: &TelemetryConfig) -> Vec<(ServiceName, String, u16)> {
         Some((host.to_owned(), port.parse().ok()?))
     };
     let caches = config.redis.iter().filter_map(|sensor| {
-        let (host, port) = split(&sensor.address)?;
+        let (host, port) = sensor.endpoint()?;
         Some((sensor.service.clone()?, host, port))
     });
     let checked = config.health.iter().filter_map(|check| {
@@ -62,10 +62,10 @@ pub fn addresses(config: &TelemetryConfig) -> Vec<(ServiceName, String, u16)> {
 
 /// Returns the log file of each service that has exactly one, given without wildcards.
 pub fn log_paths(config: &TelemetryConfig) -> impl Iterator<Item = (&ServiceName, &str)> {
-    config.logs.iter().filter_map(|log| {
+    config.named_logs().filter_map(|log| {
         let service = log.service.as_ref()?;
         let is_same_service = |other: &&LogConfig| other.service == log.service;
-        let is_only = config.logs.iter().filter(is_same_service).count() == 1;
+        let is_only = config.named_logs().filter(is_same_service).count() == 1;
         (is_only && !log.path.contains(['*', '?', '['])).then_some((service, log.path.as_str()))
     })
 }

@@ -5,7 +5,7 @@ use super::resource::{Provenance, Sender};
 use crate::config::LimitsConfig;
 use crate::fold::{Folder, Origin, Record, Severity};
 use crate::limits::Drops;
-use crate::severity;
+use crate::log_line;
 use hale_model::{Event, Level, Sample, ServiceName, Timestamp, redact};
 
 /// The log records of all senders.
@@ -84,6 +84,6 @@ fn level(log: &LogRecord) -> Option<Level> {
         13..=16 => Some(Level::Warning),
         17..=20 => Some(Level::Error),
         21..=24 => Some(Level::Critical),
-        _ => severity::level(&log.severity_text),
+        _ => log_line::level(&log.severity_text),
     }
 }

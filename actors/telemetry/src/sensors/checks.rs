@@ -1,9 +1,10 @@
 //! The operator's own checks: programs that speak as monitoring plugins do.
 
+use super::status::Status;
 use super::{Found, event, program};
 use crate::config::CheckConfig;
 use crate::plugin::{self, State};
-use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
+use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, SourceStatus, Timestamp};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
@@ -20,8 +21,8 @@ struct Check {
     config: CheckConfig,
     interval: Duration,
     due: Instant,
-    /// Said once, until it can find out again.
-    is_unknown: bool,
+    /// Fails while the check cannot run or its result is unknown.
+    status: Status,
     /// It did not end in time when it last ran.
     was_late: bool,
 }
@@ -34,7 +35,7 @@ impl Checks {
             config: config.clone(),
             interval: config.interval.map_or(usual, |own| own.0),
             due: Instant::now(),
-            is_unknown: false,
+            status: Status::new("checks", &config.name),
             was_late: false,
         };
         Self(configs.iter().map(check).collect())
@@ -45,7 +46,7 @@ impl Checks {
         for check in &mut self.0 {
             if let Some(old) = previous.0.iter().find(|old| old.config == check.config) {
                 check.due = old.due;
-                check.is_unknown = old.is_unknown;
+                check.status.clone_from(&old.status);
                 check.was_late = old.was_late;
             }
         }
@@ -76,6 +77,13 @@ impl Checks {
             }
         }
         found.samples.sort_by(|a, b| a.series.cmp(&b.series));
+        let all = self.0.iter().map(|check| check.status.get());
+        found
+            .status
+            .extend(all.filter(|status| !status.detail.is_empty()));
+        if found.status.len() < self.0.len() {
+            found.status.push(SourceStatus::working("checks", ""));
+        }
         found
     }
 }
@@ -93,7 +101,8 @@ impl Check {
         let was_late = std::mem::replace(&mut self.was_late, is_late);
         let (state, (cause, line), values) = match said {
             Ok(said) => {
-                let (line, values) = plugin::parse(&said.text);
+                let (line, values, dropped) = plugin::parse(&said.text);
+                found.drops.add("check_values", dropped as u64);
                 let complaint = plugin::complaint(&said.text).filter(|_| said.is_silent);
                 let line = complaint.map_or(line, str::to_owned);
                 let state = State::of(said.exit, &said.text, said.is_silent);
@@ -137,14 +146,12 @@ impl Check {
             State::Warning => (1.0, Some(Level::Warning)),
             State::Critical => (2.0, Some(Level::Critical)),
             State::Unknown => {
-                if !std::mem::replace(&mut self.is_unknown, true) {
-                    tracing::warn!(check = name, "check result is unknown: {line}");
-                }
-                found.drops.add("check_unknown", 1);
-                return;
+                return self
+                    .status
+                    .set(Some(format!("its result is unknown: {line}")));
             }
         };
-        self.is_unknown = false;
+        self.status.set(None);
         let state = Sample::gauge(series("check.state"), number).up_to(2.0);
         found.samples.push(of(state.harm(Harm::High)));
         if let Some(level) = level {
@@ -219,6 +226,28 @@ mod tests {
             assert!(event.kind.spec().samples.contains(&&*event.message));
             assert_eq!(event.fields["cause"], cause);
             assert_eq!(event.fields["output"], output);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_check_without_a_result_stays_a_failing_source_between_its_runs() {
+        let configs = serde_json::json!([
+            { "name": "missing", "argv": ["/no/such/plugin"], "interval": "1h" },
+            { "name": "unknown", "argv": ["sh", "-c", "echo UNKNOWN: no socket; exit 3"], "interval": "1h" },
+        ]);
+        let configs: Vec<CheckConfig> = serde_json::from_value(configs).unwrap();
+        let mut checks = Checks::new(&configs, Duration::from_secs(1));
+        for _ in 0..2 {
+            let found = checks.read(Timestamp::default()).await;
+            let failing = |name, why| {
+                SourceStatus::failing("checks", name, &format!("its result is unknown: {why}"))
+            };
+            let missing = failing("missing", "there is no program /no/such/plugin");
+            assert_eq!(
+                found.status,
+                [missing, failing("unknown", "UNKNOWN: no socket")]
+            );
+            assert_eq!((found.events.len(), found.drops.total()), (0, 0));
         }
     }
 

@@ -3,7 +3,7 @@
 
 use super::event;
 use crate::config::TelemetryConfig;
-use crate::severity;
+use crate::log_line;
 use hale_host::journal::Query;
 use hale_host::{Runner, systemd};
 use hale_model::{Event, EventKind, EventSource, Level, ServiceName, Timestamp};
@@ -47,7 +47,7 @@ pub struct Journal {
 impl Journal {
     /// For the services that have a unit and no log file that is followed.
     pub fn new(config: &TelemetryConfig) -> Self {
-        let logs = config.logs.iter().filter_map(|l| l.service.as_ref());
+        let logs = config.named_logs().filter_map(|l| l.service.as_ref());
         let followed: BTreeSet<_> = logs.collect();
         let is_there = config.systemd.unwrap_or_else(systemd::is_booted);
         let services = config.services.iter().filter(|_| is_there);
@@ -140,7 +140,7 @@ fn complaints(text: &str) -> Vec<(Level, &str)> {
     };
     let mut last: Vec<(Level, &str)> = vec![];
     for line in text.lines().rev() {
-        let parsed = severity::parse(line);
+        let parsed = log_line::parse(line);
         let says_nothing = line.starts_with("Traceback (most recent call last)");
         if parsed.continues || parsed.level < Level::Warning || says_nothing {
             continue;
@@ -177,7 +177,7 @@ fn last_words<'a>(text: &'a str, complaints: &[(Level, &str)]) -> Vec<(Level, &'
         .and_then(|(_, line)| text.rsplit_once(line));
     let after = after.map_or(text, |(_, after)| after);
     let says_something =
-        |line: &&str| line.contains(char::is_alphabetic) && !severity::parse(line).continues;
+        |line: &&str| line.contains(char::is_alphabetic) && !log_line::parse(line).continues;
     let said = after.lines().rev().filter(says_something);
     let mut last: Vec<_> = said.take(2).map(|line| (Level::Warning, line)).collect();
     last.reverse();

@@ -2,7 +2,7 @@
 
 use super::{Found, blocking, event};
 use crate::config::ServiceConfig;
-use crate::severity::syslog_level;
+use crate::log_line::syslog_level;
 use hale_model::{Event, EventKind, Level, ServiceName, Timestamp};
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -161,9 +161,7 @@ pub(crate) fn victim<'a>(message: &str, services: &'a [ServiceConfig]) -> Option
     let (_, rest) = message.split_once("Killed process ")?;
     let (_, rest) = rest.split_once('(')?;
     let (name, _) = rest.split_once(')')?;
-    let of = services
-        .iter()
-        .find(|s| s.processes.iter().any(|p| p == name));
+    let of = services.iter().find(|s| s.has_process(name));
     of.map(|s| &s.name)
 }
 

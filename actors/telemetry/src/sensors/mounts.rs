@@ -3,9 +3,9 @@
 
 use super::{Found, event};
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
-use procfs::FromRead;
-use procfs::process::MountInfos;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
@@ -69,6 +69,8 @@ struct Usage {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Mount {
     point: String,
+    /// The mount point, which need not be UTF-8.
+    path: PathBuf,
     read_only: bool,
 }
 
@@ -76,13 +78,17 @@ impl Mounts {
     /// Asks every file system how full it is, all at once.
     pub async fn read(&mut self, at: Timestamp) -> Found {
         let mut found = Found::default();
-        let mounts = tokio::task::spawn_blocking(list).await.unwrap_or_default();
+        let table = tokio::task::spawn_blocking(table).await.unwrap_or_default();
+        let mut mounts = list(&table, &self.writable);
+        let excess = mounts.len().saturating_sub(MAX_MOUNTS);
+        found.drops.add("mounts", excess as u64);
+        mounts.truncate(MAX_MOUNTS);
         self.asked.retain(|_, (_, asked)| !asked.is_finished());
         let deadline = tokio::time::Instant::now() + STAT_TIMEOUT;
         for mount in &mounts {
             self.tell_read_only(mount, at, &mut found);
             if !self.asked.contains_key(&mount.point) {
-                let path = PathBuf::from(&mount.point);
+                let path = mount.path.clone();
                 let ask = tokio::task::spawn_blocking(move || usage(&path));
                 let asked = (Instant::now(), ask);
                 self.asked.insert(mount.point.clone(), asked);
@@ -145,28 +151,69 @@ fn mount_event(at: Timestamp, kind: EventKind, message: &str, point: &str) -> Ev
     event(at, kind, None, Level::Critical, message, point).with("mount", point)
 }
 
-/// Each file system once, at the mount point that was mounted first.
-fn list() -> Vec<Mount> {
-    let Ok(MountInfos(infos)) = MountInfos::from_file("/proc/self/mountinfo") else {
-        return Vec::new();
-    };
-    let mut devices = BTreeSet::new();
-    let mut mounts = Vec::new();
-    for info in infos {
-        let point = info.mount_point.to_string_lossy().into_owned();
+fn table() -> Vec<u8> {
+    std::fs::read("/proc/self/mountinfo").unwrap_or_default()
+}
+
+/// Returns each file system of a `proc_pid_mountinfo(5)` table once: at a point in `watched`, or else
+/// at its first writable one. Writable file systems come first.
+fn list(table: &[u8], watched: &BTreeSet<String>) -> Vec<Mount> {
+    let all: Vec<_> = table
+        .split(|byte| *byte == b'\n')
+        .filter_map(parse)
+        .collect();
+    // A later mount at the same point hides the earlier one.
+    let top: BTreeMap<_, _> = all
+        .iter()
+        .enumerate()
+        .map(|(i, (.., m))| (&m.path, i))
+        .collect();
+    let rank = |mount: &Mount| (!watched.contains(&mount.point), mount.read_only);
+    let mut visible = Vec::new();
+    for (i, (device, kind, mount)) in all.iter().enumerate() {
         // A container's root is an overlay; others are the inside of this host's containers.
-        let inside = info.fs_type == "overlay" && point != "/";
-        let kernels = point.starts_with("/sys/") || point.starts_with("/proc/");
-        if PSEUDO.contains(&info.fs_type.as_str()) || inside || kernels {
-            continue;
-        }
-        if devices.insert(info.majmin) && mounts.len() < MAX_MOUNTS {
-            let read_only =
-                info.mount_options.contains_key("ro") || info.super_options.contains_key("ro");
-            mounts.push(Mount { point, read_only });
+        let is_inside = *kind == "overlay" && mount.point != "/";
+        let is_kernels = mount.point.starts_with("/sys/") || mount.point.starts_with("/proc/");
+        if top.get(&mount.path) == Some(&i) && !PSEUDO.contains(kind) && !is_inside && !is_kernels {
+            visible.push((device, mount));
         }
     }
-    mounts
+    visible.sort_by_key(|(_, mount)| rank(mount));
+    let mut devices = BTreeSet::new();
+    visible.retain(|(device, _)| devices.insert(*device));
+    visible
+        .into_iter()
+        .map(|(_, mount)| mount.clone())
+        .collect()
+}
+
+/// Returns a line's device, file system type and mount.
+fn parse(line: &[u8]) -> Option<(&[u8], &str, Mount)> {
+    let fields: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
+    let separator = fields.iter().position(|field| *field == b"-")?;
+    let is_read_only = |options: &[u8]| options.split(|byte| *byte == b',').any(|o| o == b"ro");
+    let path = PathBuf::from(OsString::from_vec(unescape(fields.get(4)?)));
+    let mount = Mount {
+        point: path.to_string_lossy().into_owned(),
+        path,
+        read_only: is_read_only(fields.get(5)?) || is_read_only(fields.get(separator + 3)?),
+    };
+    let kind = str::from_utf8(fields.get(separator + 1)?).ok()?;
+    Some((fields.get(2)?, kind, mount))
+}
+
+/// Decodes the octal escapes with which the kernel writes a space, tab, newline or backslash.
+fn unescape(field: &[u8]) -> Vec<u8> {
+    let mut parts = field.split(|byte| *byte == b'\\');
+    let mut bytes = parts.next().unwrap_or_default().to_vec();
+    for part in parts {
+        let octal = part.get(..3).and_then(|digits| str::from_utf8(digits).ok());
+        match octal.and_then(|digits| u8::from_str_radix(digits, 8).ok()) {
+            Some(byte) => bytes.extend([&[byte], &part[3..]].concat()),
+            None => bytes.extend([b"\\", part].concat()),
+        }
+    }
+    bytes
 }
 
 fn usage(path: &Path) -> Option<Usage> {
@@ -215,7 +262,10 @@ mod tests {
     #[tokio::test]
     async fn a_file_system_that_hangs_is_told_once_and_holds_up_nobody() {
         let mut mounts = Mounts::default();
-        let root = list().into_iter().find(|m| m.point == "/").map(|m| m.point);
+        let root = list(&table(), &BTreeSet::new())
+            .into_iter()
+            .find(|m| m.point == "/")
+            .map(|m| m.point);
         let Some(root) = root else {
             hale_hostile::skipped("no root file system to be seen here");
             return;
@@ -245,11 +295,33 @@ mod tests {
     }
 
     #[test]
+    fn each_visible_file_system_is_listed_once_at_a_writable_point() {
+        let table =
+            b"1 0 8:1 / / ro - ext4 /dev/a rw\n2 1 8:1 /var /var rw shared:1 - ext4 /dev/a rw\n\
+            3 1 8:2 / /mnt rw - xfs /dev/b rw\n4 1 8:3 / /mnt rw - xfs /dev/c rw\n\
+            5 1 8:2 / /Backup\\040Disk\xe9 rw - xfs /dev/b rw\n6 1 0:5 / /proc rw - proc proc rw\n";
+        let points = |watched: &[&str]| -> Vec<String> {
+            let watched = watched.iter().map(|point| (*point).to_owned()).collect();
+            list(table, &watched)
+                .into_iter()
+                .map(|mount| mount.point)
+                .collect()
+        };
+        assert_eq!(points(&[]), ["/var", "/mnt", "/Backup Disk\u{fffd}"]);
+        assert_eq!(
+            points(&["/"])[0],
+            "/",
+            "one that turned read-only stays watched"
+        );
+    }
+
+    #[test]
     fn a_file_system_that_turns_read_only_is_told() {
         let mut mounts = Mounts::default();
         let mut found = Found::default();
         let mut mount = Mount {
             point: "/data".into(),
+            path: "/data".into(),
             read_only: false,
         };
         mounts.tell_read_only(&mount, Timestamp::from_secs(1), &mut found);

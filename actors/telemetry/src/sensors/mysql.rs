@@ -1,7 +1,7 @@
 //! A MariaDB or MySQL server, asked by its own client program: that knows each way to log in that the
 //! server knows, and an administrator comes in by the socket without a password.
 
-use super::program::{ProgramOutput, event_text};
+use super::program::event_text;
 use super::status::Status;
 use super::{Found, event};
 use crate::config::MysqlConfig;
@@ -33,8 +33,20 @@ const DENIALS: [&str; 10] = [
     "' (13)",
 ];
 
-/// Who waits for a lock that a program took by its own name (`GET_LOCK`) may do so for ever, and is not counted. A
-/// server that replicates nothing answers the second question with nothing.
+/// The client's errors for an unknown host, TLS, an authentication plugin, a database and its options.
+const SETTINGS_ERRORS: [&str; 8] = [
+    "ERROR 2005",
+    "ERROR 2026",
+    "ERROR 2059",
+    "ERROR 1044",
+    "ERROR 1049",
+    "unknown option",
+    "unknown variable",
+    "defaults file",
+];
+
+/// Waits for a named lock (`GET_LOCK`) can be endless and are not counted. MySQL 8.4 knows only the
+/// first form of the replica's status, and older servers only the second.
 const QUESTION: &str = "
 SELECT @@global.max_connections AS max_connections, COUNT(*) AS connections,
        COALESCE(SUM(command NOT IN ('Sleep', 'Daemon', 'Binlog Dump', 'Binlog Dump GTID')), 0) AS active,
@@ -45,7 +57,10 @@ SELECT @@global.max_connections AS max_connections, COUNT(*) AS connections,
           FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT') AS row_wait
   FROM information_schema.processlist
  WHERE id <> CONNECTION_ID() AND user NOT IN ('system user', 'event_scheduler');
-SHOW SLAVE STATUS";
+SHOW REPLICA STATUS;
+SHOW SLAVE STATUS;
+";
+const SYNTAX_ERROR: &str = "ERROR 1064";
 
 /// One server.
 #[derive(Debug)]
@@ -90,29 +105,40 @@ impl Mysql {
     }
 
     async fn ask(&mut self, at: Timestamp) -> Found {
-        let (server, options) = (
-            self.config.server(),
-            ["--batch", "--force", "--execute", QUESTION],
-        );
-        let output = server.run(&options, "", self.config.timeout.0).await;
-        match output.map(ProgramOutput::from).map_err(event_text) {
-            Ok(said) if said.text.starts_with(FIRST) => {
-                self.has_worked = true;
-                self.status.set(None);
-                self.tell(at, &said.text)
-            }
-            Ok(said) => {
-                // The client's warnings precede its error.
-                let error = said.text.lines().find(|line| line.starts_with("ERROR"));
-                self.silent(at, error.or(said.text.lines().next()).unwrap_or_default())
-            }
-            Err(why) => self.silent(at, &why),
+        let server = self.config.server();
+        let output = server.run(&["--batch", "--force"], QUESTION, self.config.timeout.0);
+        let output = match output.await {
+            Ok(output) => output,
+            Err(error) => return self.silent(at, &event_text(error)),
+        };
+        // The client's warnings precede its errors.
+        let errors: Vec<_> = output
+            .stderr
+            .lines()
+            .filter(|l| l.starts_with("ERROR"))
+            .collect();
+        let error = errors
+            .iter()
+            .find(|e| !e.starts_with(SYNTAX_ERROR))
+            .copied();
+        if !output.stdout.starts_with(FIRST) {
+            let first = output.stderr.lines().chain(output.stdout.lines()).next();
+            return self.silent(at, error.or(first).unwrap_or_default());
         }
+        self.has_worked = true;
+        self.status.set(None);
+        let warning = error.or(errors.get(1).copied());
+        let warning = warning.map(|why| format!("warning: replication is not monitored: {why}"));
+        self.status.warn(warning.as_deref());
+        self.tell(at, &output.stdout)
     }
 
     fn tell(&self, at: Timestamp, text: &str) -> Found {
-        let mut answers = answers(text);
-        let server = answers.next().unwrap_or_default();
+        let mut results = results(text).into_iter();
+        let server = results
+            .next()
+            .and_then(|mut rows| rows.pop())
+            .unwrap_or_default();
         let number = |name: &str| server.get(name).and_then(|v| v.parse::<f64>().ok());
         let value = |name: &str| number(name).unwrap_or_default();
         let (max, connections) = (value(FIRST), value("connections"));
@@ -142,25 +168,38 @@ impl Mysql {
             let event = self.event(at, kind, Level::Critical, &message);
             found.events.push(event.with("limit", max as u64));
         }
-        if let Some(replication) = answers.next() {
-            self.tell_replication(at, &replication, &mut found);
+        if let Some(channels) = results.next() {
+            self.tell_replication(at, &channels, &mut found);
         }
         found
     }
 
-    fn tell_replication(&self, at: Timestamp, status: &HashMap<&str, &str>, found: &mut Found) {
-        let text = |name: &str| status.get(name).copied().unwrap_or_default();
-        let runs = ["Slave_IO_Running", "Slave_SQL_Running"].map(|part| text(part) != "No");
-        let runs = runs.iter().all(|runs| *runs);
+    /// Reports the worst of a replica's channels. MySQL 8.0.22 renamed the columns.
+    fn tell_replication(&self, at: Timestamp, channels: &[Row<'_>], found: &mut Found) {
+        let values = |names: &[&str]| -> Vec<&str> {
+            let cells = channels.iter().flatten();
+            cells
+                .filter(|(name, _)| names.contains(name))
+                .map(|(_, value)| *value)
+                .collect()
+        };
+        let threads = [
+            "Slave_IO_Running",
+            "Slave_SQL_Running",
+            "Replica_IO_Running",
+            "Replica_SQL_Running",
+        ];
+        let runs = !values(&threads).contains(&"No");
         let runs = self.sample("replication_runs", f64::from(u8::from(runs)));
         found.samples.push(runs.up_to(1.0).harm(Harm::Low));
-        if let Ok(behind) = text("Seconds_Behind_Master").parse() {
-            let behind = self.sample("replication_lag_seconds", behind);
+        let lags = values(&["Seconds_Behind_Master", "Seconds_Behind_Source"]);
+        if let Some(behind) = lags.iter().filter_map(|lag| lag.parse::<u32>().ok()).max() {
+            let behind = self.sample("replication_lag_seconds", behind.into());
             found.samples.push(behind.harm(Harm::High));
         }
         for part in ["IO", "SQL"] {
-            let why = text(&format!("Last_{part}_Error"));
-            if !why.is_empty() {
+            let errors = values(&[&format!("Last_{part}_Error")]);
+            for why in errors.into_iter().filter(|why| !why.is_empty()) {
                 let message = format!("replication fails: Last_{part}_Error: {why}");
                 let event = self.event(at, EventKind::ReplicationFailed, Level::Error, &message);
                 let event = event.with("thread", part.to_lowercase());
@@ -178,6 +217,10 @@ impl Mysql {
             Some("install the client, or set client in [[telemetry.mysql]]")
         } else if is_denied && (config.is_found || !self.has_worked) {
             Some("set connect = [\"--defaults-file=FILE\"] in [[telemetry.mysql]]")
+        } else if why.contains(" can't be started")
+            || !self.has_worked && SETTINGS_ERRORS.iter().any(|text| why.contains(text))
+        {
+            Some("check client and connect in [[telemetry.mysql]]")
         } else {
             None
         };
@@ -226,13 +269,23 @@ impl Mysql {
     }
 }
 
-/// The answers of one row each, by the names of their columns: a line of names, and one of values.
-fn answers(text: &str) -> impl Iterator<Item = HashMap<&str, &str>> {
-    let mut lines = text.lines();
-    std::iter::from_fn(move || {
-        let (names, values) = (lines.next()?, lines.next()?);
-        Some(names.split('\t').zip(values.split('\t')).collect())
-    })
+/// A row's values by the names of their columns.
+type Row<'a> = HashMap<&'a str, &'a str>;
+
+/// Splits the client's output into the rows of each statement that returned any.
+fn results(text: &str) -> Vec<Vec<Row<'_>>> {
+    let (mut all, mut names) = (Vec::new(), "");
+    for line in text.lines() {
+        let is_header = all.is_empty() || line.split('\t').any(|name| name == "Last_SQL_Error");
+        match all.last_mut().filter(|_| !is_header) {
+            Some(rows) => Vec::push(rows, names.split('\t').zip(line.split('\t')).collect()),
+            None => {
+                names = line;
+                all.push(Vec::new());
+            }
+        }
+    }
+    all
 }
 
 #[cfg(test)]
@@ -296,6 +349,16 @@ mod tests {
         assert_eq!(event.message, event.kind.spec().samples[0]);
         assert_eq!(event.check_against_kind(), Ok(()));
         assert_eq!(event.fields["thread"], "sql");
+    }
+
+    #[test]
+    fn the_worst_channel_counts_once_if_both_statements_return_it() {
+        let status =
+            "Replica_SQL_Running\tSeconds_Behind_Source\tLast_SQL_Error\nYes\t9\t\nNo\t3\tlost\n";
+        let told = found(&format!("max_connections\n151\n{status}{status}"));
+        assert_eq!(value(&told, "replication_runs"), Some(0.0));
+        assert_eq!(value(&told, "replication_lag_seconds"), Some(9.0));
+        assert_eq!(told.events.len(), 1);
     }
 
     #[test]

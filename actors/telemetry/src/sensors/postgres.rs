@@ -13,7 +13,7 @@ use connect::{Failure, connect, failure};
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 use tokio::time::timeout;
 use tokio_postgres::Client;
 
@@ -23,6 +23,8 @@ const RENEWED_AFTER: Duration = Duration::from_secs(10);
 /// The server logs each denied login as a fatal error, so frequent attempts would open an incident.
 const LOGIN_RETRY_DELAY: Duration = Duration::from_secs(300);
 const LOGIN_REMEDY: &str = "set user and password_file in [[telemetry.postgres]]";
+const LACKS_MONITOR: &str = "warning: the role lacks pg_monitor, so the state, locks and queries of \
+                             other roles' sessions are not monitored; run GRANT pg_monitor TO ROLE";
 /// The superuser that `initdb` is usually told to create.
 const USUAL_SUPERUSER: &str = "postgres";
 
@@ -50,6 +52,8 @@ pub struct Postgres {
     has_worked: bool,
     /// When and why a login was last denied for lack of credentials.
     denied: Option<(Instant, String)>,
+    /// When the password file had last changed at the previous read.
+    password_changed: Option<SystemTime>,
 }
 
 struct Open {
@@ -85,6 +89,7 @@ impl Postgres {
             status: Status::new("postgres", target),
             has_worked: false,
             denied: None,
+            password_changed: None,
             config,
             origin,
             evidence,
@@ -99,6 +104,11 @@ impl Postgres {
     /// Reads the server once, within the configured timeout for each of connecting and asking.
     pub async fn read(&mut self, at: Timestamp) -> Found {
         let mut found = Found::default();
+        let file = self.config.password_file.as_ref();
+        let changed = file.and_then(|file| std::fs::metadata(file).ok()?.modified().ok());
+        if std::mem::replace(&mut self.password_changed, changed) != changed {
+            self.denied = None;
+        }
         let recently_denied = self.denied.clone();
         let recently_denied = recently_denied.filter(|(at, _)| at.elapsed() < LOGIN_RETRY_DELAY);
         let result = match &recently_denied {
@@ -120,17 +130,22 @@ impl Postgres {
             (Err(failure), _) => Some(self.report(at, failure, &mut found)),
         };
         self.status.set(cause);
+        self.status
+            .warn(self.last_server.hides_sessions.then_some(LACKS_MONITOR));
         found.status.push(self.status.get());
         found
     }
 
-    /// Reports a failure as an outage, unless it is Hale's lack of a login. Returns its cause.
+    /// Reports a failure as an outage, unless Hale's settings are at fault. Returns its cause.
     fn report(&mut self, at: Timestamp, failure: Failure, found: &mut Found) -> String {
         let config = &self.config;
-        let has_login =
-            config.url.is_some() || config.password_env.is_some() || config.password_file.is_some();
         self.denied = None;
-        if failure.is_denied && (config.is_found || !has_login && !self.has_worked) {
+        let is_unknown_host = hale_host::address::is_lookup_failure(&failure.message);
+        if failure.is_misconfigured || is_unknown_host && !self.has_worked {
+            return failure.message;
+        }
+        // A login that used to work and no longer does can be locking out the applications too.
+        if failure.is_denied && (config.is_found || !self.has_worked) {
             let reason = failure.message.rsplit(": ").next().unwrap_or_default();
             let cause = format!("cannot log in: {reason}; {LOGIN_REMEDY}");
             self.denied = Some((Instant::now(), cause.clone()));
@@ -266,20 +281,8 @@ impl Postgres {
     fn tell_connections(&self, activity: &Activity, server: &Server, out: &mut Vec<Sample>) {
         let total = activity.total();
         out.extend(self.up(true, false));
-        for (name, value) in [
-            (
-                "connections_active",
-                activity.in_state(&["active", "fastpath function call"]),
-            ),
-            ("connections_idle", activity.in_state(&["idle"])),
-            (
-                "connections_idle_in_transaction",
-                activity.in_state(&["idle in transaction", "idle in transaction (aborted)"]),
-            ),
-            ("connections_total", total),
-        ] {
-            out.push(self.sample(name, value).up_to(server.max).harm(Harm::High));
-        }
+        let count = |name, value| self.sample(name, value).up_to(server.max).harm(Harm::High);
+        out.push(count("connections_total", total));
         out.push(
             self.sample("connections_max", server.max)
                 .harm(Harm::Neither),
@@ -287,6 +290,21 @@ impl Postgres {
         if server.max > 0.0 {
             out.push(self.utilization(total / server.max));
         }
+        if server.hides_sessions {
+            return;
+        }
+        let in_transaction = ["idle in transaction", "idle in transaction (aborted)"];
+        out.extend([
+            count(
+                "connections_active",
+                activity.in_state(&["active", "fastpath function call"]),
+            ),
+            count("connections_idle", activity.in_state(&["idle"])),
+            count(
+                "connections_idle_in_transaction",
+                activity.in_state(&in_transaction),
+            ),
+        ]);
         out.push(
             self.sample("waiting_locks", activity.waiting)
                 .harm(Harm::High),

@@ -1,13 +1,13 @@
 //! Processes: how many in which state, and who uses the most CPU and memory.
 
 use super::{Evidence, Found, WORK_LASTS_S, blocking, lock, running};
-use crate::config::ServiceConfig;
+use crate::config::{MAX_COMM_BYTES, ServiceConfig, kernel_name};
 use crate::consumers;
 use hale_model::{Harm, Sample, SeriesKey, ServiceName};
 use procfs::process::Stat;
 use procfs::{Current, FromRead, Meminfo};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -19,6 +19,8 @@ const MAX_NAMES: usize = 40;
 const KEPT_ROUNDS: u64 = 240;
 /// The most processes read in one round.
 const MAX_PROCESSES: usize = 50_000;
+/// A script's path is among this many of its interpreter's arguments.
+const MAX_SCRIPT_POSITION: usize = 4;
 /// The kernel's own threads (`PF_KTHREAD`) are counted, and never told by name.
 const KERNEL_THREAD: u32 = 0x0020_0000;
 
@@ -167,6 +169,9 @@ impl Table {
                 continue;
             }
             *census.names.entry(stat.comm.clone()).or_default() += 1;
+            for name in self.long_names(pid, &stat.comm) {
+                *census.names.entry(name).or_default() += 1;
+            }
             let ticks = stat.utime + stat.stime;
             let key = (pid, stat.starttime);
             self.ticks.insert(key, ticks);
@@ -193,6 +198,31 @@ impl Table {
             });
         }
         census
+    }
+
+    /// Returns the configured names that the kernel would cut to `comm` and that this process has. Its
+    /// program or script tells them apart, unless it has overwritten its arguments.
+    fn long_names(&self, pid: i32, comm: &str) -> BTreeSet<String> {
+        let is_cut = |name: &&String| name.len() > MAX_COMM_BYTES && kernel_name(name) == comm;
+        let configured = self.services.iter().flat_map(|service| &service.processes);
+        let mut names: BTreeSet<String> = configured.filter(is_cut).cloned().collect();
+        if !names.is_empty() {
+            let arguments = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+            let arguments = String::from_utf8_lossy(&arguments);
+            let program = std::fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
+            let program = program.to_string_lossy();
+            let paths = arguments
+                .split('\0')
+                .take(MAX_SCRIPT_POSITION)
+                .chain([&*program]);
+            let mut own = paths.filter_map(|path| path.rsplit('/').next());
+            if let Some(own) = own.find(|own| kernel_name(own) == comm) {
+                // A title such as `name: idle` starts with the name.
+                let is_end = |rest: &str| rest.is_empty() || rest.starts_with([' ', ':']);
+                names.retain(|name| own.strip_prefix(name).is_some_and(is_end));
+            }
+        }
+        names
     }
 
     fn remember<'a>(&mut self, names: impl Iterator<Item = &'a str>) {
@@ -273,7 +303,7 @@ impl Table {
     }
 
     fn service_of(&self, process: &str) -> Option<&ServiceName> {
-        let owns = |s: &&ServiceConfig| s.processes.iter().any(|p| p == process);
+        let owns = |s: &&ServiceConfig| s.has_process(process);
         self.services.iter().find(owns).map(|s| &s.name)
     }
 }
@@ -395,6 +425,32 @@ mod tests {
         busy.kill().unwrap();
         busy.wait().unwrap();
         ended.wait().unwrap();
+    }
+
+    #[tokio::test]
+    async fn long_names_that_the_kernel_cuts_alike_are_told_apart() {
+        let directory = tempfile::tempdir().unwrap();
+        let program = directory.path().join("payment-gateway-worker");
+        std::os::unix::fs::symlink("/bin/sleep", &program).unwrap();
+        let mut child = std::process::Command::new(program)
+            .arg("60")
+            .spawn()
+            .unwrap();
+        let services = serde_json::json!([
+            { "name": "worker", "processes": ["payment-gateway-worker"] },
+            { "name": "api", "processes": ["payment-gateway-api"] },
+            { "name": "cut", "processes": ["payment-gateway"] },
+        ]);
+        let mut processes =
+            Processes::new(serde_json::from_value(services).unwrap(), Arc::default());
+        let found = processes.read().await;
+        child.kill().unwrap();
+        child.wait().unwrap();
+        let count = |name| value(&found, &format!("process.instances{{service=\"{name}\"}}"));
+        assert_eq!(
+            ["worker", "api", "cut"].map(count),
+            [1.0, 0.0, 1.0].map(Some)
+        );
     }
 
     #[test]

@@ -3,7 +3,6 @@
 use super::status::Status;
 use super::{Found, event};
 use crate::config::RedisConfig;
-use hale_host::clients::redis::Connection;
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
 use std::collections::HashMap;
 use std::io;
@@ -27,12 +26,11 @@ pub struct Redis {
 impl Redis {
     /// A sensor of the server that `config` describes.
     pub fn new(config: RedisConfig) -> Self {
-        let origin = config
-            .name
-            .clone()
-            .unwrap_or_else(|| format!("redis at {}", config.address));
+        let address = config.server().map(|server| server.address().to_owned());
+        let address = address.unwrap_or_default();
+        let origin = (config.name.clone()).unwrap_or_else(|| format!("redis at {address}"));
         Self {
-            status: Status::new("redis", &config.address),
+            status: Status::new("redis", &address),
             has_worked: false,
             config,
             origin,
@@ -42,7 +40,7 @@ impl Redis {
 
     /// Asks once, on a connection of its own.
     pub async fn read(&mut self, at: Timestamp) -> Found {
-        let asked = timeout(self.config.timeout.0, info(&self.config)).await;
+        let asked = timeout(self.config.timeout.0, Box::pin(info(&self.config))).await;
         let (mut found, failure) = match asked {
             Ok(Ok(text)) => {
                 self.has_worked = true;
@@ -52,9 +50,18 @@ impl Redis {
                 (found, None)
             }
             Ok(Err(e)) => match self.remedy(&e) {
-                Some(remedy) => (self.tell(&HashMap::new()), Some(format!("{e}; {remedy}"))),
+                // A reply shows that the server is up.
+                Some(remedy) if e.to_string().starts_with('-') => {
+                    (self.tell(&HashMap::new()), Some(format!("{e}; {remedy}")))
+                }
+                Some(remedy) => (Found::default(), Some(format!("{e}; {remedy}"))),
                 None => self.outage(at, format!("redis can't be read: {e}"), Some(&e)),
             },
+            // A port without TLS waits for the end of what it takes for a command.
+            Err(_) if !self.has_worked && self.config.server().is_ok_and(|s| s.tls.is_some()) => {
+                let problem = "no response to the TLS handshake; check that the port uses TLS";
+                (Found::default(), Some(problem.to_owned()))
+            }
             Err(_) => {
                 let problem = format!("redis did not answer within {}", self.config.timeout);
                 self.outage(at, problem, None)
@@ -65,19 +72,38 @@ impl Redis {
         found
     }
 
-    /// Returns what to do if the server works and only this sensor cannot read it.
+    /// Returns what to do if the sensor's settings are at fault. A login that used to work and no
+    /// longer does is an outage, because it can be locking out the applications too.
     fn remedy(&self, error: &io::Error) -> Option<&'static str> {
-        let (config, answer) = (&self.config, error.to_string());
-        let has_login = config.password_env.is_some() || config.password_file.is_some();
+        use io::ErrorKind as Kind;
+        let answer = error.to_string();
         let is_any = |starts: &[&str]| starts.iter().any(|start| answer.starts_with(start));
-        if is_any(&["-NOAUTH", "-NOPERM", "-DENIED"]) {
-            let is_expected = config.is_found || !has_login && !self.has_worked;
-            return is_expected.then_some("set password_file in [[telemetry.redis]]");
-        }
-        let is_closed = [io::ErrorKind::ConnectionReset, io::ErrorKind::UnexpectedEof];
-        let is_unsupported = is_closed.contains(&error.kind()) || is_any(&["-ERR unknown"]);
-        (config.is_found && !self.has_worked && is_unsupported)
-            .then_some("Hale needs a port without TLS and the INFO command")
+        let is_denied = is_any(&[
+            "-NOAUTH",
+            "-DENIED",
+            "-WRONGPASS",
+            "-ERR AUTH",
+            "-ERR invalid",
+        ]);
+        let is_own = self.config.is_found || !self.has_worked;
+        Some(match error.kind() {
+            Kind::InvalidInput => "check [[telemetry.redis]]",
+            Kind::InvalidData => "check tls, ca_file and cert_file in [[telemetry.redis]]",
+            _ if is_own && is_denied => "set user and password_file in [[telemetry.redis]]",
+            _ if is_own && is_any(&["-NOPERM"]) => "allow the user +info",
+            _ if self.has_worked => return None,
+            Kind::ConnectionReset | Kind::UnexpectedEof | Kind::BrokenPipe => {
+                "if the port uses TLS, set tls and ca_file in [[telemetry.redis]]"
+            }
+            Kind::PermissionDenied => "give the node's user access to the socket",
+            _ if is_any(&["-ERR unknown"]) => "Hale needs the INFO command",
+            _ if is_any(&["-ERR DB", "-ERR SELECT", "HTTP/"])
+                || hale_host::address::is_lookup_failure(&answer) =>
+            {
+                "check address in [[telemetry.redis]]"
+            }
+            _ => return None,
+        })
     }
 
     fn event(&self, at: Timestamp, kind: EventKind, level: Level, message: &str) -> Event {
@@ -225,13 +251,14 @@ pub(crate) fn parse(text: &str) -> HashMap<&str, f64> {
 }
 
 async fn info(config: &RedisConfig) -> io::Result<String> {
-    let mut connection = Connection::open(&config.address).await?;
+    let invalid = |why: String| io::Error::new(io::ErrorKind::InvalidInput, why);
     let password = super::password(
         config.password_env.as_deref(),
         config.password_file.as_deref(),
     );
-    if let Some(password) = password.map_err(io::Error::other)? {
-        connection.log_in(None, &password).await?;
-    }
-    connection.info().await
+    let (server, password) = (
+        config.server().map_err(invalid)?,
+        password.map_err(invalid)?,
+    );
+    server.connect(password).await?.info().await
 }

@@ -2,7 +2,7 @@
 
 use super::{Found, chain, event, lock};
 use crate::error::Error;
-use crate::statsd::Aggregate;
+use crate::statsd::{Aggregate, Dialect};
 use hale_model::{EventKind, Level, SourceStatus, Timestamp};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -23,10 +23,10 @@ pub struct Statsd {
 impl Statsd {
     /// A listener on `address` for at most `max_series` series. It binds when it is first read,
     /// and tries again each round while the address is taken.
-    pub fn new(address: SocketAddr, max_series: usize) -> Self {
+    pub fn new(address: SocketAddr, max_series: usize, dialect: Dialect) -> Self {
         Self {
             address,
-            aggregate: Arc::new(Mutex::new(Aggregate::new(max_series))),
+            aggregate: Arc::new(Mutex::new(Aggregate::new(max_series).with_dialect(dialect))),
             task: None,
         }
     }
@@ -53,7 +53,13 @@ impl Statsd {
         let mut found = Found::default();
         let origin = self.address.to_string();
         let mut status = SourceStatus::working("statsd", &origin);
-        if !self.address.ip().is_loopback() {
+        if let Some(gauge) = lock(&self.aggregate).doubtful_gauge() {
+            status = status.with_detail(&format!(
+                "warning: the negative values of {gauge} are taken for changes; set telemetry.statsd_dialect"
+            ));
+        }
+        let is_local = self.address.ip().is_loopback();
+        if !is_local {
             status = status.with_detail("unauthenticated, so not evidence for an unattended run");
         }
         if let Err(e) = self.listen().await {
@@ -71,7 +77,18 @@ impl Statsd {
             );
         }
         found.status.push(status);
-        (found.samples, found.drops) = lock(&self.aggregate).flush();
+        let mut aggregate = lock(&self.aggregate);
+        let unknown = aggregate.unknown_checks();
+        found
+            .status
+            .extend(unknown.map(|(name, why)| SourceStatus::failing("statsd", name, why)));
+        let events = aggregate.take_events(at);
+        (found.samples, found.drops) = aggregate.flush();
+        // Text from any host must not choose a playbook here. The checks' gauges remain.
+        match is_local {
+            true => found.events.extend(events),
+            false => found.drops.add("statsd_remote_events", events.len() as u64),
+        }
         found
     }
 }

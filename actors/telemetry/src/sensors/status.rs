@@ -3,11 +3,12 @@
 use hale_model::SourceStatus;
 
 /// Remembers whether a source fails, and logs when it starts to.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Status {
     name: &'static str,
     target: String,
     failure: Option<String>,
+    warning: Option<String>,
 }
 
 impl Status {
@@ -16,6 +17,7 @@ impl Status {
             name,
             target: target.to_owned(),
             failure: None,
+            warning: None,
         }
     }
 
@@ -29,10 +31,25 @@ impl Status {
         }
     }
 
+    /// Records what is missing from a source that works, or `None` if nothing is.
+    pub(super) fn warn(&mut self, warning: Option<&str>) {
+        let was_complete = self.warning.is_none();
+        self.warning = warning.map(str::to_owned);
+        if was_complete && self.warning.is_some() {
+            let SourceStatus { target, detail, .. } = self.get();
+            tracing::warn!(
+                source = self.name,
+                target,
+                "a source is incomplete: {detail}"
+            );
+        }
+    }
+
     pub(super) fn get(&self) -> SourceStatus {
         match &self.failure {
             Some(cause) => SourceStatus::failing(self.name, &self.target, cause),
-            None => SourceStatus::working(self.name, &self.target),
+            None => SourceStatus::working(self.name, &self.target)
+                .with_detail(self.warning.as_deref().unwrap_or_default()),
         }
     }
 }

@@ -1,9 +1,11 @@
 //! Metrics of one interval come together to samples of the group `custom`.
 
-use super::{Kind, Metric, Value};
+use super::notices::{self, Notice};
+use super::{Dialect, Kind, Metric, Value};
+use crate::fold::{Folder, Origin, Record, Severity};
 use crate::limits::Drops;
 use hale_model::series::MAX_LABEL_BYTES;
-use hale_model::{Harm, Sample, SeriesKey, ServiceName};
+use hale_model::{Event, Harm, Level, Sample, SeriesKey, ServiceName, Timestamp};
 use std::collections::hash_map::DefaultHasher;
 use std::collections::{BTreeMap, HashSet};
 use std::hash::{Hash, Hasher};
@@ -15,6 +17,9 @@ const MAX_MEMBERS: usize = 10_000;
 /// Rounds for which a silent counter or gauge is still told.
 const KEPT_ROUNDS: u64 = 120;
 
+/// The most kinds of events and service checks in one interval, and of checks without a result.
+const MAX_NOTICES: usize = 100;
+
 /// What was received, by series.
 #[derive(Debug)]
 pub struct Aggregate {
@@ -24,12 +29,20 @@ pub struct Aggregate {
     drops: Drops,
     malformed: u64,
     received: u64,
+    dialect: Dialect,
+    notices: Folder,
+    /// The message of each service check whose result is unknown, and when it came.
+    unknown: BTreeMap<String, (String, u64)>,
 }
 
 #[derive(Debug)]
 struct Entry {
     state: State,
     seen: u64,
+    /// Whether a value came with `+`, which DogStatsD clients never send.
+    has_risen: bool,
+    /// Whether a gauge has had only values with `-` that were taken for changes.
+    is_doubtful: Option<bool>,
 }
 
 #[derive(Debug)]
@@ -66,20 +79,87 @@ impl Aggregate {
             drops: Drops::default(),
             malformed: 0,
             received: 0,
+            dialect: Dialect::Auto,
+            notices: Folder::new(MAX_NOTICES, MAX_NOTICES).with_max_origins(MAX_NOTICES),
+            unknown: BTreeMap::new(),
         }
+    }
+
+    /// Sets what a gauge's value with a sign means.
+    #[must_use]
+    pub fn with_dialect(self, dialect: Dialect) -> Self {
+        Self { dialect, ..self }
     }
 
     /// Takes a datagram.
     pub fn datagram(&mut self, bytes: &[u8]) {
-        for line in super::datagram(bytes) {
-            match line {
-                Ok(metric) => self.take(&metric),
-                Err(why) => {
-                    self.malformed += 1;
-                    self.drops.add(why.reason(), 1);
-                }
+        for line in super::lines(bytes) {
+            let taken = line.and_then(|line| match notices::parse(line) {
+                Some(notice) => notice.map(|notice| self.notice(&notice)),
+                None => super::parse(line).map(|metric| self.take(&metric)),
+            });
+            if let Err(why) = taken {
+                self.malformed += 1;
+                self.drops.add(why.reason(), 1);
             }
         }
+    }
+
+    fn notice(&mut self, notice: &Notice) {
+        if let Some(gauge) = notice.gauge() {
+            self.take(&gauge);
+        }
+        match &notice.check {
+            Some((name, 3)) if self.unknown.len() < MAX_NOTICES => {
+                let mut message = hale_model::redact::text(&notice.message).into_owned();
+                crate::template::truncate(&mut message, crate::fold::MAX_MESSAGE_BYTES);
+                self.unknown.insert(name.clone(), (message, self.round));
+            }
+            Some((name, 0..3)) => drop(self.unknown.remove(name)),
+            _ => {}
+        }
+        let service = notice
+            .tags
+            .get("service")
+            .and_then(|s| ServiceName::new(s).ok());
+        let origin = Origin {
+            path: service
+                .as_ref()
+                .map_or("statsd".into(), |s| format!("statsd:{s}")),
+            service,
+            min_level: Level::Warning,
+        };
+        let record = Record {
+            text: &notice.message,
+            severity: Severity::Exact(notice.level),
+            program: "",
+        };
+        self.notices
+            .take_record(&origin, record, Timestamp::default());
+    }
+
+    /// Returns the events and failing service checks since the last call.
+    pub fn take_events(&mut self, at: Timestamp) -> Vec<Event> {
+        let (_, events, drops) = self.notices.flush();
+        self.drops.merge(&drops);
+        events
+            .into_iter()
+            .map(|event| Event { at, ..event })
+            .collect()
+    }
+
+    /// Returns the name and the message of each service check whose result is unknown.
+    pub fn unknown_checks(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.unknown
+            .iter()
+            .map(|(name, (message, _))| (&**name, &**message))
+    }
+
+    /// Returns a gauge whose negative values may not be the changes that they were taken for.
+    pub fn doubtful_gauge(&self) -> Option<&str> {
+        let mut all = self.series.iter().filter(|_| self.dialect == Dialect::Auto);
+        let (key, _) = all.find(|(_, entry)| entry.is_doubtful == Some(true))?;
+        Some(&key.metric)
     }
 
     /// Takes one metric.
@@ -97,6 +177,8 @@ impl Aggregate {
         let entry = self.series.entry(key).or_insert_with(|| Entry {
             state: State::new(metric.kind),
             seen: round,
+            has_risen: false,
+            is_doubtful: None,
         });
         entry.seen = round;
         if !entry.state.is(metric.kind) {
@@ -104,6 +186,17 @@ impl Aggregate {
             entry.state = State::new(metric.kind);
         }
         for value in &metric.values {
+            entry.has_risen |= matches!(value, Value::Change(by) if by.is_sign_positive());
+            let is_absolute = match self.dialect {
+                Dialect::Auto => metric.is_dogstatsd && !entry.has_risen,
+                dialect => dialect == Dialect::Dogstatsd,
+            };
+            let value = match value {
+                Value::Change(number) if is_absolute => &Value::Number(*number),
+                value => value,
+            };
+            let falls = matches!(value, Value::Change(_)) && !entry.has_risen;
+            entry.is_doubtful = Some(falls && entry.is_doubtful != Some(false));
             entry.state.take(value, metric.rate);
         }
     }
@@ -127,6 +220,7 @@ impl Aggregate {
         self.round += 1;
         let oldest = self.round.saturating_sub(KEPT_ROUNDS);
         self.series.retain(|_, e| e.seen >= oldest);
+        self.unknown.retain(|_, (_, seen)| *seen >= oldest);
         (samples, std::mem::take(&mut self.drops))
     }
 }
@@ -310,6 +404,49 @@ mod tests {
         assert_eq!(value(&samples, "custom.hits"), Some(5.0));
         assert_eq!(value(&samples, "custom.u"), Some(0.0));
         assert_eq!(value(&samples, "custom.lat.p50{service=\"shop\"}"), None);
+    }
+
+    #[test]
+    fn a_negative_gauge_is_a_value_in_dogstatsd_and_else_a_change() {
+        for (dialect, lines, expected, is_doubtful) in [
+            (Dialect::Auto, "t:-4|g|#a\nt:-5|g|#a", -5.0, false),
+            (Dialect::Auto, "t:+4|g|#a\nt:-1|g|#a", 3.0, false),
+            (Dialect::Auto, "t:-4|g\nt:-5|g", -9.0, true),
+            (Dialect::Dogstatsd, "t:-4|g\nt:-5|g", -5.0, false),
+            (Dialect::Etsy, "t:-4|g|#a\nt:-5|g|#a", -9.0, false),
+        ] {
+            let mut a = Aggregate::new(10).with_dialect(dialect);
+            a.datagram(lines.as_bytes());
+            assert_eq!(a.doubtful_gauge().is_some(), is_doubtful, "{lines}");
+            assert_eq!(a.flush().0[2].value, expected, "{lines}");
+        }
+    }
+
+    #[test]
+    fn events_and_service_checks_become_log_events() {
+        let mut a = Aggregate::new(10);
+        a.datagram("_e{4,4}:a|é|lost|t:error|#service:shop\n_e{1,0}:b|\n_e{9,9}:c|d".as_bytes());
+        a.datagram(b"_sc|db|2|#service:shop|m:a|b\n_sc|cache|3|m:no socket\n_sc|x|7");
+        let events = a.take_events(Timestamp::from_secs(1));
+        let told: Vec<_> = events.iter().map(|e| (e.level, &*e.message)).collect();
+        assert_eq!(
+            told,
+            [
+                (Level::Critical, "service check db fails: a|b"),
+                (Level::Error, "a|é: lost")
+            ]
+        );
+        assert_eq!(events[0].service, ServiceName::new("shop").ok());
+        assert_eq!(
+            a.unknown_checks().map(|(name, _)| name).collect::<Vec<_>>(),
+            ["cache"]
+        );
+        let (samples, drops) = a.flush();
+        assert_eq!(
+            value(&samples, "custom.db.state{service=\"shop\"}"),
+            Some(2.0)
+        );
+        assert_eq!(drops.by_reason().get("statsd_bad_notice"), Some(&2));
     }
 
     #[test]

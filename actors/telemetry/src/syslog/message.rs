@@ -87,7 +87,7 @@ fn split_tag(rest: &str) -> Option<(&str, &str)> {
     let (tag, text) = rest.split_at(end);
     let program = tag.split('[').next().filter(|name| !name.is_empty())?;
     // `ERROR: text` has no tag.
-    let is_level = crate::severity::level(program).is_some();
+    let is_level = crate::log_line::level(program).is_some();
     let text = text.strip_prefix(':').unwrap_or(text);
     (!is_level).then(|| (program, text.strip_prefix(' ').unwrap_or(text)))
 }

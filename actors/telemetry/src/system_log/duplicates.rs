@@ -1,6 +1,6 @@
 //! Removes the second report of a line that reaches Hale both through the journal and in another way.
 
-use crate::{journald, severity, template};
+use crate::{journald, log_line, template};
 use hale_model::{Event, EventSource, ServiceName, Timestamp};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,7 +40,7 @@ impl Duplicates {
     /// Removes the lines, queried for a failing service, that the followed journal has reported.
     pub fn remove_queried(&self, events: &mut Vec<Event>) {
         events.retain(|event| {
-            let template = template::template(&severity::parse(&event.message).message);
+            let template = template::template(&log_line::parse(&event.message).message);
             let key = event.service.clone().map(|service| (service, template));
             key.is_none_or(|key| !self.from_journal.contains_key(&key))
         });

@@ -1,6 +1,6 @@
 //! Maps the units and programs in a shared log to this host's services.
 
-use crate::config::TelemetryConfig;
+use crate::config::{TelemetryConfig, kernel_name};
 use crate::discovery::monitored;
 use hale_model::{ServiceName, products};
 use std::collections::BTreeMap;
@@ -42,7 +42,8 @@ impl Services {
         }
         for service in &config.services {
             let own = |name: &str| (name.to_owned(), service.name.clone());
-            let processes = service.processes.iter().map(|name| own(name));
+            let processes = service.processes.iter();
+            let processes = processes.flat_map(|name| [own(&kernel_name(name)), own(name)]);
             all.programs.extend(processes.clone());
             if let Some(unit) = &service.unit {
                 all.units.extend([own(unit)]);

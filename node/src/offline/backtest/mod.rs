@@ -39,7 +39,7 @@ pub(crate) enum BacktestError {
 /// The source of the history.
 #[derive(Debug, Clone)]
 pub(crate) enum Source {
-    /// A directory of `timestamp,value` files.
+    /// A CSV file, or a directory of them.
     Csv(PathBuf),
     /// OTLP/JSON metrics, one export request per line or one per file.
     Otlp(PathBuf),
@@ -87,9 +87,13 @@ pub(crate) async fn run(
     entries: Vec<hale_decision::catalogue::Entry>,
     bar: &ProgressBar,
 ) -> Result<Report, BacktestError> {
-    let mut warnings = Vec::new();
+    let (mut warnings, mut rows) = (Vec::new(), None);
     let (name, series) = match source {
-        Source::Csv(dir) => (dir.display().to_string(), csv::read(dir)?),
+        Source::Csv(dir) => {
+            let (series, counts) = csv::read(dir, &mut warnings)?;
+            rows = Some(counts);
+            (dir.display().to_string(), series)
+        }
         Source::Otlp(file) => (file.display().to_string(), otlp::read(file)?),
         Source::Prometheus(range) => {
             let history = prometheus::read(range, bar).await?;
@@ -104,7 +108,11 @@ pub(crate) async fn run(
         return Err(BacktestError::NoSeries(name + &warned.collect::<String>()));
     }
     let report = engine::run(series, &settings, entries, bar)?;
-    Ok(Report { warnings, ..report })
+    Ok(Report {
+        warnings,
+        rows,
+        ..report
+    })
 }
 
 /// Parses arbitrary bytes as an OTLP file and as a Prometheus response.

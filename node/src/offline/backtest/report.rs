@@ -105,6 +105,9 @@ pub(crate) struct Report {
     pub(crate) alerts: Vec<Alert>,
     /// Reasons why the history may be incomplete or misread.
     pub(crate) warnings: Vec<String>,
+    /// The rows of CSV files.
+    #[serde(flatten)]
+    pub(crate) rows: Option<crate::offline::recorded::RowCounts>,
 }
 
 const WEEK_MS: f64 = 7.0 * 86_400_000.0;

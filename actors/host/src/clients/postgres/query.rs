@@ -1,5 +1,6 @@
 //! Runs one statement in a transaction of its own, with a timeout and cancellation.
 
+use super::Address;
 use super::values::{self, Bound};
 use crate::Stop;
 use crate::clients::{Error, MAX_ROWS, Rows};
@@ -7,8 +8,8 @@ use futures_util::FutureExt;
 use serde_json::Value;
 use std::time::Duration;
 use tokio::time::timeout;
+use tokio_postgres::Client;
 use tokio_postgres::types::ToSql;
-use tokio_postgres::{Client, NoTls};
 
 /// The server's timeout is this much shorter than the step's, so that its error arrives first.
 const SERVER_TIMEOUT_MARGIN: Duration = Duration::from_millis(200);
@@ -43,7 +44,12 @@ pub struct Query<'a> {
 
 impl Query<'_> {
     /// Runs the statement. A stop request cancels it on the server too.
-    pub(super) async fn run(&self, client: &Client, mut stop: Stop) -> Result<Rows, Error> {
+    pub(super) async fn run(
+        &self,
+        client: &Client,
+        address: &Address,
+        mut stop: Stop,
+    ) -> Result<Rows, Error> {
         let cancel = client.cancel_token();
         let mut work = Box::pin(self.in_transaction(client));
         tokio::select! {
@@ -51,7 +57,9 @@ impl Query<'_> {
             () = stop.requested() => {}
         }
         if self.writes || timeout(CANCEL_DELAY, &mut work).await.is_err() {
-            let _ = timeout(CANCEL_TIMEOUT, Box::pin(cancel.cancel_query(NoTls))).await;
+            if let Ok(connector) = address.connector() {
+                let _ = timeout(CANCEL_TIMEOUT, Box::pin(cancel.cancel_query(connector))).await;
+            }
             let _ = timeout(CANCEL_TIMEOUT, &mut work).await;
         }
         Err(Error::Interrupted)

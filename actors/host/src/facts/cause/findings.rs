@@ -6,11 +6,11 @@
 use super::classify::Evidence;
 use super::patterns::{self, Row, Test};
 use super::{Cause, Kind, data_paths, lock};
+use crate::address;
 use crate::facts::Target;
 use crate::facts::log::{Author, Line};
 use crate::facts::port::{self, Listener};
 use crate::facts::text::excerpt;
-use crate::health::split_address;
 use crate::proc;
 use crate::unit::start_blocker;
 use hale_model::Timestamp;
@@ -226,7 +226,7 @@ fn peer_holds(peer: Option<&str>, evidence: &Evidence) -> Option<bool> {
     if peer.starts_with('/') {
         return Some(!is_unix_listener(Path::new(peer)));
     }
-    let (host, number) = split_address(peer)?;
+    let (host, number) = address::split(peer)?;
     let is_local = host == "localhost" || host.parse().is_ok_and(port::is_own_address);
     is_local.then(|| Listener::on(number).is_none())
 }

@@ -1,10 +1,10 @@
 //! `facts.certificate`: the TLS certificate that a server presents, compared with the one on disk.
 
 mod handshake;
-mod x509;
 
 use super::{Facts, Read, Target, blocking, process, tool};
 use crate::files::{self, Scan};
+use crate::tls::x509::X509;
 use futures_util::future::join_all;
 use hale_model::Timestamp;
 use rustls::crypto::aws_lc_rs::{default_provider, sign};
@@ -12,7 +12,6 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject}
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use x509::X509;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_PEM_BYTES: usize = 64 << 10;

@@ -1,14 +1,21 @@
 //! Which files a configured path names at the moment.
 
+use crate::config::LogConfig;
 use serde::{Deserialize, Serialize};
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 /// Directory entries looked at for one pattern.
 const MAX_ENTRIES: usize = 20_000;
 /// Rotated files that were compressed hold no lines any more.
 const COMPRESSED: [&str; 4] = [".gz", ".xz", ".bz2", ".zst"];
+/// The names of the files in a `log_dir` that are followed.
+const LOG_NAMES: &str = "{*.log,*_log,*-log,*.err,*.out,*.jsonl,*.ndjson,*.log.json,*.log.txt,\
+                         postgresql*.csv,postgresql*.json,log,current,stdout,stderr}";
+/// All services write here, so a `log_dir` of this name stands for the files named after its own.
+const SHARED_DIRECTORY: &str = "/var/log";
 
 /// What a file is, whatever it is called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -26,14 +33,51 @@ impl FileId {
     }
 }
 
+/// A regular file that is not compressed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Candidate {
     pub(super) path: PathBuf,
     pub(super) id: FileId,
+    pub(super) modified: Option<SystemTime>,
 }
 
-/// The regular files that match, by name, at most `max`.
-pub(super) fn expand(pattern: &str, max: usize) -> Vec<Candidate> {
+impl Candidate {
+    fn new(path: PathBuf, meta: std::io::Result<Metadata>) -> Option<Self> {
+        let meta = meta.ok().filter(Metadata::is_file)?;
+        let name = path.to_string_lossy();
+        let is_compressed = COMPRESSED.iter().any(|end| name.ends_with(end));
+        (!is_compressed).then(|| Self {
+            id: FileId::of(&meta),
+            modified: meta.modified().ok(),
+            path,
+        })
+    }
+}
+
+/// Returns the files of a configuration, each before its rotated copies.
+pub(super) fn files(config: &LogConfig) -> Result<Vec<Candidate>, String> {
+    let mut found = match config.is_directory {
+        true => logs_in(config).map_err(|e| format!("cannot read the directory: {e}"))?,
+        false => expand(&config.path),
+    };
+    if found.is_empty() && !config.is_directory {
+        return Err(why_none(&config.path));
+    }
+    found.sort_by_cached_key(|c| (c.path.as_os_str().len(), c.path.clone()));
+    Ok(found)
+}
+
+/// Keeps the `max` files that were written last. Returns the number of the others.
+pub(super) fn keep_newest(found: &mut Vec<Candidate>, max: usize) -> usize {
+    let excess = found.len().saturating_sub(max);
+    if excess > 0 {
+        found.sort_by_key(|c| std::cmp::Reverse(c.modified));
+        found.truncate(max);
+    }
+    excess
+}
+
+fn expand(pattern: &str) -> Vec<Candidate> {
     let mut paths = vec![PathBuf::from("/")];
     let mut left = MAX_ENTRIES;
     for part in pattern.split('/').filter(|p| !p.is_empty()) {
@@ -43,28 +87,73 @@ pub(super) fn expand(pattern: &str, max: usize) -> Vec<Candidate> {
             .collect();
     }
     let file = |path: PathBuf| {
-        let meta = std::fs::metadata(&path).ok().filter(Metadata::is_file)?;
-        let name = path.to_string_lossy();
-        let compressed = COMPRESSED.iter().any(|end| name.ends_with(end));
-        (!compressed).then(|| Candidate {
-            id: FileId::of(&meta),
-            path,
-        })
+        let meta = std::fs::metadata(&path);
+        Candidate::new(path, meta)
     };
-    let mut found: Vec<Candidate> = paths.into_iter().filter_map(file).collect();
-    found.sort_by(|a, b| a.path.cmp(&b.path));
-    found.truncate(max);
-    found
+    paths.into_iter().filter_map(file).collect()
+}
+
+/// Returns the log files in a `log_dir`, except Hale's own output.
+fn logs_in(config: &LogConfig) -> std::io::Result<Vec<Candidate>> {
+    let directory = Path::new(&config.path);
+    let owner = config
+        .service
+        .as_ref()
+        .filter(|_| directory == Path::new(SHARED_DIRECTORY));
+    let own = ["/proc/self/fd/1", "/proc/self/fd/2"];
+    let own = own.map(|fd| std::fs::metadata(fd).ok().map(|meta| FileId::of(&meta)));
+    let is_log = |c: &Candidate| {
+        let name = name_of(&c.path);
+        glob_match::glob_match(LOG_NAMES, &name)
+            && owner.is_none_or(|service| name.starts_with(service.as_str()))
+            && !own.contains(&Some(c.id))
+    };
+    Ok(entries(directory)?.filter(is_log).collect())
+}
+
+/// Returns a directory's files without links. A service can write to its log directory, and a link
+/// there could expose any file.
+fn entries(directory: &Path) -> std::io::Result<impl Iterator<Item = Candidate> + use<>> {
+    let entries = std::fs::read_dir(directory)?.flatten().take(MAX_ENTRIES);
+    Ok(entries.filter_map(|entry| Candidate::new(entry.path(), entry.metadata())))
+}
+
+/// Returns the files in the same directory.
+pub(super) fn neighbors(file: &Path) -> impl Iterator<Item = Candidate> + use<> {
+    file.parent()
+        .and_then(|d| entries(d).ok())
+        .into_iter()
+        .flatten()
+}
+
+/// Returns whether `other` is named like a rotated `original`: `a.log.1`, `a-20260304.log`.
+pub(super) fn is_rotated_name(original: &Path, other: &Path) -> bool {
+    let (original, other) = (name_of(original), name_of(other));
+    let (stem, extension) = original.rsplit_once('.').unwrap_or((&original, ""));
+    let infix = other
+        .strip_prefix(stem)
+        .and_then(|rest| rest.strip_suffix(extension));
+    let is_number = |infix: &str| {
+        infix
+            .chars()
+            .all(|c| c.is_ascii_digit() || ".-_T".contains(c))
+    };
+    other.len() > original.len() && (other.starts_with(&*original) || infix.is_some_and(is_number))
+}
+
+fn name_of(path: &Path) -> std::borrow::Cow<'_, str> {
+    path.file_name().unwrap_or_default().to_string_lossy()
 }
 
 /// Returns why a pattern matches no file.
-pub(super) fn why_none(pattern: &str) -> String {
+fn why_none(pattern: &str) -> String {
     let path = Path::new(pattern);
     let directory = path.parent().unwrap_or(path);
     match std::fs::read_dir(directory) {
         Err(e) if e.kind() == std::io::ErrorKind::PermissionDenied => {
             format!("cannot read {}: {e}", directory.display())
         }
+        _ if path.is_dir() => format!("it is a directory; name its files, as in {pattern}/*.log"),
         _ => "no file matches".to_owned(),
     }
 }
@@ -89,19 +178,6 @@ fn step(at: &Path, part: &str, left: &mut usize) -> Vec<PathBuf> {
     out
 }
 
-/// The file with this identity in a directory, under whatever name.
-pub(super) fn neighbour(directory: &Path, id: FileId) -> Option<PathBuf> {
-    let entries = std::fs::read_dir(directory).ok()?;
-    let same = |path: &PathBuf| {
-        std::fs::symlink_metadata(path).is_ok_and(|m| m.is_file() && FileId::of(&m) == id)
-    };
-    entries
-        .flatten()
-        .take(MAX_ENTRIES)
-        .map(|e| e.path())
-        .find(same)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -121,22 +197,18 @@ mod tests {
             std::fs::write(path, "x").unwrap();
         }
         std::fs::create_dir(root.path().join("b/dir.log")).unwrap();
-        let names = |pattern: &str, max| -> Vec<String> {
-            expand(&format!("{}/{pattern}", root.path().display()), max)
+        let names = |pattern: &str| -> Vec<String> {
+            let found = expand(&format!("{}/{pattern}", root.path().display()));
+            let mut names: Vec<_> = found
                 .iter()
-                .map(|c| {
-                    c.path
-                        .strip_prefix(root.path())
-                        .unwrap()
-                        .display()
-                        .to_string()
-                })
-                .collect()
+                .map(|c| name_of(&c.path).into_owned())
+                .collect();
+            names.sort();
+            names
         };
-        assert_eq!(names("*/*.log", 9), ["a/x.log", "b/y.log"]);
-        assert_eq!(names("*/*.log", 1), ["a/x.log"]);
-        assert_eq!(names("b/y.log", 9), ["b/y.log"]);
-        assert_eq!(names("b/y.log*", 9), ["b/y.log"]);
-        assert_eq!(names("none/*", 9), Vec::<String>::new());
+        assert_eq!(names("*/*.log"), ["x.log", "y.log"]);
+        assert_eq!(names("b/y.log"), ["y.log"]);
+        assert_eq!(names("b/y.log*"), ["y.log"]);
+        assert_eq!(names("none/*"), Vec::<String>::new());
     }
 }

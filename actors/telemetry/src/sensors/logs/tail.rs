@@ -1,14 +1,15 @@
 //! One file that grows: what was added since the last look, as lines.
 
-use super::find::FileId;
+use super::find::{Candidate, FileId};
 use super::positions::Position;
 use crate::config::LimitsConfig;
 use crate::limits::Drops;
 use crate::lines::Splitter;
+use rustix::fs::{Mode, OFlags, SeekFrom};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// How many of its first bytes tell a file from another in its place.
 const HEAD_BYTES: usize = 128;
@@ -17,6 +18,9 @@ const CHUNK_BYTES: usize = 64 << 10;
 #[derive(Debug)]
 pub(super) struct Tail {
     file: File,
+    /// Where the file was when it was opened.
+    path: PathBuf,
+    max_line: usize,
     offset: u64,
     splitter: Splitter,
     head: Vec<u8>,
@@ -25,31 +29,78 @@ pub(super) struct Tail {
 }
 
 impl Tail {
-    /// Opens a file: where it was left, or at its beginning, or at its end.
+    /// Opens a file where it was left, at its start or at its end. One that was truncated since it
+    /// was left stays [`Self::is_truncated`] until it is restarted.
     pub(super) fn open(
-        path: &Path,
+        found: &Candidate,
         known: Option<&Position>,
         from_start: bool,
         max_line: usize,
     ) -> io::Result<Self> {
-        let file = File::open(path)?;
-        let length = file.metadata()?.len();
+        // The path can lead to a FIFO or through a link by now.
+        let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK;
+        let file = File::from(rustix::fs::open(&found.path, flags, Mode::empty())?);
+        let meta = file.metadata()?;
+        if FileId::of(&meta) != found.id {
+            return Err(io::Error::other("it was replaced meanwhile"));
+        }
         let offset = match known {
-            // The same file, grown: go on. The same inode with other contents: another file.
-            Some(p) if p.offset <= length && starts_with(&file, &p.head) => p.offset,
-            Some(_) => 0,
+            Some(position) => position.offset,
             None if from_start => 0,
-            None => end_of_last_line(&file, length),
+            None => end_of_last_line(&file, meta.len()),
         };
         let mut tail = Self {
             file,
+            path: found.path.clone(),
+            max_line,
             offset,
             splitter: Splitter::new(max_line),
-            head: Vec::new(),
+            head: known
+                .map(|position| position.head.clone())
+                .unwrap_or_default(),
             seen: (u64::MAX, 0, 0),
         };
-        tail.remember_head();
+        if known.is_none() {
+            tail.remember_head();
+        }
         Ok(tail)
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns whether the bytes that were read are gone, as after `copytruncate` or `> file`.
+    pub(super) fn is_truncated(&self) -> bool {
+        self.file.metadata().is_ok_and(|meta| {
+            let has_changed = (meta.len(), meta.mtime(), meta.mtime_nsec()) != self.seen;
+            meta.len() < self.offset || has_changed && !starts_with(&self.file, &self.head)
+        })
+    }
+
+    /// Continues at the start of the file.
+    pub(super) fn restart(&mut self) {
+        self.splitter = Splitter::new(self.max_line);
+        self.offset = 0;
+        self.head.clear();
+    }
+
+    /// Returns whether `other` is a copy of this file or of its start, and so has no line of its own.
+    pub(super) fn covers(&self, other: &Self) -> bool {
+        let length = other.file.metadata().map_or(0, |meta| meta.len());
+        let count = length.min(HEAD_BYTES as u64);
+        let is_same = |at| bytes_at(&self.file, at, count) == bytes_at(&other.file, at, count);
+        is_same(0) && is_same(length - count)
+            || self.is_truncated() && starts_with(&other.file, &self.head)
+    }
+
+    /// Opens a copy of this file's former contents at the first line that was not read.
+    pub(super) fn continue_in(&self, copy: &Candidate) -> Option<Self> {
+        let mut tail = Self::open(copy, None, true, self.max_line).ok()?;
+        let unread = self.offset.saturating_sub(self.splitter.unfinished());
+        tail.offset = unread.min(tail.file.metadata().ok()?.len());
+        tail.remember_head();
+        (!self.head.is_empty() && starts_with(&tail.file, &self.head)).then_some(tail)
     }
 
     /// Gives each line that was added, at most as many bytes as one round may read.
@@ -64,18 +115,25 @@ impl Tail {
         if seen == self.seen && meta.len() == self.offset {
             return Ok(());
         }
-        self.seen = seen;
-        if meta.len() < self.offset || !starts_with(&self.file, &self.head) {
-            // Truncated (copytruncate, `> file`): what is there now is all new.
-            self.splitter = Splitter::new(limits.line_bytes);
-            self.offset = 0;
-            self.head.clear();
+        if self.is_truncated() {
+            // The next cycle looks for its copy.
+            return Ok(());
         }
+        self.seen = seen;
+        self.skip_hole();
         self.skip_backlog(meta.len(), limits, drops);
         self.read_chunks(limits.read_bytes, sink)?;
         drops.add("log_line_cut", self.splitter.take_cut());
         self.remember_head();
         Ok(())
+    }
+
+    /// A writer that does not append continues at its old offset after a truncation. The hole before
+    /// that can have gigabytes.
+    fn skip_hole(&mut self) {
+        if self.offset == 0 {
+            self.offset = rustix::fs::seek(&self.file, SeekFrom::Data(0)).unwrap_or(0);
+        }
     }
 
     fn read_chunks(&mut self, most: u64, sink: &mut impl FnMut(&str)) -> io::Result<()> {
@@ -150,7 +208,11 @@ fn end_of_last_line(file: &File, length: u64) -> u64 {
     }
 }
 
+fn bytes_at(file: &File, offset: u64, count: u64) -> Option<Vec<u8>> {
+    let mut bytes = vec![0; usize::try_from(count).ok()?];
+    file.read_exact_at(&mut bytes, offset).ok().map(|()| bytes)
+}
+
 fn starts_with(file: &File, head: &[u8]) -> bool {
-    let mut there = vec![0; head.len()];
-    head.is_empty() || (file.read_exact_at(&mut there, 0).is_ok() && there == head)
+    bytes_at(file, 0, head.len() as u64).is_some_and(|bytes| bytes == head)
 }

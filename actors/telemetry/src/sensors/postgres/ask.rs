@@ -9,7 +9,8 @@ use tokio_postgres::{Client, Error, SimpleQueryMessage, SimpleQueryRow};
 pub(super) const OWN: &str = "own";
 
 /// Our own session is told apart, so that watching a quiet server does not make it active.
-/// The transactions of facts and steps do not count as the longest.
+/// The transactions of facts and steps do not count as the longest. Without `pg_monitor`, the type of
+/// another role's backend is null, and only a client's has both a database and a user.
 const ACTIVITY: &str = "
 SELECT coalesce(application_name, '') AS application,
        CASE WHEN pid = pg_backend_pid() THEN 'own' ELSE coalesce(state, '') END AS state,
@@ -21,7 +22,7 @@ SELECT coalesce(application_name, '') AS application,
        coalesce(string_agg(pid::text || '@' || extract(epoch FROM query_start)::text, ' ')
                 FILTER (WHERE wait_event_type = 'Lock' AND wait_event <> 'advisory'), '') AS waiters
   FROM pg_stat_activity
- WHERE backend_type = 'client backend'
+ WHERE coalesce(backend_type = 'client backend', datid IS NOT NULL AND usesysid IS NOT NULL)
  GROUP BY 1, 2 ORDER BY 3 DESC, 1";
 
 /// A standby that has replayed all it received does not lag, however long ago that was.
@@ -34,7 +35,10 @@ SELECT current_setting('max_connections')::int
               (SELECT max(coalesce(extract(epoch FROM replay_lag), 0)) FROM pg_stat_replication)
             WHEN pg_last_wal_receive_lsn() = pg_last_wal_replay_lsn() THEN 0
             ELSE extract(epoch FROM clock_timestamp() - pg_last_xact_replay_timestamp())
-       END AS lag";
+       END AS lag,
+       (NOT pg_has_role('pg_read_all_stats', 'usage'))::int AS hides_sessions,
+       has_function_privilege('pg_ls_waldir()', 'execute')::int AS shows_wal,
+       (SELECT setting FROM pg_settings WHERE name = 'data_directory') AS data_directory";
 
 const COUNTERS: &str = "
 SELECT sum(blks_hit) AS hit, sum(blks_read) AS read, sum(deadlocks) AS deadlocks,
@@ -58,9 +62,8 @@ SELECT application_name AS application,
    AND query !~* '^ *(vacuum|analyze|create +(unique +)?index|reindex|cluster|alter|copy)'
  ORDER BY query_start LIMIT 1";
 
-/// These need `pg_monitor`; a user without it still gets all the rest.
+/// The server would log an error for each attempt without the privilege.
 const WAL: &str = "SELECT coalesce(sum(size), 0) AS bytes FROM pg_ls_waldir()";
-const DATA_DIRECTORY: &str = "SELECT current_setting('data_directory') AS path";
 
 /// Sessions of one application in one state.
 #[derive(Debug, Default)]
@@ -103,6 +106,9 @@ pub(super) struct Server {
     pub(super) lag_seconds: Option<f64>,
     pub(super) wal_bytes: Option<f64>,
     pub(super) data_directory: Option<String>,
+    /// Whether the role cannot see what other roles' sessions do.
+    pub(super) hides_sessions: bool,
+    shows_wal: bool,
 }
 
 #[derive(Debug, Default)]
@@ -123,11 +129,10 @@ pub(super) async fn all(client: &Client) -> Result<(Activity, Server, Counters),
     let activity = activity(&rows(client, ACTIVITY).await?);
     let mut server = server(&rows(client, SERVER).await?);
     let counters = counters(&rows(client, COUNTERS).await?);
-    if let Ok(rows) = rows(client, WAL).await {
+    if server.shows_wal
+        && let Ok(rows) = rows(client, WAL).await
+    {
         server.wal_bytes = rows.first().and_then(|row| number(row, "bytes"));
-    }
-    if let Ok(rows) = rows(client, DATA_DIRECTORY).await {
-        server.data_directory = rows.first().map(|row| text(row, "path"));
     }
     Ok((activity, server, counters))
 }
@@ -175,7 +180,9 @@ fn server(rows: &[SimpleQueryRow]) -> Server {
         replicas: number(row, "replicas").unwrap_or(0.0),
         lag_seconds: number(row, "lag").map(|lag| lag.max(0.0)),
         wal_bytes: None,
-        data_directory: None,
+        data_directory: Some(text(row, "data_directory")).filter(|path| !path.is_empty()),
+        hides_sessions: number(row, "hides_sessions") == Some(1.0),
+        shows_wal: number(row, "shows_wal") == Some(1.0),
     }
 }
 

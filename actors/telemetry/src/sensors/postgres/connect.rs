@@ -2,9 +2,9 @@
 
 use crate::config::PostgresConfig;
 use crate::sensors::{chain, password};
-use tokio_postgres::config::SslMode;
+use hale_host::clients::postgres::{Address, ConnectError};
+use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, NoTls};
 
 /// The start of the message if the server did not respond with an error of its own.
 pub(super) const UNREACHABLE: &str = "the database can't be reached: ";
@@ -18,6 +18,8 @@ pub(super) struct Failure {
     pub(super) ends: bool,
     /// The server works, but does not accept Hale's login.
     pub(super) is_denied: bool,
+    /// Hale's settings do not fit the server or cannot be read, so its health is unknown.
+    pub(super) is_misconfigured: bool,
     /// No connection could be made, or it was closed.
     pub(super) is_unreachable: bool,
     /// The server's own message, if it responded.
@@ -31,11 +33,17 @@ impl Failure {
             ..Self::default()
         }
     }
+
+    fn of_settings(message: String) -> Self {
+        Self {
+            is_misconfigured: true,
+            ..Self::new(message)
+        }
+    }
 }
 
 pub(super) async fn connect(config: &PostgresConfig) -> Result<Client, Failure> {
-    let target = target(config).map_err(Failure::new)?;
-    let connecting = Box::pin(async move { target.connect(NoTls).await });
+    let connecting = Box::pin(target(config).map_err(Failure::of_settings)?.connect());
     let connected = if config.peer {
         let connected = hale_host::account::as_owner(&config.socket(), connecting).await;
         connected.map_err(|e| Failure {
@@ -45,7 +53,10 @@ pub(super) async fn connect(config: &PostgresConfig) -> Result<Client, Failure> 
     } else {
         connecting.await
     };
-    let (client, connection) = connected.map_err(|e| failure(&e))?;
+    let (client, connection) = connected.map_err(|error| match error {
+        ConnectError::Settings(why) => Failure::of_settings(why),
+        ConnectError::Server(error) => failure(&error),
+    })?;
     // It ends when the client is dropped or the server closes.
     tokio::spawn(async move {
         if let Err(e) = connection.await {
@@ -58,39 +69,25 @@ pub(super) async fn connect(config: &PostgresConfig) -> Result<Client, Failure> 
 /// Checks that the server responds, without a login that it would log as an error: it answers a
 /// request for TLS before it asks who the client is.
 pub(super) async fn ping(config: &PostgresConfig) -> Result<(), Failure> {
-    let mut target = target(config).map_err(Failure::new)?;
-    match target.ssl_mode(SslMode::Require).connect(NoTls).await {
-        Err(e) if !e.to_string().contains("TLS") && !failure(&e).is_denied => Err(failure(&e)),
+    let target = target(config).map_err(Failure::of_settings)?;
+    match Box::pin(target.ping()).await.map(|e| failure(&e)) {
+        Some(failure) if !failure.is_denied => Err(failure),
         _ => Ok(()),
     }
 }
 
-fn target(config: &PostgresConfig) -> Result<tokio_postgres::Config, String> {
-    let mut target = match &config.url {
-        Some(url) => url
-            .reveal()
-            .parse()
-            .map_err(|e| format!("the configured url can't be read: {}", chain(&e)))?,
-        None => {
-            let mut target = tokio_postgres::Config::new();
-            target
-                .host(&config.host)
-                .port(config.port)
-                .user(&config.user)
-                .dbname(&config.dbname);
-            target
-        }
-    };
-    if target.get_application_name().is_none() {
-        target.application_name("hale");
+fn target(config: &PostgresConfig) -> Result<Address, String> {
+    let mut target: Address = config.connection_string().parse()?;
+    if target.config.get_application_name().is_none() {
+        target.config.application_name("hale");
     }
     if let Some(password) = password(
         config.password_env.as_deref(),
         config.password_file.as_deref(),
     )? {
-        target.password(password);
+        target.config.password(password);
     }
-    target.connect_timeout(config.timeout.0);
+    target.config.connect_timeout(config.timeout.0);
     Ok(target)
 }
 
@@ -114,7 +111,6 @@ pub(super) fn failure(e: &tokio_postgres::Error) -> Failure {
         ends: *code == SqlState::CANNOT_CONNECT_NOW,
         // Class 28 is "invalid authorization specification".
         is_denied: code.code().starts_with("28") || lacks_access.contains(code),
-        is_unreachable: false,
-        message: db.message().to_owned(),
+        ..Failure::new(db.message().to_owned())
     }
 }

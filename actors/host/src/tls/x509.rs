@@ -1,6 +1,7 @@
-//! Reads the fields of an X.509 certificate that a reload depends on (RFC 5280 section 4.1).
+//! Reads the fields of an X.509 certificate that Hale checks itself (RFC 5280 section 4.1).
 
 use hale_model::Timestamp;
+use rustls::pki_types::SignatureVerificationAlgorithm;
 use std::net::IpAddr;
 
 const COMMON_NAME: &[u8] = &[0x55, 4, 3];
@@ -8,16 +9,16 @@ const SUBJECT_ALT_NAME: &[u8] = &[0x55, 29, 17];
 
 /// A parsed certificate. Its signature has not been checked.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct X509 {
-    pub(super) der: Vec<u8>,
+pub(crate) struct X509 {
+    pub(crate) der: Vec<u8>,
     /// The encoded name of the issuer.
-    pub(super) issuer: Vec<u8>,
+    pub(crate) issuer: Vec<u8>,
     /// The encoded `SubjectPublicKeyInfo`.
-    pub(super) public_key: Vec<u8>,
-    pub(super) not_before: Timestamp,
-    pub(super) not_after: Timestamp,
+    pub(crate) public_key: Vec<u8>,
+    pub(crate) not_before: Timestamp,
+    pub(crate) not_after: Timestamp,
     /// The alternative names, or else the common name.
-    pub(super) names: Vec<String>,
+    pub(crate) names: Vec<String>,
 }
 
 /// A DER value.
@@ -57,7 +58,7 @@ fn with_id<'a>(sequence: Value<'a>, id: &[u8]) -> Option<&'a [u8]> {
 }
 
 impl X509 {
-    pub(super) fn parse(der: &[u8]) -> Option<Self> {
+    pub(crate) fn parse(der: &[u8]) -> Option<Self> {
         let body = values(values(der).next()?.content).next()?;
         // The version is optional. The serial number and the signature algorithm follow it.
         let mut fields = values(body.content).skip_while(|v| v.tag == 0xa0).skip(2);
@@ -80,8 +81,38 @@ impl X509 {
         })
     }
 
+    /// Returns whether it has version 1, and so no extensions.
+    pub(crate) fn is_version_1(&self) -> bool {
+        let first = || values(values(values(&self.der).next()?.content).next()?.content).next();
+        first().is_some_and(|field| field.tag != 0xa0)
+    }
+
+    /// Returns whether the key of `issuer` signed it.
+    pub(crate) fn is_signed_by(
+        &self,
+        issuer: &Self,
+        algorithms: &[&dyn SignatureVerificationAlgorithm],
+    ) -> bool {
+        let verify = || {
+            let mut parts = values(values(&self.der).next()?.content);
+            let (body, algorithm, signature) = (parts.next()?, parts.next()?, parts.next()?);
+            let mut parts = values(values(&issuer.public_key).next()?.content);
+            let (key_algorithm, key) = (parts.next()?, parts.next()?);
+            // A bit string starts with the number of its unused bits.
+            let key = key.content.strip_prefix(&[0])?;
+            let signature = signature.content.strip_prefix(&[0])?;
+            let verifies = |a: &&dyn SignatureVerificationAlgorithm| {
+                a.signature_alg_id().as_ref() == algorithm.content
+                    && a.public_key_alg_id().as_ref() == key_algorithm.content
+                    && a.verify_signature(key, body.encoded, signature).is_ok()
+            };
+            Some(algorithms.iter().any(verifies))
+        };
+        verify() == Some(true)
+    }
+
     /// Returns whether it is valid for a name, directly or by a wildcard.
-    pub(super) fn covers(&self, name: &str) -> bool {
+    pub(crate) fn covers(&self, name: &str) -> bool {
         let wildcard = name
             .split_once('.')
             .map(|(_, domain)| format!("*.{domain}"));
@@ -141,8 +172,8 @@ mod tests {
 
     #[test]
     fn names_and_both_forms_of_time_are_read() {
-        let old = X509::parse(&der(include_str!("samples/old.pem"))).unwrap();
-        let new = X509::parse(&der(include_str!("samples/new.pem"))).unwrap();
+        let old = X509::parse(&der(include_str!("../facts/certificate/samples/old.pem"))).unwrap();
+        let new = X509::parse(&der(include_str!("../facts/certificate/samples/new.pem"))).unwrap();
         let days = |c: &X509| c.not_after.since(c.not_before).as_secs() / 86_400;
         assert_eq!((days(&old), days(&new)), (1, 36_500));
         assert_eq!(old.names, ["shop.example", "www.shop.example"]);
@@ -152,7 +183,7 @@ mod tests {
 
     #[test]
     fn damaged_certificates_cause_no_panic() {
-        let der = der(include_str!("samples/old.pem"));
+        let der = der(include_str!("../facts/certificate/samples/old.pem"));
         for at in 0..der.len() {
             assert_eq!(X509::parse(&der[..at]), None);
             let mut damaged = der.clone();

@@ -1,0 +1,183 @@
+//! TLS for database clients, which accepts the certificates that `psql` and `redis-cli` accept.
+
+pub(crate) mod x509;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::crypto::{self, WebPkiSupportedAlgorithms};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock};
+use x509::X509;
+
+static SYSTEM_ROOTS: LazyLock<Vec<CertificateDer<'static>>> =
+    LazyLock::new(|| rustls_native_certs::load_native_certs().certs);
+
+/// How much of the server's certificate is checked.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Verify {
+    /// Nothing. The connection is only encrypted.
+    Nothing,
+    /// Its issuer. With the system's authorities also its name, because they sign for anyone.
+    Issuer,
+    /// Its issuer and its name.
+    #[default]
+    Full,
+}
+
+/// The TLS settings of a client.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Settings {
+    /// What is checked.
+    pub verify: Verify,
+    /// The trusted certificates, instead of the system's.
+    pub ca_file: Option<PathBuf>,
+    /// The client's certificate.
+    pub cert_file: Option<PathBuf>,
+    /// Its key, unless `cert_file` contains it.
+    pub key_file: Option<PathBuf>,
+}
+
+impl Settings {
+    /// Reads the files. Each connection does so, and finds a renewed certificate.
+    ///
+    /// # Errors
+    /// If a file cannot be read or does not have what it should.
+    pub fn load(&self) -> Result<ClientConfig, String> {
+        let provider = default_provider();
+        let (verify, roots) = match (self.verify, &self.ca_file) {
+            (Verify::Nothing, _) => (Verify::Nothing, Vec::new()),
+            (verify, Some(file)) => (verify, certificates(file)?),
+            (_, None) => (Verify::Full, SYSTEM_ROOTS.clone()),
+        };
+        let verifier = Verifier {
+            verify,
+            roots,
+            algorithms: provider.signature_verification_algorithms,
+        };
+        let builder = ClientConfig::builder_with_provider(Arc::new(provider));
+        let builder = builder.with_safe_default_protocol_versions();
+        let builder = builder.map_err(|e| e.to_string())?.dangerous();
+        let builder = builder.with_custom_certificate_verifier(Arc::new(verifier));
+        let Some(cert_file) = &self.cert_file else {
+            return Ok(builder.with_no_client_auth());
+        };
+        let key_file = self.key_file.as_ref().unwrap_or(cert_file);
+        let key = PrivateKeyDer::from_pem_file(key_file);
+        let key = key.map_err(|e| format!("cannot read a key from {}: {e}", key_file.display()))?;
+        let key = provider_key(key, key_file)?;
+        // `with_client_auth_cert` refuses a certificate of version 1, which the server may accept.
+        let own = rustls::sign::CertifiedKey::new(certificates(cert_file)?, key);
+        let own = rustls::sign::SingleCertAndKey::from(own);
+        Ok(builder.with_client_cert_resolver(Arc::new(own)))
+    }
+}
+
+fn provider_key(
+    key: PrivateKeyDer<'static>,
+    file: &Path,
+) -> Result<Arc<dyn rustls::sign::SigningKey>, String> {
+    let key = default_provider().key_provider.load_private_key(key);
+    key.map_err(|e| format!("cannot use the key in {}: {e}", file.display()))
+}
+
+fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let all = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    match all {
+        Ok(all) if all.is_empty() => Err(format!("{} has no PEM certificate", file.display())),
+        Ok(all) => Ok(all),
+        Err(e) => Err(format!(
+            "cannot read a certificate from {}: {e}",
+            file.display()
+        )),
+    }
+}
+
+#[derive(Debug)]
+struct Verifier {
+    verify: Verify,
+    roots: Vec<CertificateDer<'static>>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl Verifier {
+    /// Checks the issuer. The usual `openssl` commands create 2 kinds of certificates that the Web PKI
+    /// forbids: one that is its own authority, and one of version 1.
+    fn check_issuer(
+        &self,
+        leaf: &X509,
+        chain: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let der = CertificateDer::from(&leaf.der[..]);
+        let is_pinned = self.roots.contains(&der);
+        if !is_pinned && !leaf.is_version_1() {
+            let mut roots = rustls::RootCertStore::empty();
+            roots.add_parsable_certificates(self.roots.iter().cloned());
+            let (leaf, all) = (ParsedCertificate::try_from(&der)?, self.algorithms.all);
+            return verify_server_cert_signed_by_trust_anchor(&leaf, &roots, chain, now, all);
+        }
+        let mut roots = self.roots.iter().filter_map(|root| X509::parse(root));
+        let now = hale_model::Timestamp::from_secs(now.as_secs().cast_signed());
+        match is_pinned || roots.any(|root| leaf.is_signed_by(&root, self.algorithms.all)) {
+            false => Err(CertificateError::UnknownIssuer.into()),
+            true if now < leaf.not_before => Err(CertificateError::NotValidYet.into()),
+            true if now > leaf.not_after => Err(CertificateError::Expired.into()),
+            true => Ok(()),
+        }
+    }
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        if self.verify != Verify::Nothing {
+            let leaf = X509::parse(leaf).ok_or(CertificateError::BadEncoding)?;
+            self.check_issuer(&leaf, chain, now)?;
+            if self.verify == Verify::Full && !leaf.covers(&name.to_str().to_ascii_lowercase()) {
+                let error = CertificateError::NotValidForNameContext {
+                    expected: name.to_owned(),
+                    presented: leaf.names,
+                };
+                return Err(error.into());
+            }
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        crypto::verify_tls12_signature(message, leaf, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let key = X509::parse(leaf)
+            .ok_or(CertificateError::BadEncoding)?
+            .public_key
+            .into();
+        crypto::verify_tls13_signature_with_raw_key(message, &key, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
