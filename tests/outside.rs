@@ -33,6 +33,15 @@ fn a_node_outside_the_group_answers_whatever_it_is_asked() {
     let member = &fleet.members[outside];
     let other = &fleet.members[watches];
 
+    // While the ledger is idle, each of its long polls takes 5 s. It stays ready all that time.
+    let is_ready = || member.ask("/readyz").is_some();
+    wait_until("the node outside the group is ready", SETTLED, is_ready);
+    let began = std::time::Instant::now();
+    wait_until("a long poll has timed out", SETTLED, || {
+        assert!(is_ready(), "it is not ready after {:?}", began.elapsed());
+        began.elapsed().as_secs() >= 6
+    });
+
     // What it writes goes through the leader, and it sees at once what it wrote.
     let budget = json!({ "name": "b", "service": "nothing", "at_most": 3, "by": "ana" });
     member.post("/v1/budgets", &budget);

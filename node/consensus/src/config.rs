@@ -65,6 +65,8 @@ pub struct Config {
     /// On whose threads it runs: those of the port, so that no message has to change threads, and
     /// nothing but the two runs there. None: on two of its own.
     pub threads: Option<Handle>,
+    /// The node has no cluster port, so it never sends a heartbeat.
+    pub is_standalone: bool,
 }
 
 impl Config {
@@ -82,11 +84,14 @@ impl Config {
             zone: String::new(),
             seats: Policy::default(),
             threads: None,
+            is_standalone: false,
         }
     }
 
     pub(crate) fn raft(&self) -> Result<openraft::Config, ConsensusError> {
-        let ms = |d: Duration| d.as_millis() as u64;
+        // openraft's timer wakes at the heartbeat interval even while its ticks are disabled.
+        let scale = if self.is_standalone { 1000 } else { 1 };
+        let ms = |d: Duration| d.as_millis() as u64 * scale;
         let t = &self.timeouts;
         let config = openraft::Config {
             cluster_name: format!("{:016x}", self.cluster),

@@ -12,8 +12,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
-/// Nothing is looked at for longer than this.
+/// The longest sleep of a voter that follows, and of any other node.
 const LOOK: Duration = Duration::from_secs(1);
+const IDLE_LOOK: Duration = Duration::from_secs(60);
 /// Answers that wait to be heard.
 const ANSWERS: usize = 64;
 
@@ -65,6 +66,9 @@ async fn stand(shell: &Arc<Shell>, running: &Running) {
                 });
             }
             let membership = m.membership_config.membership();
+            // Only a leader acts on Raft's ticks: it sends heartbeats, or resigns once it is removed.
+            let has_others = membership.nodes().any(|(id, _)| *id != m.id);
+            running.raft.runtime_config().tick(now_leads && has_others);
             let now_voters: BTreeSet<NodeId> = membership
                 .voter_ids()
                 .filter_map(|id| membership.get_node(&id).map(|p| p.node))
@@ -98,9 +102,13 @@ async fn stand(shell: &Arc<Shell>, running: &Running) {
         for effect in effects {
             perform(shell, running, effect, &send).await;
         }
+        let longest = match leads == Some(false) && voters.contains(&shell.me.node) {
+            true => LOOK,
+            false => IDLE_LOOK,
+        };
         let wait = campaign
             .next_due()
-            .map_or(LOOK, |due| due.saturating_sub(began.elapsed()).min(LOOK));
+            .map_or(longest, |due| due.saturating_sub(began.elapsed()).min(LOOK));
         tokio::select! {
             changed = server.changed() => if changed.is_err() { return },
             Some((round, from, granted)) = answers.recv() => {

@@ -167,7 +167,8 @@ async fn hand_over(
 pub(crate) async fn watch_the_disk(shell: Arc<Shell>) {
     let mut silent = false;
     while !shell.is_stopping() {
-        tokio::time::sleep(LOOK).await;
+        let is_needed = |shell: &Shell| silent || shell.leads_others();
+        shell.pause(LOOK, is_needed).await;
         let Ok(running) = shell.running() else {
             continue;
         };

@@ -208,6 +208,12 @@ impl Mirror {
         self.age().is_some_and(|age| age < WAIT + TOO_OLD)
     }
 
+    /// Returns whether a long poll is waiting at a member that had a leader. An idle member responds
+    /// only when the poll times out, but at once when it loses its leader.
+    pub(crate) fn is_following(&self) -> bool {
+        self.is_fresh() && locked(&self.known).source.is_some()
+    }
+
     /// The copy as bytes.
     pub(crate) fn copy(&self) -> Result<Copy, crate::StateError> {
         let ledger = self.ledger.read();
@@ -428,7 +434,8 @@ pub(crate) async fn run(shell: Arc<Shell>) {
     while !shell.is_stopping() {
         if shell.is_raft_member() || !shell.is_founded() {
             keep_in_touch(&shell).await;
-            tokio::time::sleep(LOOK).await;
+            let has_peers = |shell: &Shell| !shell.leads() || shell.leads_others();
+            shell.pause(LOOK, has_peers).await;
             continue;
         }
         let told = round(&shell).await;

@@ -189,10 +189,32 @@ impl Shell {
         self.running().is_ok_and(|r| r.leads(&self.me.node))
     }
 
+    /// Returns whether this node leads a group that has other members.
+    pub(crate) fn leads_others(&self) -> bool {
+        let has_others = |r: &Running| r.group().members().nth(1).is_some();
+        self.leads() && self.running().is_ok_and(|r| has_others(&r))
+    }
+
+    /// Sleeps for `interval`, and then for as long as `is_needed` is false. Raft's metrics must
+    /// change whenever its result does.
+    pub(crate) async fn pause(&self, interval: Duration, is_needed: impl Fn(&Self) -> bool) {
+        loop {
+            tokio::time::sleep(interval).await;
+            let Ok(mut metrics) = self.running().map(|running| running.raft.metrics()) else {
+                return;
+            };
+            metrics.mark_unchanged();
+            if is_needed(self) || metrics.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
     /// Returns whether a leader was recently confirmed by a quorum, in contact, or reported.
     pub(crate) fn is_led(&self) -> bool {
         let alone = self.running().is_ok_and(|r| r.group().voters.len() == 1) && self.leads();
-        alone || self.age().is_some_and(|age| age < LEADER_CONTACT_TIMEOUT)
+        let is_in_contact = self.age().is_some_and(|age| age < LEADER_CONTACT_TIMEOUT);
+        alone || is_in_contact || !self.is_raft_member() && self.mirror.is_following()
     }
 
     /// See [`crate::Consensus::age`].

@@ -26,7 +26,12 @@ const MAX_LAG_ENTRIES: u64 = 200;
 pub(crate) async fn run(shell: Arc<Shell>) {
     let (mut leads_since, mut behind_since) = (None, None);
     while !shell.is_stopping() {
-        tokio::time::sleep(PLAN_INTERVAL).await;
+        // One more pass after losing the lead resets the state.
+        let is_needed = |shell: &Shell| match shell.leads() {
+            true => shell.leads_others() || shell.ledger.read().roster().nth(1).is_some(),
+            false => leads_since.is_some(),
+        };
+        shell.pause(PLAN_INTERVAL, is_needed).await;
         let Ok(running) = shell.running() else {
             leads_since = None;
             continue;
