@@ -1,0 +1,23 @@
+"""A service that answers 200, or 500 from SIGUSR1 until it is restarted. Usage: shop.py PORT"""
+
+import http.server
+import signal
+import sys
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    status = 200
+
+    def do_GET(self) -> None:
+        self.send_response(Handler.status)
+        self.send_header("Content-Length", "0")
+        self.end_headers()
+
+    do_HEAD = do_GET
+
+    def log_message(self, format: str, *args: object) -> None:
+        pass
+
+
+signal.signal(signal.SIGUSR1, lambda *_: setattr(Handler, "status", 500))
+http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()

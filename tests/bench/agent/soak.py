@@ -1,0 +1,77 @@
+#!/usr/bin/env python3
+"""Runs a node under steady incidents and changing series, and fails if its resource use grows.
+
+Needs root and a release build (or HALE_BIN).
+"""
+
+import argparse
+import itertools
+import signal
+import socket
+import statistics
+import sys
+import time
+from pathlib import Path
+
+import lab
+
+SERVICES = 12
+FAULT_INTERVAL = 10
+SERIES_PER_SECOND = 20
+# The last third of the run may exceed the middle third by this factor. The first third is warm-up.
+MAX_GROWTH = 1.1
+
+
+def measure(node: lab.Node) -> dict[str, float]:
+    def megabytes(top: Path) -> float:
+        return sum(path.stat().st_blocks for path in top.rglob("*")) * 512 / 1e6
+
+    ballast = sum(path.stat().st_blocks for path in node.data.glob("*ballast*")) * 512 / 1e6
+    return {
+        "anonymous memory, MB": lab.memory_mb(node.pid, "RssAnon"),
+        "resident memory, MB": lab.memory_mb(node.pid, "VmRSS"),
+        "file descriptors": len(list(Path(f"/proc/{node.pid}/fd").iterdir())),
+        "disk without the audit log, MB": megabytes(node.data)
+        - megabytes(node.data / "chain")
+        - ballast,
+    }
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--minutes", type=int, default=60)
+    seconds = parser.parse_args().minutes * 60
+    lab.enter()
+    shops, port = [lab.Shop(f"shop{n}") for n in range(SERVICES)], next(lab.PORTS)
+    telemetry = f'[telemetry]\ninterval = "3s"\nstatsd = "127.0.0.1:{port}"\n'
+    node = lab.Node("soak", telemetry + "".join(shop.section() for shop in shops)).run("node")
+    sender, names = socket.socket(type=socket.SOCK_DGRAM), itertools.count()
+    samples = []
+    for second in range(seconds):
+        lines = (f"job.n{next(names)}.items:{second % 7}|g" for _ in range(SERIES_PER_SECOND))
+        sender.sendto("\n".join(lines).encode(), ("127.0.0.1", port))
+        if second % FAULT_INTERVAL == FAULT_INTERVAL - 1:
+            turn = second // FAULT_INTERVAL
+            shops[turn % SERVICES].send(signal.SIGUSR1)
+            # Hale's budgets end its restarts, and then a person's restart ends the incident.
+            if not (earlier := shops[(turn - 3) % SERVICES]).is_healthy():
+                lab.start(earlier.home, str(earlier.control), "restart").wait()
+            try:
+                samples.append(measure(node))
+            except FileNotFoundError:
+                pass  # A file or a child process ended during the measurement.
+        time.sleep(1)
+    third, has_grown = len(samples) // 3, False
+    entries = node.call("/v1/audit/entries?kind=record&limit=1000")["entries"]
+    print(f"{seconds // FAULT_INTERVAL} faults, {len(entries)} records, {next(names)} series\n")
+    print("| Median | First third | Middle third | Last third |\n| --- | --- | --- | --- |")
+    for name in samples[0]:
+        parts = (samples[n * third : (n + 1) * third] for n in range(3))
+        first, middle, last = (statistics.median(s[name] for s in part) for part in parts)
+        print(f"| {name} | {first:.1f} | {middle:.1f} | {last:.1f} |")
+        has_grown |= last > middle * MAX_GROWTH
+    if has_grown or not entries:
+        sys.exit("resource use has grown, or no incident was recorded")
+
+
+main()
