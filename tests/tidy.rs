@@ -99,6 +99,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("indicatif", &["node/src/", "chaos/src/commands/"]),
     ("tappers", &["chaos/src/real/line.rs"]),
     ("todc_utils", &["chaos/src/linear.rs"]),
+    ("libc", &["node/src/daemon/memory.rs"]),
     ("toml", &["node/src/config/"]),
     ("tracing_subscriber", &["node/src/support/logging.rs"]),
 ];
@@ -533,6 +534,14 @@ fn every_dependency_is_explained_in_the_architecture() {
         "add the dependency and its purpose to ARCHITECTURE.md:",
         &wrong,
     );
+}
+
+#[test]
+fn only_the_memory_module_has_unsafe_code() {
+    let mut allowed = sources();
+    allowed.retain(|(path, text)| path != "tests/tidy.rs" && text.contains("unsafe_code"));
+    let paths: Vec<_> = allowed.into_iter().map(|(path, _)| path).collect();
+    assert_eq!(paths, ["node/src/daemon/memory.rs"]);
 }
 
 #[test]

@@ -18,6 +18,7 @@ mod finding;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 pub mod language;
+mod lazy;
 mod library;
 mod lint;
 mod node;
@@ -40,6 +41,7 @@ pub use language::{
     Action, FailAction, Impact, Parameter, ParameterType, Playbook, Probe, Proof, Remedy,
     ScopeKind, SeriesPattern, Signature, Step, Weight,
 };
+pub use lazy::{LazyPlaybook, release_unused};
 pub use library::{built_in, built_in_names, library, shared_steps};
 pub use lint::{lint, lint_for_library};
 pub use node::MAX_PLAYBOOK_BYTES;

@@ -195,21 +195,24 @@ impl HostBaselines {
             samples,
             events,
             snapshot,
+            is_extra,
             ..
         } = batch;
         self.take_tags(&snapshot);
         let now = self.local.moment(at);
         self.now = Some(now);
-        if self.rounds.len() == MAX_ROUNDS {
-            self.rounds.pop_front();
+        if !is_extra {
+            if self.rounds.len() == MAX_ROUNDS {
+                self.rounds.pop_front();
+            }
+            self.rounds.push_back(now);
         }
-        self.rounds.push_back(now);
         self.jobs.started(jobs_started(&snapshot), now);
         self.surprised.forget(at);
         let mut cleared = BTreeSet::new();
         let mut values = Vec::with_capacity(samples.len());
         for sample in samples {
-            self.observe_one(sample, now, &mut cleared, &mut values);
+            self.observe_one(sample, now, is_extra, &mut cleared, &mut values);
         }
         self.evict_external(at);
         self.clear_the_silent(at, &mut cleared, &mut values);
@@ -222,6 +225,7 @@ impl HostBaselines {
             values,
             events,
             snapshot,
+            is_extra,
         }
     }
 
@@ -267,6 +271,7 @@ impl HostBaselines {
         &mut self,
         sample: Sample,
         now: Moment,
+        is_extra: bool,
         cleared: &mut BTreeSet<SeriesKey>,
         values: &mut Vec<(SeriesKey, f64)>,
     ) {
@@ -274,7 +279,7 @@ impl HostBaselines {
         let Some(series) = self.series.get_mut(&sample.series) else {
             if sample.series.is_within_limits() {
                 self.admit(&sample, now.at);
-                self.observe_one(sample, now, cleared, values);
+                self.observe_one(sample, now, false, cleared, values);
             }
             return;
         };
@@ -296,11 +301,17 @@ impl HostBaselines {
         }
         let previous = std::mem::replace(&mut series.sample, sample);
         series.seen_at = now.at;
-        let Some(mut measured) = series.baseline.measure(&series.sample, now) else {
+        let measured = match is_extra {
+            true => series.baseline.clone().measure(&series.sample, now),
+            false => series.baseline.measure(&series.sample, now),
+        };
+        let Some(mut measured) = measured else {
             return;
         };
         values.push((previous.series, measured.value));
-        series.advance_trial(now);
+        if !is_extra {
+            series.advance_trial(now);
+        }
         // Among thousands of external series some are always surprised, so they confirm nothing.
         let is_alone = measured.surprise < LEAST_SURPRISED
             || series.sample.is_external

@@ -82,6 +82,7 @@ fn batch(second: i64, samples: Vec<Sample>) -> Box<Batch> {
         events: vec![],
         snapshot: serde_json::json!({"host": "web-01"}),
         dropped: 0,
+        is_extra: false,
     })
 }
 

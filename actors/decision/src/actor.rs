@@ -22,7 +22,6 @@ use hale_model::{
     Consumer, Diagnosis, Digest, EarlyStop, Incident, IncidentId, Observed, PlaybookName,
     SeriesKey, ServiceName, Timestamp,
 };
-use hale_playbooks::Playbook;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -97,7 +96,7 @@ pub struct Arguments {
     /// The product that each service runs.
     pub software: BTreeMap<ServiceName, String>,
     /// The playbooks to choose from.
-    pub playbooks: Vec<Arc<Playbook>>,
+    pub playbooks: Vec<Entry>,
     /// An embeddings endpoint to use instead of the embedded model.
     pub endpoint: Option<Endpoint>,
     /// The connections to the rest of the node.
@@ -109,7 +108,7 @@ pub enum Message {
     /// Delivers a collection cycle. The reply is sent once its signals are correlated.
     Observe(Box<Observed>, RpcReplyPort<()>),
     /// Replaces the playbooks. The old ones stay in use until the new index is built.
-    Reload(Vec<Arc<Playbook>>),
+    Reload(Vec<Entry>),
     /// Replaces the product that each service runs.
     Software(BTreeMap<ServiceName, String>),
     /// See [`Event::CausesFound`].
@@ -316,11 +315,10 @@ fn respond<T>(reply: RpcReplyPort<T>, value: T) -> Vec<Effect> {
 }
 
 /// Builds a playbook index on the blocking thread pool.
-fn build_index(myself: ActorRef<Message>, generation: u64, playbooks: Vec<Arc<Playbook>>) {
+fn build_index(myself: ActorRef<Message>, generation: u64, playbooks: Vec<Entry>) {
     tokio::task::spawn_blocking(move || match Embedder::embedded() {
         Ok(embedder) => {
-            let entries = playbooks.iter().map(|p| Entry::from(&**p)).collect();
-            let ranker = Arc::new(Ranker::build(embedder, entries));
+            let ranker = Arc::new(Ranker::build(embedder, playbooks));
             let _ = myself.cast(Message::Built(generation, ranker));
         }
         Err(e) => tracing::error!("failed to index playbooks; no decisions will be made: {e}"),

@@ -246,7 +246,10 @@ impl Correlator {
                 .get(&anomaly.reading.series)
                 .copied()
                 .unwrap_or(u32::from(is_confirmed));
-            pending.insert(anomaly.reading.series.clone(), rounds.saturating_add(1));
+            // An extra cycle repeats the anomalies of the series that it did not measure.
+            let is_new = !observed.is_extra || anomaly.reading.at == observed.at;
+            let rounds = rounds.saturating_add(is_new.into());
+            pending.insert(anomaly.reading.series.clone(), rounds);
         }
         self.pending = pending;
     }
@@ -456,8 +459,11 @@ impl Correlator {
         for mut open in std::mem::take(&mut self.open) {
             open.recovery.observe(&open.incident, observed);
             let is_quiet = open.active.is_empty() && open.errors(observed).next().is_none();
+            let is_from_sensor = |e: &Event| e.source == hale_model::EventSource::Sensor;
+            // An extra cycle does not read the sensors, so their silence in it means nothing.
+            let is_blind = observed.is_extra && open.incident.events.iter().any(is_from_sensor);
             open.quiet_rounds = if is_quiet {
-                open.quiet_rounds.saturating_add(1)
+                open.quiet_rounds.saturating_add((!is_blind).into())
             } else {
                 0
             };

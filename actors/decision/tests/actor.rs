@@ -155,7 +155,7 @@ async fn house_that_shows(
     let arguments = Arguments {
         settings: Settings::default(),
         software: BTreeMap::new(),
-        playbooks: playbooks().into_iter().map(Arc::new).collect(),
+        playbooks: playbooks().iter().map(Into::into).collect(),
         endpoint: None,
         ports,
     };

@@ -22,7 +22,7 @@ use hale_model::{
     ApprovalId, Decision, Diagnosis, EarlyStop, ExecutionId, HostName, Incident, IncidentId,
     Keypair, PlaybookName, Reading,
 };
-use hale_playbooks::Playbook;
+use hale_playbooks::{LazyPlaybook, Playbook};
 pub use inspection::{Inspected, Inspection};
 pub use manual::{DryRun, DryStep, Manual, ManualAnswer, Start};
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
@@ -79,7 +79,7 @@ pub struct Arguments {
     /// Its environment: `production`.
     pub environment: String,
     /// The playbooks.
-    pub playbooks: Vec<Arc<Playbook>>,
+    pub playbooks: Vec<LazyPlaybook>,
     /// Signs intents and questions.
     pub keypair: Keypair,
     /// Where it asks and hands on.
@@ -112,7 +112,7 @@ pub enum Message {
     /// What runs at the moment.
     Running(RpcReplyPort<Vec<Running>>),
     /// Other playbooks.
-    Reload(Vec<Arc<Playbook>>),
+    Reload(Vec<LazyPlaybook>),
     /// Replaces the configuration. A run in progress keeps the one that it started with.
     Reconfigure(Box<ExecutorConfig>),
     /// What a dead node left was found: from the actor to itself.
@@ -144,7 +144,7 @@ impl ractor::Message for Message {}
 /// The actor's state.
 pub struct State {
     shared: Arc<Shared>,
-    playbooks: Arc<BTreeMap<PlaybookName, Arc<Playbook>>>,
+    playbooks: Arc<BTreeMap<PlaybookName, LazyPlaybook>>,
     /// Runs that are under way.
     running: BTreeMap<ExecutionId, Handle>,
     /// What is known of this node's grants.
@@ -273,7 +273,13 @@ impl Actor for Executor {
     }
 }
 
-fn by_name(playbooks: Vec<Arc<Playbook>>) -> BTreeMap<PlaybookName, Arc<Playbook>> {
+impl State {
+    fn playbook(&self, name: &PlaybookName) -> Option<Arc<Playbook>> {
+        self.playbooks.get(name)?.get()
+    }
+}
+
+fn by_name(playbooks: Vec<LazyPlaybook>) -> BTreeMap<PlaybookName, LazyPlaybook> {
     playbooks.into_iter().map(|p| (p.name.clone(), p)).collect()
 }
 

@@ -162,6 +162,9 @@ pub struct Observed {
     pub events: Vec<Event>,
     /// The host's telemetry snapshot.
     pub snapshot: serde_json::Value,
+    /// See [`crate::Batch::is_extra`].
+    #[serde(default)]
+    pub is_extra: bool,
 }
 
 #[cfg(test)]

@@ -403,6 +403,9 @@ pub struct Batch {
     pub snapshot: serde_json::Value,
     /// Samples and events dropped by limits since the node started.
     pub dropped: u64,
+    /// The cycle lies between 2 regular ones and has only some sources. Baselines do not learn from it.
+    #[serde(default)]
+    pub is_extra: bool,
 }
 
 #[cfg(test)]

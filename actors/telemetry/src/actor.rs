@@ -1,8 +1,10 @@
 //! The telemetry actor: answers for the host's state, while a task beside it goes the rounds of
 //! the sensors and hands each [`Batch`] on.
 
+mod followed;
 mod rounds;
 mod specs;
+mod wakers;
 
 use crate::config::TelemetryConfig;
 use crate::consumers::ConsumersQuery;
@@ -11,7 +13,9 @@ use crate::limits::Drops;
 use crate::sensors::{Evidence, lock, top};
 use hale_model::port::Port;
 use hale_model::series::MAX_LABEL_BYTES;
-use hale_model::{Batch, Consumer, HostName, ServiceName, SourceStatus, TraceEvidence};
+use hale_model::{
+    Batch, Consumer, HostName, IncidentId, SeriesKey, ServiceName, SourceStatus, TraceEvidence,
+};
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use rounds::Rounds;
 use serde_json::Value;
@@ -71,6 +75,9 @@ pub enum Message {
     Reconfigure(Box<TelemetryConfig>, RpcReplyPort<()>),
     /// Starts a quick collection cycle now, and delivers its batch even if it has no events.
     Collect,
+    /// Samples faster for an incident that has opened or changed, with its anomalous series. `None`
+    /// says that it has ended.
+    Follow(IncidentId, Option<Vec<SeriesKey>>),
     /// The rounds have ended by themselves: the actor fails, so that its supervisor starts it anew.
     Ended(String),
 }
@@ -105,6 +112,9 @@ pub(crate) struct Shared {
     pub(crate) stats: Mutex<Stats>,
     pub(crate) evidence: Arc<Evidence>,
     pub(crate) collect_now: Notify,
+    /// Notified when a source has something to read.
+    pub(crate) wake: Arc<Notify>,
+    pub(crate) followed: Mutex<followed::Followed>,
 }
 
 /// The actor's state.
@@ -179,6 +189,10 @@ impl Actor for Telemetry {
                 .try_send((config, reply))
                 .map_err(|_| "the sensors do not accept a new configuration")?,
             Message::Collect => shared.collect_now.notify_one(),
+            Message::Follow(incident, series) => {
+                lock(&shared.followed).set(incident, series);
+                shared.wake.notify_one();
+            }
             Message::Ended(why) => return Err(why.into()),
         }
         Ok(())
@@ -257,5 +271,7 @@ fn share(config: &TelemetryConfig) -> Result<Shared, Error> {
         stats: Mutex::new(Stats::default()),
         evidence: Arc::new(Evidence::default()),
         collect_now: Notify::new(),
+        wake: Arc::default(),
+        followed: Mutex::default(),
     })
 }

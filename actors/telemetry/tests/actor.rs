@@ -270,3 +270,36 @@ async fn a_configuration_that_makes_no_sense_is_refused_with_what_to_write() {
         "{refused}"
     );
 }
+
+/// With an interval of an hour, everything after the first batch comes from extra cycles.
+#[tokio::test(flavor = "multi_thread")]
+async fn events_and_followed_series_arrive_between_regular_cycles() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, pid_file) = (dir.path().join("shop.log"), dir.path().join("shop.pid"));
+    std::fs::write(&log, "").unwrap();
+    std::fs::write(&pid_file, std::process::id().to_string()).unwrap();
+    let mut node = Node::start(json!({
+        "interval": "1h",
+        "kernel": false,
+        "logs": [{ "path": log }],
+        "health": [{ "service": "shop", "pid_file": pid_file, "interval": "100ms", "failures": 3 }],
+    }))
+    .await;
+    let has = |series: &'static str| move |b: &Batch| value(b, series).is_some();
+    assert!(!node.batch_with(has("system.memory_percent")).await.is_extra);
+
+    let reports = |text| move |b: &Batch| b.events.iter().any(|e| e.message.contains(text));
+    std::fs::write(&log, "ERROR queue is gone\n").unwrap();
+    assert!(node.batch_with(reports("queue is gone")).await.is_extra);
+    std::fs::remove_file(&pid_file).unwrap();
+    let batch = node.batch_with(reports("health check")).await;
+    assert!(batch.is_extra && value(&batch, "system.memory_percent").is_none());
+
+    let incident = "inc_20260101_000000_0123abcd".parse().unwrap();
+    let series = vec![hale_model::SeriesKey::new("system.memory_percent")];
+    (node.actor.cast(Message::Follow(incident, Some(series)))).unwrap();
+    let batch = node.batch_with(has("system.memory_percent")).await;
+    assert!(batch.is_extra && value(&batch, "system.load_average_1m").is_none());
+    assert!(batch.snapshot["metrics"]["system"]["load_average_1m"].is_number());
+    assert_eq!(node.stats().await.rounds, 1);
+}

@@ -25,7 +25,7 @@ pub(super) async fn summarize(audit: Arc<AuditLog>) {
         {
             tracing::warn!(error, "failed to summarize the audit log");
         }
-        tokio::time::sleep(SUMMARY_INTERVAL).await;
+        crate::support::next_tick(SUMMARY_INTERVAL).await;
     }
 }
 

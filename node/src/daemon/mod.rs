@@ -3,6 +3,7 @@
 
 mod check;
 mod discovery;
+mod memory;
 mod node;
 mod playbooks;
 mod reload;
@@ -108,6 +109,7 @@ pub(crate) async fn run(
         _ = terminate.recv() => tracing::info!("stopping"),
         _ = interrupt.recv() => tracing::info!("stopping"),
         () = Box::pin(node.reload_on(hangup, source)) => {}
+        () = memory::release_when_idle() => {}
         () = node.left() => {
             tracing::info!("this node has left its cluster; stopping");
             if let Err(error) = node.data.mark_left() {

@@ -115,6 +115,7 @@ impl Node {
             );
         }
         let mut ledger = ledger_config(&config, &data, &key, &host, cluster_id);
+        ledger.is_standalone = port.is_none();
         ledger.zone = settings.zone.clone().unwrap_or_default();
         let network: Arc<dyn PeerTransport> = match &port {
             Some(port) => {

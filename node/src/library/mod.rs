@@ -15,7 +15,7 @@ use hale_decision::autonomy::Origin;
 use hale_decision::catalogue::Entry;
 use hale_model::ledger::Publication;
 use hale_model::{Digest, PlaybookName};
-use hale_playbooks::{Finding, Playbook, Proof};
+use hale_playbooks::{Finding, Impact, LazyPlaybook, Playbook, Proof};
 use published::PUBLISHED_SOURCE;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -28,10 +28,16 @@ const BUILT_IN_SOURCE: &str = "library";
 /// A playbook with its source.
 #[derive(Debug, Clone)]
 pub(crate) struct LoadedPlaybook {
-    pub(crate) playbook: Arc<Playbook>,
+    pub(crate) playbook: LazyPlaybook,
     /// `library`, `published` or a file path.
     pub(crate) source: String,
-    pub(crate) text: Arc<str>,
+    pub(crate) version: String,
+    pub(crate) impact: Impact,
+    declared_proof: Proof,
+    /// What ranking needs, so that it parses no playbook.
+    entry: Arc<Entry>,
+    /// `None` for a built-in playbook.
+    text: Option<Arc<str>>,
 }
 
 impl LoadedPlaybook {
@@ -39,7 +45,7 @@ impl LoadedPlaybook {
     /// linted, whatever they declare.
     pub(crate) fn proof(&self) -> Proof {
         if self.source == BUILT_IN_SOURCE {
-            self.playbook.proof
+            self.declared_proof
         } else {
             Proof::Linted
         }
@@ -58,27 +64,58 @@ impl LoadedPlaybook {
         ![BUILT_IN_SOURCE, PUBLISHED_SOURCE].contains(&self.source.as_str())
     }
 
-    fn new(playbook: Playbook, text: &str, source: &str) -> Self {
+    /// Returns the playbook's file.
+    pub(crate) fn text(&self) -> String {
+        let built_in = || hale_playbooks::built_in(self.playbook.name.as_str());
+        let text = self.text.as_deref().map(str::to_owned);
+        text.or_else(built_in).unwrap_or_default()
+    }
+
+    fn built_in(playbook: &Playbook) -> Self {
         Self {
-            playbook: Arc::new(playbook),
+            playbook: LazyPlaybook::built_in(playbook),
+            source: BUILT_IN_SOURCE.to_owned(),
+            version: playbook.version.clone(),
+            impact: playbook.effective_impact(),
+            declared_proof: playbook.proof,
+            entry: Arc::new(Entry::from(playbook)),
+            text: None,
+        }
+    }
+
+    fn new(playbook: Playbook, text: &str, source: &str) -> Self {
+        let summary = Self::built_in(&playbook);
+        Self {
+            playbook: playbook.into(),
             source: source.to_owned(),
-            text: text.into(),
+            text: Some(text.into()),
+            ..summary
         }
     }
 
     /// Validates the configured parameter values and makes them the playbook's defaults.
-    fn with_configured_params(mut self, config: &PlaybooksConfig) -> Result<Self, Finding> {
-        let name = self.playbook.name.clone();
-        for (param, value) in config.params.get(name.as_str()).into_iter().flatten() {
-            if self.playbook.obsolete_parameters.contains(param) {
+    fn with_configured_params(
+        self,
+        config: &PlaybooksConfig,
+        warnings: &mut Vec<Finding>,
+    ) -> Result<Self, Finding> {
+        let name = &self.playbook.name;
+        let params = config.params.get(name.as_str());
+        let Some((params, playbook)) = params.and_then(|p| Some((p, self.playbook.get()?))) else {
+            return Ok(self);
+        };
+        let mut playbook = Arc::unwrap_or_clone(playbook);
+        warnings.extend(obsolete_settings(&playbook, config));
+        for (param, value) in params {
+            if playbook.obsolete_parameters.contains(param) {
                 continue;
             }
-            set_default(Arc::make_mut(&mut self.playbook), param, value).map_err(|why| {
+            set_default(&mut playbook, param, value).map_err(|why| {
                 let instead = format!("`hale playbook show {name}` lists its parameters");
                 error_finding(&format!("[playbooks.params.{name}]"), why, instead)
             })?;
         }
-        Ok(self)
+        Ok(Self::new(playbook, &self.text(), &self.source))
     }
 }
 
@@ -148,8 +185,7 @@ impl Library {
     pub(crate) fn load(config: &PlaybooksConfig) -> (Self, LoadReport) {
         // A test lints every built-in playbook.
         let read = |(_, text): (String, String)| {
-            hale_playbooks::parse_linted(&text)
-                .map(|p| LoadedPlaybook::new(p, &text, BUILT_IN_SOURCE))
+            hale_playbooks::parse_linted(&text).map(|p| LoadedPlaybook::built_in(&p))
         };
         let built_in = hale_playbooks::library()
             .into_iter()
@@ -197,8 +233,7 @@ impl Library {
         }
         for (name, loaded) in all {
             let is_local = loaded.is_local();
-            (report.findings).extend(obsolete_settings(&loaded.playbook, config));
-            let loaded = match loaded.with_configured_params(config) {
+            let loaded = match loaded.with_configured_params(config, &mut report.findings) {
                 Ok(loaded) => Some(loaded),
                 // The previous version is no fallback here: it may just have been reverted.
                 Err(error) if !is_local && next.published.names.contains(&name) => {
@@ -337,13 +372,13 @@ impl Library {
             .collect()
     }
 
-    pub(crate) fn playbooks(&self) -> Vec<Arc<Playbook>> {
-        self.all().map(|k| Arc::clone(&k.playbook)).collect()
+    pub(crate) fn playbooks(&self) -> Vec<LazyPlaybook> {
+        self.all().map(|k| k.playbook.clone()).collect()
     }
 
     /// Returns the playbooks as catalogue entries for ranking.
     pub(crate) fn entries(&self) -> Vec<Entry> {
-        self.all().map(|k| Entry::from(&*k.playbook)).collect()
+        self.all().map(|k| Entry::clone(&k.entry)).collect()
     }
 }
 

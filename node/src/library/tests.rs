@@ -58,7 +58,7 @@ impl Fixture {
         change(&self.dir.path().join("repair.yaml")).unwrap();
         assert_ne!(&Listing::of(self.dir.path()), self.library.listing());
         let (library, report) = self.library.reload(&self.config);
-        let playbook = &library.playbooks()[0];
+        let playbook = library.playbooks()[0].get().unwrap();
         assert_eq!(playbook.version, version);
         assert_eq!(playbook.parameters[0].default, Some(1.into()));
         assert_eq!(
@@ -112,7 +112,7 @@ fn published(text: String) -> Arc<PublishedFiles> {
 
 fn version_of_repair(library: &Library) -> Option<&str> {
     let loaded = library.get(&"repair".parse().unwrap())?;
-    Some(&loaded.playbook.version)
+    Some(&loaded.version)
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn a_configured_obsolete_parameter_is_a_warning() {
     let text = text("3.0.0", "other").replace("parameters:", declared);
     fs::write(fixture.dir.path().join("repair.yaml"), text).unwrap();
     let (library, report) = fixture.library.reload(&fixture.config);
-    assert_eq!(library.playbooks()[0].version, "3.0.0");
+    assert_eq!(library.playbooks()[0].get().unwrap().version, "3.0.0");
     assert_eq!(report.config_errors, []);
     let [warning] = &report.findings[..] else {
         panic!("{report:?}")

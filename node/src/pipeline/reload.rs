@@ -22,7 +22,7 @@ impl Context {
     pub(super) async fn watch_playbooks(self: Arc<Self>) {
         let mut before = None;
         loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
+            crate::support::next_tick(POLL_INTERVAL).await;
             let loaded = self.deps.library.snapshot();
             if self
                 .deps
@@ -88,7 +88,7 @@ impl Context {
             .send(hale_executor::actor::Message::Reload(library.playbooks()));
         self.slots
             .decision
-            .send(hale_decision::actor::Message::Reload(library.playbooks()));
+            .send(hale_decision::actor::Message::Reload(library.entries()));
         changed_at.retain(|name, _| digests.contains_key(name));
         for playbook in previous.keys().filter(|name| !digests.contains_key(*name)) {
             tracing::info!(%playbook, "playbook removed");

@@ -79,6 +79,18 @@ impl Context {
     }
 
     pub(super) async fn on_incident_change(self: Arc<Self>, change: Change) {
+        let series = |i: &Incident| {
+            i.anomalies
+                .iter()
+                .map(|a| a.reading.series.clone())
+                .collect()
+        };
+        let (incident, series) = match &change {
+            Change::Opened(i) | Change::Updated(i) => (i, Some(series(i))),
+            Change::Closed(i, _) | Change::Resolved(i) => (i, None),
+        };
+        let follow = hale_telemetry::Message::Follow(incident.id.clone(), series);
+        self.slots.telemetry.send(follow);
         match change {
             Change::Opened(incident) => {
                 tracing::info!(incident = %incident.id, severity = incident.severity.as_str(), "{}", incident.title);

@@ -107,7 +107,7 @@ impl Context {
                 hale_decision::actor::Arguments {
                     settings: hale_decision::incident::Settings::default(),
                     software: context.deps.config.current().software(),
-                    playbooks: context.deps.library.snapshot().playbooks(),
+                    playbooks: context.deps.library.snapshot().entries(),
                     endpoint: endpoint.clone(),
                     ports,
                 }

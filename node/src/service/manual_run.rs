@@ -24,7 +24,8 @@ pub(crate) async fn run(
 ) -> Result<RunView, Problem> {
     let library = n.library.snapshot();
     let unknown = || Problem::not_found("playbook", &name, "hale playbook ls");
-    let playbook = &library.get(&name).ok_or_else(unknown)?.playbook;
+    let playbook = library.get(&name).and_then(|loaded| loaded.playbook.get());
+    let playbook = playbook.ok_or_else(unknown)?;
     let declared = &playbook.services;
     let manual = |start| Manual {
         playbook: name.clone(),

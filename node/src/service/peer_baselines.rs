@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(30);
 /// Fetches baselines for new series for as long as the node runs.
 pub(crate) async fn learn(node: Weak<NodeState>) {
     loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
+        crate::support::next_tick(POLL_INTERVAL).await;
         let Some(node) = node.upgrade() else { return };
         if let Err(problem) = fetch_from_peers(&node).await {
             tracing::debug!(%problem, "failed to request baselines from peers");

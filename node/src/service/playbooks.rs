@@ -7,18 +7,22 @@ use hale_api::{Consistency, PlaybookRow, PlaybookView, Problem, ServiceLevel};
 use hale_model::ledger::History;
 use hale_model::{NodeMode, PlaybookName, Route};
 use hale_playbooks::effects::Effect;
-use hale_playbooks::{Env, Step};
+use hale_playbooks::{Env, Playbook, Step};
 
 impl NodeState {
     pub(crate) async fn playbooks(
         &self,
         consistency: Consistency,
     ) -> Result<Vec<PlaybookRow>, Problem> {
+        // Parsing takes about a second, for which neither the ledger nor the runtime may wait.
+        let all = self.library.snapshot().playbooks();
+        let parse = move || all.iter().for_each(|playbook| drop(playbook.get()));
+        let _ = tokio::task::spawn_blocking(parse).await;
         self.levels(consistency, |levels| {
             levels
                 .library
                 .all()
-                .map(|loaded| row(levels, loaded))
+                .filter_map(|loaded| Some(row(levels, loaded, &*loaded.playbook.get()?)))
                 .collect()
         })
         .await
@@ -31,16 +35,17 @@ impl NodeState {
     ) -> Result<PlaybookView, Problem> {
         let found = self.levels(consistency, |levels| {
             let loaded = levels.library.get(name)?;
-            Some((row(levels, loaded), loaded.clone()))
+            let playbook = loaded.playbook.get()?;
+            Some((row(levels, loaded, &playbook), playbook, loaded.text()))
         });
         let unknown = || Problem::not_found("playbook", name, "hale playbook ls");
-        let (row, loaded) = found.await?.ok_or_else(unknown)?;
+        let (row, playbook, text) = found.await?.ok_or_else(unknown)?;
         Ok(PlaybookView {
             row,
-            definition: serde_json::to_value(&*loaded.playbook).unwrap_or_default(),
-            text: loaded.text.to_string(),
-            expanded_text: hale_playbooks::expanded(&loaded.text),
-            obsolete_parameters: loaded.playbook.obsolete_parameters.clone(),
+            definition: serde_json::to_value(&*playbook).unwrap_or_default(),
+            expanded_text: hale_playbooks::expanded(&text),
+            text,
+            obsolete_parameters: playbook.obsolete_parameters.clone(),
         })
     }
 
@@ -61,8 +66,7 @@ impl NodeState {
     }
 }
 
-fn row(levels: Levels<'_>, loaded: &LoadedPlaybook) -> PlaybookRow {
-    let p = &loaded.playbook;
+fn row(levels: Levels<'_>, loaded: &LoadedPlaybook, p: &Playbook) -> PlaybookRow {
     let mut services = levels.ledger.services_of(&p.name);
     services.retain(|service| levels.history(&p.name, *service) != History::default());
     let lowest = services

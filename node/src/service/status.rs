@@ -48,7 +48,6 @@ impl NodeState {
             reasons.push(format!("the ledger (Raft state) has stopped: {error}"));
         }
         let interval = self.config.current().telemetry.interval.0;
-        // Events arrive every 5 s even when the collection interval is longer.
         let max_age = (interval * MAX_MISSED_CYCLES).max(Duration::from_secs(10));
         match self.cache.last_cycle_at() {
             None if self.started.elapsed() > max_age => {

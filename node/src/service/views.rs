@@ -56,7 +56,7 @@ pub(crate) async fn executions(n: &NodeState) -> Option<Vec<ExecutionView>> {
             .library
             .snapshot()
             .get(&r.playbook)
-            .map_or_else(String::new, |k| k.playbook.version.clone()),
+            .map_or_else(String::new, |k| k.version.clone()),
         id: r.execution,
         incident: r.incident,
         host: n.host.clone(),

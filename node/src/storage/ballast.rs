@@ -18,8 +18,10 @@ const RELEASE_BELOW_BYTES: u64 = 40 << 20;
 /// Ballast is created only above this much free space, so that it does not starve the host's
 /// services.
 const RESERVE_ABOVE_BYTES: u64 = 256 << 20;
-/// Interval between checks of the free space.
+/// Interval between checks of the free space, below and above [`AMPLE_MIB`].
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+const AMPLE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+const AMPLE_MIB: u64 = 2048;
 /// Delay before the next check when the ballast cannot be created.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// Minimum delay between releasing the first file and the second.
@@ -35,12 +37,11 @@ impl Ballast {
         let mut last = adjust(&dir, DiskState::default());
         Self(tokio::spawn(async move {
             loop {
-                tokio::time::sleep(if last.free.is_some() {
-                    CHECK_INTERVAL
-                } else {
-                    RETRY_DELAY
-                })
-                .await;
+                match last.free {
+                    Some(AMPLE_MIB..) => crate::support::next_tick(AMPLE_CHECK_INTERVAL).await,
+                    Some(_) => tokio::time::sleep(CHECK_INTERVAL).await,
+                    None => tokio::time::sleep(RETRY_DELAY).await,
+                }
                 last = adjust(&dir, last);
             }
         }))

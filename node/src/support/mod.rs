@@ -7,11 +7,21 @@ pub(crate) mod tls;
 use hale_model::Timestamp;
 use std::error::Error;
 use std::fmt::Write as _;
+use std::sync::LazyLock;
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// Returns the wall-clock time.
 pub(crate) fn now() -> Timestamp {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     Timestamp::from_millis(since.map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX)))
+}
+
+/// Sleeps until the next multiple of `interval`, so that periodic tasks share their wake-ups.
+pub(crate) async fn next_tick(interval: Duration) {
+    static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
+    let ticks = EPOCH.elapsed().div_duration_f64(interval).floor() + 1.0;
+    tokio::time::sleep_until(*EPOCH + interval.mul_f64(ticks)).await;
 }
 
 /// Formats an error and its causes on one line.

@@ -75,6 +75,7 @@ mod tests {
             events: vec![],
             snapshot: serde_json::Value::Null,
             dropped: 0,
+            is_extra: false,
         })
     }
 
@@ -84,6 +85,36 @@ mod tests {
             rate,
             ..Sample::counter(SeriesKey::new(name), value)
         }
+    }
+
+    #[test]
+    fn extra_cycles_detect_an_anomaly_and_leave_the_baseline_as_it_was() {
+        let key = SeriesKey::new("queue.depth");
+        let mut hosts = [host(), host()];
+        for second in (0..3000).step_by(30) {
+            let sample = Sample::gauge(key.clone(), 10.0 + (second % 7) as f64);
+            for host in &mut hosts {
+                observe(host, second, vec![sample.clone()]);
+            }
+        }
+        let extra = (2971..2999).map(|second| {
+            hosts[0].observe(Batch {
+                host: "a".parse().unwrap(),
+                at: Timestamp::from_secs(second),
+                samples: vec![Sample::gauge(key.clone(), 500.0)],
+                events: vec![],
+                snapshot: serde_json::Value::Null,
+                dropped: 0,
+                is_extra: true,
+            })
+        });
+        assert!(
+            extra
+                .map(|observed| observed.anomalies.len())
+                .sum::<usize>()
+                > 20
+        );
+        assert_eq!(hosts[0].unsaved(), hosts[1].unsaved());
     }
 
     #[test]

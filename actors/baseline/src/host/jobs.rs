@@ -190,6 +190,7 @@ mod tests {
                 events: vec![],
                 snapshot: serde_json::json!({ "metrics": { "log": { "jobs_started": jobs } } }),
                 dropped: 0,
+                is_extra: false,
             });
         };
         let mut host = new();

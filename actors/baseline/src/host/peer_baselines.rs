@@ -190,6 +190,7 @@ mod tests {
             events: vec![],
             snapshot: serde_json::json!({ "tags": { "role": "web" } }),
             dropped: 0,
+            is_extra: false,
         });
     }
 

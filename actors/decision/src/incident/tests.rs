@@ -51,6 +51,7 @@ fn line(of: Option<&str>, level: Level, text: &str, count: u64) -> Event {
 
 fn round(second: i64, anomalies: &[Anomaly], events: &[Event]) -> Observed {
     Observed {
+        is_extra: false,
         at: at(second),
         host: "db-01".parse().unwrap(),
         anomalies: anomalies.to_vec(),
@@ -561,4 +562,24 @@ fn an_incident_names_its_downstream_until_the_service_fails_by_itself() {
     assert_eq!(title_after(2, true, Some("s3")), None);
     assert_eq!(title_after(3, false, None), None);
     assert_eq!(title_after(4, true, None).unwrap(), own);
+}
+
+#[test]
+fn extra_cycles_neither_confirm_nor_end_what_they_do_not_measure() {
+    let load = [anomaly("database.connections_total", PG, 4.0)];
+    let refused = [Event {
+        source: EventSource::Sensor,
+        ..line(PG, Level::Error, "connection refused", 1)
+    }];
+    let extra = |second, anomalies: &[Anomaly]| Observed {
+        is_extra: true,
+        ..round(second, anomalies, &[])
+    };
+    let mut correlator = Correlator::new(Settings::default());
+    let unconfirmed = [round(0, &load, &[]), extra(1, &load), extra(2, &load)];
+    assert_eq!(play(&mut correlator, unconfirmed), "");
+    assert!(play(&mut correlator, [round(30, &load, &refused)]).contains("opened"));
+    assert_eq!(play(&mut correlator, (31..59).map(|s| extra(s, &[]))), "");
+    let quiet = [60, 90, 120].map(|second| round(second, &[], &[]));
+    assert!(play(&mut correlator, quiet).starts_with("120s resolved"));
 }

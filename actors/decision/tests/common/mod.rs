@@ -81,6 +81,7 @@ pub(crate) fn round(second: i64, anomalies: Vec<Anomaly>, events: Vec<Event>) ->
     let at = Timestamp::from_millis(start().as_millis() + second * 1000);
     let events = events.into_iter().map(|e| Event { at, ..e }).collect();
     Observed {
+        is_extra: false,
         at,
         host: "prod-db-01.internal".parse().unwrap(),
         anomalies,

@@ -107,7 +107,7 @@ impl State {
 
     /// Plans the run again: the approved plan must still match the incident's current state.
     fn replan(&self, myself: &ActorRef<Message>, asked: Asked, by: String) {
-        let playbook = self.playbooks.get(&asked.plan.playbook).cloned();
+        let playbook = self.playbook(&asked.plan.playbook);
         let (shared, myself) = (Arc::clone(&self.shared), myself.clone());
         tokio::spawn(async move {
             let setup = replanned_setup(&shared, &asked, playbook, by).await;

@@ -60,8 +60,8 @@ impl State {
         enough: EarlyStop,
         reply: RpcReplyPort<Diagnosis>,
     ) {
-        let known = playbooks.iter().filter_map(|name| self.playbooks.get(name));
-        let known: Vec<Arc<Playbook>> = known.cloned().collect();
+        let known = playbooks.iter().filter_map(|name| self.playbook(name));
+        let known: Vec<Arc<Playbook>> = known.collect();
         let shared = Arc::clone(&self.shared);
         tokio::spawn(async move {
             let _ = reply.send(diagnose(&shared, &incident, &known, &enough).await);

@@ -115,7 +115,7 @@ impl State {
         manual: Manual,
         reply: RpcReplyPort<Result<ManualAnswer, String>>,
     ) {
-        let Some(playbook) = self.playbooks.get(&manual.playbook).cloned() else {
+        let Some(playbook) = self.playbook(&manual.playbook) else {
             let _ = reply.send(Err(Error::UnknownPlaybook(manual.playbook).to_string()));
             return;
         };

@@ -215,7 +215,7 @@ impl State {
             mut env,
         } = found;
         let plan = &progressed.intent.plan;
-        let playbook = self.playbooks.get(&plan.playbook);
+        let playbook = self.playbook(&plan.playbook);
         let playbook = playbook.filter(|p| p.digest == plan.playbook_digest);
         let is_same = playbook.is_some();
         let Some(playbook) = playbook

@@ -35,10 +35,7 @@ impl State {
             return;
         }
         let chosen = decision.chosen().map(|m| m.playbook.clone());
-        let playbook = chosen
-            .as_ref()
-            .and_then(|name| self.playbooks.get(name))
-            .cloned();
+        let playbook = chosen.as_ref().and_then(|name| self.playbook(name));
         let playbook = match (decision.route, chosen, playbook) {
             (Route::Escalate, ..) | (_, None, _) => {
                 let why = decision.rationale.clone();

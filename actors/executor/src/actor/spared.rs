@@ -33,7 +33,7 @@ fn without_gate(asked: &Asked) -> Option<Decision> {
 impl State {
     /// Watches the service of a request, if only its downstream keeps the plan from running.
     pub(super) fn watch_spared(&self, myself: &ActorRef<Message>, asked: &Asked) {
-        let playbook = self.playbooks.get(&asked.plan.playbook).cloned();
+        let playbook = self.playbook(&asked.plan.playbook);
         if let Some(playbook) = playbook.filter(|_| without_gate(asked).is_some()) {
             let (shared, myself) = (Arc::clone(&self.shared), myself.clone());
             tokio::spawn(watch(shared, myself, asked.clone(), playbook));

@@ -294,7 +294,7 @@ impl World {
             config: config.clone(),
             host: HostName::new("here").unwrap(),
             environment: "test".into(),
-            playbooks: playbooks.iter().cloned().map(Arc::new).collect(),
+            playbooks: playbooks.iter().cloned().map(Into::into).collect(),
             keypair: key(),
             ports: ports(&outside),
         };

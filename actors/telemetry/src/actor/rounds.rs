@@ -1,17 +1,21 @@
 //! The rounds: at each interval all sensors are read at once, each on its own, and what came
 //! back in time is handed on. A sensor that takes longer is told as soon as it is done, and is
 //! not asked again before.
+//!
+//! Between 2 rounds, extra cycles read the sources of events: every 2 s, when a source wakes the loop,
+//! and every second while a failure is unconfirmed or an incident is followed.
 
 use super::specs::{self, QUICK, Spec};
-use super::{Reconfigure, Shared};
+use super::wakers::Waker;
+use super::{Reconfigure, Shared, followed};
 use crate::config::TelemetryConfig;
 use crate::error::Error;
 use crate::limits::{Drops, Gate};
-use crate::sensors::{Found, Source, journal, lock, now, own_names};
+use crate::sensors::{Found, Hint, Source, journal, lock, now, own_names};
 use crate::snapshot;
 use crate::system_log::Duplicates;
 use crate::traces;
-use hale_model::{Batch, Event, Sample, SourceStatus, Timestamp};
+use hale_model::{Batch, Event, Sample, SeriesKey, SourceStatus, Timestamp};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -19,12 +23,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::{AbortHandle, Id, JoinSet};
-use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout, timeout_at};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout, timeout_at};
 
 /// How long a round waits for its sensors, at most.
 const SENSOR_TIMEOUT: Duration = Duration::from_millis(750);
 /// How long the next actor may take with a batch before the round gives it up.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
+/// The shortest time from one cycle to an extra one.
+const FAST_INTERVAL: Duration = Duration::from_secs(1);
 /// Rounds for which a silent sensor's last values stay in the snapshot.
 const STALE_ROUNDS: u64 = 5;
 
@@ -55,10 +61,52 @@ struct Slot {
     source: Arc<Mutex<Source>>,
     /// The read in progress.
     reading: Option<AbortHandle>,
+    /// The last read belongs to an extra cycle.
+    is_extra: bool,
+    is_unconfirmed: bool,
+    waker: Option<Waker>,
+    /// The second instance, while an incident follows one of the sensor's series.
+    spare: Option<Arc<Mutex<Option<Source>>>>,
     told_in: u64,
     status: Vec<SourceStatus>,
     samples: Vec<Sample>,
     extra: Vec<(&'static str, Value)>,
+}
+
+impl Slot {
+    fn hint(&self, is_following: bool) -> Hint {
+        let has_fired = self.waker.as_ref().map(Waker::take);
+        match has_fired {
+            // An incident ends when its events stop, so every cycle must repeat them.
+            _ if self.is_unconfirmed || is_following && self.quick => Hint::Changed,
+            Some(true) => Hint::Changed,
+            Some(false) => Hint::Unchanged,
+            None => Hint::Unknown,
+        }
+    }
+
+    /// Returns whether an extra cycle reads the sensor.
+    fn is_due(&self, hint: Hint) -> bool {
+        match self.spec {
+            Spec::System => hint == Hint::Changed,
+            Spec::Kernel(_) => hint != Hint::Unchanged,
+            _ => self.quick,
+        }
+    }
+
+    /// Keeps the values of a read for the snapshot. An extra read has only some of them.
+    fn remember(&mut self, samples: &[Sample], extra: Vec<(&'static str, Value)>) {
+        if self.is_extra {
+            let read: BTreeSet<_> = samples.iter().map(|sample| &sample.series).collect();
+            self.samples.retain(|old| !read.contains(&old.series));
+        } else {
+            self.samples.clear();
+        }
+        self.samples.extend_from_slice(samples);
+        if self.quick || !self.is_extra {
+            self.extra = extra;
+        }
+    }
 }
 
 /// The kind of a collection cycle.
@@ -66,7 +114,7 @@ struct Slot {
 enum Cycle {
     /// Reads every source.
     Full,
-    /// Reads the sources of events, and delivers a batch only if there are events.
+    /// Reads the sources of events, and delivers a batch only for events or a followed incident.
     Quick,
     /// Reads the sources of events, and always delivers a batch.
     Requested,
@@ -79,6 +127,8 @@ struct Gathered {
     events: Vec<Event>,
     drops: Drops,
     slots: Vec<usize>,
+    /// A read of a regular cycle is among them.
+    is_regular: bool,
 }
 
 impl Rounds {
@@ -132,7 +182,12 @@ impl Rounds {
             for previous in &retired {
                 source.inherit(&mut *previous.source.lock().await);
             }
+            let needs_waker = config.interval.0 > QUICK;
             self.slots.push(Slot {
+                waker: needs_waker.then(|| spec.waker(&self.shared.wake)).flatten(),
+                spare: None,
+                is_extra: false,
+                is_unconfirmed: false,
                 spec,
                 name: source.name(),
                 quick: source.is_quick(),
@@ -168,20 +223,31 @@ impl Rounds {
         let first = Instant::now() + self.interval.min(Duration::from_millis(500));
         let mut ticks = interval_at(first, self.interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        let mut quick = interval_at(first + QUICK, QUICK);
-        quick.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut due = first;
+        // The start of the last cycle, and whether a source has woken the loop since.
+        let (mut last, mut is_woken) = (first, false);
+        let has_extra_cycles = self.interval > QUICK;
         loop {
+            let is_urgent = is_woken
+                || self.slots.iter().any(|slot| slot.is_unconfirmed)
+                || lock(&self.shared.followed).series().is_some();
+            let next_extra = last + if is_urgent { FAST_INTERVAL } else { QUICK };
             tokio::select! {
                 tick = ticks.tick() => {
                     let behind = tick.saturating_duration_since(due).as_nanos();
                     let missed = behind / self.interval.as_nanos().max(1);
                     lock(&self.shared.stats).skipped_rounds += u64::try_from(missed).unwrap_or(0);
                     due = tick + self.interval;
+                    (last, is_woken) = (Instant::now(), false);
                     self.go(Cycle::Full).await;
                 }
                 Some(reload) = reloads.recv() => return reload,
-                _ = quick.tick(), if self.interval > QUICK => self.go(Cycle::Quick).await,
+                () = self.shared.wake.notified(), if has_extra_cycles && !is_woken => is_woken = true,
+                // Just before a regular cycle, an extra one would only keep its sensors busy.
+                () = sleep_until(next_extra), if has_extra_cycles && next_extra + SENSOR_TIMEOUT < due => {
+                    (last, is_woken) = (Instant::now(), false);
+                    self.go(Cycle::Quick).await;
+                }
                 () = self.shared.collect_now.notified() => self.go(Cycle::Requested).await,
                 Some(done) = self.running.join_next_with_id(), if !self.running.is_empty() => {
                     let mut late = Gathered::default();
@@ -204,8 +270,12 @@ impl Rounds {
             self.gate.next_round();
             lock(&self.shared.stats).rounds += 1;
         }
-        let mut awaited = self.start(quick, at);
-        let mut gathered = Gathered::default();
+        let followed = lock(&self.shared.followed).series().map(Arc::new);
+        let mut awaited = self.start(quick, followed.as_ref(), at);
+        let mut gathered = Gathered {
+            is_regular: !quick,
+            ..Gathered::default()
+        };
         let deadline = Instant::now() + SENSOR_TIMEOUT.min(self.interval / 2);
         while !awaited.is_empty() {
             match timeout_at(deadline, self.running.join_next_with_id()).await {
@@ -218,11 +288,8 @@ impl Rounds {
             }
         }
         self.complete(&mut gathered.events, at).await;
-        let is_quick = |i: &usize| self.slots.get(*i).is_some_and(|s| s.quick);
-        if cycle == Cycle::Quick
-            && gathered.events.is_empty()
-            && gathered.slots.iter().all(is_quick)
-        {
+        let has_news = gathered.is_regular || !gathered.events.is_empty() || followed.is_some();
+        if cycle == Cycle::Quick && !has_news {
             lock(&self.shared.stats).drops.merge(&gathered.drops);
         } else {
             self.ship(gathered, at).await;
@@ -238,10 +305,15 @@ impl Rounds {
     }
 
     /// Starts the sensors that are due and not still at it; which.
-    fn start(&mut self, quick: bool, at: Timestamp) -> BTreeSet<usize> {
+    fn start(
+        &mut self,
+        quick: bool,
+        followed: Option<&Arc<BTreeSet<SeriesKey>>>,
+        at: Timestamp,
+    ) -> BTreeSet<usize> {
         let mut started = BTreeSet::new();
         for (i, slot) in self.slots.iter_mut().enumerate() {
-            if quick && !slot.quick {
+            if slot.reading.is_some() && quick {
                 continue;
             }
             if slot.reading.is_some() {
@@ -251,17 +323,36 @@ impl Rounds {
                     .or_default() += 1;
                 continue;
             }
+            let hint = slot.hint(followed.is_some());
+            let has = |series: &&Arc<BTreeSet<_>>| {
+                slot.samples.iter().any(|s| series.contains(&s.series))
+            };
+            let followed = followed
+                .filter(|_| slot.spec.has_spare())
+                .filter(has)
+                .cloned();
+            slot.spare = followed
+                .as_ref()
+                .map(|_| slot.spare.take().unwrap_or_default());
+            let task = if !quick || slot.is_due(hint) {
+                let source = Arc::clone(&slot.source);
+                self.running.spawn(async move {
+                    let mut source = source.lock().await;
+                    match quick {
+                        true => source.read_quick(at, hint).await,
+                        false => source.read(at).await,
+                    }
+                })
+            } else if let Some((series, spare)) = followed.zip(slot.spare.clone()) {
+                let spec = slot.spec.clone();
+                self.running.spawn(async move {
+                    followed::read(&spec, &mut *spare.lock().await, &series, at).await
+                })
+            } else {
+                continue;
+            };
             started.insert(i);
-            let source = Arc::clone(&slot.source);
-            let task = self.running.spawn(async move {
-                let mut source = source.lock().await;
-                if quick {
-                    source.read_quick(at).await
-                } else {
-                    source.read(at).await
-                }
-            });
-            slot.reading = Some(task);
+            (slot.reading, slot.is_extra) = (Some(task), quick);
         }
         started
     }
@@ -285,11 +376,19 @@ impl Rounds {
         let i = self.slots.iter().position(is_reader)?;
         let slot = self.slots.get_mut(i)?;
         slot.reading = None;
+        slot.is_unconfirmed = found.as_ref().is_some_and(|found| found.is_unconfirmed);
+        into.is_regular |= !slot.is_extra;
+        if let Some(waker) = slot.waker.as_ref().filter(|_| !slot.is_extra)
+            && let Ok(Source::Logs(logs)) = slot.source.try_lock().as_deref()
+        {
+            logs.paths().iter().for_each(|path| waker.add_file(path));
+        }
         match &found {
             None => slot.status = vec![SourceStatus::failing(slot.name, "", "the sensor crashed")],
             Some(found) if !found.status.is_empty() => slot.status.clone_from(&found.status),
             // A source that was not due returns nothing, and keeps its status.
             Some(found) if found.samples.is_empty() && !slot.status.is_empty() => {}
+            Some(_) if slot.is_extra && !slot.quick => {}
             Some(_) => slot.status = vec![SourceStatus::working(slot.name, "")],
         }
         if let Some(found) = found {
@@ -301,8 +400,7 @@ impl Rounds {
             }
             let samples = self.gate.admit(found.samples, &mut into.drops);
             slot.told_in = self.round;
-            slot.extra = found.extra;
-            slot.samples.clone_from(&samples);
+            slot.remember(&samples, found.extra);
             into.samples.extend(samples);
             into.samples.extend(found.external);
             into.events.extend(found.events);
@@ -319,6 +417,7 @@ impl Rounds {
             events,
             drops,
             slots,
+            is_regular,
         } = gathered;
         let jobs = std::mem::take(&mut self.jobs);
         let snapshot = self.snapshot(&jobs);
@@ -337,6 +436,7 @@ impl Rounds {
             events,
             snapshot,
             dropped,
+            is_extra: !is_regular,
         };
         if timeout(DELIVERY_TIMEOUT, (self.hand_on)(batch))
             .await

@@ -2,6 +2,7 @@
 //! unchanged, with its connections and counters.
 
 use super::Shared;
+use super::wakers::Waker;
 use crate::config::{
     CheckConfig, DirectoryConfig, HealthConfig, LimitsConfig, LogConfig, MysqlConfig,
     PostgresConfig, RedisConfig, ServiceConfig, TelemetryConfig,
@@ -28,12 +29,13 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// However long the interval, logs, health checks and the kernel are read this often.
-pub(super) const QUICK: Duration = Duration::from_secs(5);
+pub(super) const QUICK: Duration = Duration::from_secs(2);
 
 /// The settings from which one sensor is built.
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 pub(super) enum Spec {
     System,
     Process(Vec<ServiceConfig>),
@@ -128,6 +130,36 @@ impl Spec {
         matches!(self, Self::Logs(..) | Self::Syslog(..) | Self::Journal(..))
     }
 
+    /// Returns what tells that the source has something to read, if the host offers it.
+    pub(super) fn waker(&self, wake: &Arc<Notify>) -> Option<Waker> {
+        let waker = match self {
+            Self::System => Waker::links(wake),
+            Self::Logs(..) => Waker::files(wake),
+            Self::Units(..) => Waker::units(wake),
+            Self::Kernel(_) => Waker::kernel_log(wake),
+            _ => return None,
+        };
+        let failed = |error: &std::io::Error| tracing::debug!(%error, "cannot watch a source");
+        waker.inspect_err(failed).ok()
+    }
+
+    /// Returns whether the sensor is sampled faster for an incident, which must not load a service.
+    pub(super) fn has_spare(&self) -> bool {
+        matches!(self, Self::System | Self::Process(_))
+    }
+
+    /// Returns a second instance of the sensor, and takes its first reading.
+    pub(super) fn spare(&self) -> Option<Source> {
+        match self {
+            Self::System => Some(Source::System(Box::default())),
+            Self::Process(services) => Some(Source::Process(process::Processes::new(
+                services.clone(),
+                Arc::default(),
+            ))),
+            _ => None,
+        }
+    }
+
     /// Creates the sensor.
     pub(super) async fn build(
         &self,
@@ -179,7 +211,9 @@ impl Spec {
             }
             Self::Journal(config, limits) => {
                 let state_dir = log_positions.and_then(Path::parent);
-                Source::Journal(Journald::start(config, router.clone(), limits, state_dir).await)
+                let journal = Journald::start(config, router.clone(), limits, state_dir).await;
+                journal.notify(&shared.wake);
+                Source::Journal(journal)
             }
             Self::Health(configs, interval) => {
                 Source::Health(health::Health::new(configs, *interval)?)

@@ -31,6 +31,8 @@ struct Check {
     /// How long it lets rounds go by.
     pause: Duration,
     due: Instant,
+    /// When an extra cycle may repeat a check that passes.
+    quick_due: Instant,
     failures_to_tell: u32,
     failures: u32,
 }
@@ -55,6 +57,7 @@ impl Health {
                     .interval
                     .map_or(Duration::ZERO, |own| own.0.mul_f64(0.9)),
                 due: Instant::now(),
+                quick_due: Instant::now(),
                 failures_to_tell: config.failures.max(1),
                 failures: 0,
             })
@@ -79,13 +82,28 @@ impl Health {
 
     /// Runs those that are due, all at once.
     pub async fn read(&mut self, at: Timestamp) -> Found {
+        self.run(at, |check, now| now >= check.due).await
+    }
+
+    /// Runs the checks between 2 regular cycles. A first failure is confirmed whatever the check's
+    /// interval, and a check that passes is not repeated for every wake-up.
+    pub async fn read_quick(&mut self, at: Timestamp) -> Found {
+        let is_due = |check: &Check, now| match check.failures {
+            0 => now >= check.due.max(check.quick_due),
+            _ => now >= check.due || check.is_unconfirmed(),
+        };
+        self.run(at, is_due).await
+    }
+
+    async fn run(&mut self, at: Timestamp, is_due: impl Fn(&Check, Instant) -> bool) -> Found {
         let mut running = JoinSet::new();
         let now = Instant::now();
         for (i, check) in self.checks.iter_mut().enumerate() {
-            if now < check.due {
+            if !is_due(check, now) {
                 continue;
             }
             check.due = now + check.pause;
+            check.quick_due = now + check.interval.mul_f64(0.9);
             let check = check.clone();
             running.spawn(async move { (i, check.run().await) });
         }
@@ -97,12 +115,17 @@ impl Health {
                 check.tell(at, result, took, &mut found);
             }
         }
+        found.is_unconfirmed = self.checks.iter().any(Check::is_unconfirmed);
         found.samples.sort_by(|a, b| a.series.cmp(&b.series));
         found
     }
 }
 
 impl Check {
+    fn is_unconfirmed(&self) -> bool {
+        (1..self.failures_to_tell).contains(&self.failures)
+    }
+
     async fn run(&self) -> (Result<(), Failure>, Duration) {
         let began = Instant::now();
         let attempt = Attempt {

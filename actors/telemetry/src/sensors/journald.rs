@@ -14,6 +14,7 @@ use hale_model::{SourceStatus, Timestamp};
 use position::{Position, Store};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 /// The file with the cursor, beside the positions of log files.
@@ -39,6 +40,7 @@ struct State {
     entries: u64,
     drops: Drops,
     failure: Option<String>,
+    wake: Arc<Notify>,
 }
 
 impl State {
@@ -81,6 +83,7 @@ impl Journald {
             entries: 0,
             drops: Drops::default(),
             failure: None,
+            wake: Arc::default(),
         }));
         let follower = follow::Follower::new(directory.clone(), Arc::clone(&state));
         // The end is found and saved now, so that nothing logged after the start is lost.
@@ -95,6 +98,11 @@ impl Journald {
         };
         journald.commit().await;
         journald
+    }
+
+    /// Notifies `wake` of each new entry.
+    pub fn notify(&self, wake: &Arc<Notify>) {
+        lock(&self.state).wake = Arc::clone(wake);
     }
 
     /// Replaces the services to which entries are attributed.

@@ -114,6 +114,7 @@ impl Links {
                 let sample = Sample::gauge(series, 1.0);
                 found.samples.push(sample.harm(Harm::Neither));
             }
+            found.is_unconfirmed |= link.downs < MAX_DOWN_POLLS;
             if link.downs < MAX_DOWN_POLLS || !link.has_address {
                 continue;
             }

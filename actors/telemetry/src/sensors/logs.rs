@@ -98,6 +98,13 @@ impl Logs {
             .unwrap_or_default()
     }
 
+    /// Returns the files that are followed.
+    pub fn paths(&self) -> Vec<PathBuf> {
+        let follower = lock(&self.follower);
+        let tails = follower.tails.values();
+        tails.map(|f| f.tail.path().to_owned()).collect()
+    }
+
     /// Keeps the positions up to which lines were handed on.
     pub async fn commit(&mut self) {
         let _ = blocking(&self.follower, Follower::commit).await;

@@ -68,6 +68,19 @@ pub struct Found {
     pub drops: Drops,
     /// The health of the source, with one entry per address or file.
     pub status: Vec<SourceStatus>,
+    /// The source saw a failure that another read must confirm.
+    pub is_unconfirmed: bool,
+}
+
+/// What is known of a source before an extra collection cycle reads it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Hint {
+    /// It has changed, or has a failure to confirm.
+    Changed,
+    /// It is watched, and has not changed.
+    Unchanged,
+    /// It cannot be watched.
+    Unknown,
 }
 
 /// A source.
@@ -173,8 +186,11 @@ impl Source {
 
     /// Reads it between two full cycles. Such a cycle is discarded unless it has events, so a source
     /// keeps the samples that it cannot report again.
-    pub async fn read_quick(&mut self, at: Timestamp) -> Found {
+    pub async fn read_quick(&mut self, at: Timestamp, hint: Hint) -> Found {
         match self {
+            Self::System(s) => Box::pin(s.read_links(at)).await,
+            Self::Health(s) => Box::pin(s.read_quick(at)).await,
+            Self::Units(s) => Box::pin(s.read_quick(at, hint)).await,
             Self::Otlp(s) => Box::pin(s.read_quick()).await,
             _ => self.read(at).await,
         }

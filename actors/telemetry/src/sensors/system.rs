@@ -49,12 +49,18 @@ impl System {
         }
     }
 
+    /// Reads only the links.
+    pub async fn read_links(&mut self, at: Timestamp) -> Found {
+        self.links.read(at).await
+    }
+
     /// Reads /proc, the file systems and the links.
     pub async fn read(&mut self, at: Timestamp) -> Found {
         let mut found = self.mounts.read(at).await;
         let links = self.links.read(at).await;
         found.samples.extend(links.samples);
         found.events.extend(links.events);
+        found.is_unconfirmed = links.is_unconfirmed;
         let samples = blocking(&self.figures, Figures::read).await;
         found.samples.extend(samples.unwrap_or_default());
         found

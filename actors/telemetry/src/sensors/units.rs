@@ -4,7 +4,7 @@ mod history;
 mod state;
 
 use super::open_files::OpenFiles;
-use super::{Found, event};
+use super::{Found, Hint, event};
 use crate::config::ServiceConfig;
 use hale_host::journal::Query;
 use hale_host::{Journal, Runner, Systemd};
@@ -45,6 +45,10 @@ pub struct Units {
     suspended: BTreeSet<String>,
     histories: BTreeMap<String, History>,
     polls: u32,
+    /// The main processes at the last poll. systemd does not notice when one is suspended.
+    main_pids: Vec<i32>,
+    /// The last poll found a problem or a recent change, which further polls must follow.
+    is_unsettled: bool,
     /// Maps each socket, timer or path unit to the monitored unit that it activates.
     triggers: BTreeMap<String, String>,
 }
@@ -68,6 +72,8 @@ impl Units {
             suspended: BTreeSet::new(),
             histories: BTreeMap::new(),
             polls: 0,
+            main_pids: vec![],
+            is_unsettled: true,
             triggers: BTreeMap::new(),
         }
     }
@@ -82,18 +88,30 @@ impl Units {
             .collect();
     }
 
-    /// Polls systemd if a poll is due.
+    /// Polls systemd between 2 regular cycles, unless nothing can have changed.
+    pub async fn read_quick(&mut self, at: Timestamp, hint: Hint) -> Found {
+        let is_pid_suspended = |pid: &i32| is_suspended(*pid);
+        let has_paused = self.suspended.is_empty() && self.main_pids.iter().any(is_pid_suspended);
+        let needs_polls = self.is_unsettled || hint == Hint::Unknown;
+        match hint == Hint::Changed || has_paused || needs_polls && Instant::now() >= self.due {
+            true => self.read(at).await,
+            false => Found::default(),
+        }
+    }
+
+    /// Polls systemd. An early poll does not count toward the limits that are measured in polls.
     pub async fn read(&mut self, at: Timestamp) -> Found {
         let now = Instant::now();
-        if now < self.due {
-            return Found::default();
+        let (is_due, was_idle) = (now >= self.due, now >= self.due + self.poll_interval);
+        if is_due {
+            self.due = now + self.poll_interval;
         }
-        self.due = now + self.poll_interval;
+        self.is_unsettled = true;
         match self.query().await {
             Ok((failed, mut units)) => {
                 self.is_unreachable = false;
                 self.detect_disabled_exits(&mut units).await;
-                let mut found = self.report(at, &failed, &units);
+                let mut found = self.report(at, &failed, &units, is_due);
                 if self.polls == 0 {
                     self.warn_about_missing(&units);
                 }
@@ -102,12 +120,16 @@ impl Units {
                     monitored.flat_map(|u| u.triggers.iter().map(|t| (t.clone(), u.id.clone())));
                 self.triggers = triggers.collect();
                 let suspended = units.iter().filter(|u| is_suspended(u.main_pid));
-                let suspended = suspended.map(|u| u.id.clone()).collect();
+                let suspended: BTreeSet<_> = suspended.map(|u| u.id.clone()).collect();
+                found.is_unconfirmed = !suspended.is_subset(&self.suspended);
                 found.events.extend(self.report_suspended(at, suspended));
-                self.polls = self.polls.wrapping_add(1);
-                if self.polls.is_multiple_of(OPEN_FILES_POLLS) {
+                self.main_pids = units.iter().map(|u| u.main_pid).collect();
+                self.polls = self.polls.wrapping_add(is_due.into());
+                if was_idle || is_due && self.polls.is_multiple_of(OPEN_FILES_POLLS) {
                     self.report_open_files(at, units, &mut found).await;
                 }
+                self.is_unsettled =
+                    !found.events.is_empty() || !self.histories.values().all(History::is_settled);
                 found
             }
             Err(error) => {
@@ -247,7 +269,7 @@ impl Units {
         }
     }
 
-    fn report(&mut self, at: Timestamp, failed: &[String], units: &[Unit]) -> Found {
+    fn report(&mut self, at: Timestamp, failed: &[String], units: &[Unit], counts: bool) -> Found {
         let count = Sample::gauge(SeriesKey::new("systemd.units_failed"), failed.len() as f64);
         let mut found = Found {
             samples: vec![count.harm(Harm::High)],
@@ -261,7 +283,7 @@ impl Units {
             }
             if self.service_of(&unit.id).is_some() {
                 let history = self.histories.entry(unit.id.clone()).or_default();
-                history.update(&mut unit);
+                history.update(&mut unit, counts);
             }
             let own = unit.id.strip_suffix(".service").unwrap_or(&unit.id);
             let own = ServiceName::new(own).ok();

@@ -153,6 +153,7 @@ fn run_host(
                 "host": name, "environment": "production", "tags": {}, "metrics": {}
             }),
             dropped: 0,
+            is_extra: false,
         });
         bar.inc(cycle.len() as u64);
     }

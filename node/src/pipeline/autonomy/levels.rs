@@ -111,7 +111,7 @@ impl Levels<'_> {
 
     fn is_change(&self, playbook: &PlaybookName) -> bool {
         let known = self.library.get(playbook);
-        known.is_some_and(|k| k.playbook.effective_impact() == Impact::Change)
+        known.is_some_and(|k| k.impact == Impact::Change)
     }
 
     /// Below `auto` mode, a change runs unattended only after it has resolved incidents on the

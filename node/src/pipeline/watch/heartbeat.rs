@@ -17,7 +17,7 @@ pub(super) async fn run(watch: Arc<FleetWatch>) {
     // The start of the last request, and whether it failed.
     let mut last: Option<(Instant, bool)> = None;
     loop {
-        tokio::time::sleep(super::TICK_INTERVAL).await;
+        crate::support::next_tick(super::TICK_INTERVAL).await;
         let config = watch.deps.config.current().heartbeat.clone();
         let is_due = last.is_none_or(|(at, has_failed)| {
             at.elapsed() >= config.interval.0 || has_failed && at.elapsed() >= RETRY_DELAY

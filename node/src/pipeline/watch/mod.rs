@@ -151,7 +151,7 @@ impl FleetWatch {
                 let is_stopped = false;
                 self.write(Command::PlannedStop { node, is_stopped }).await;
             }
-            tokio::time::sleep(TICK_INTERVAL).await;
+            crate::support::next_tick(TICK_INTERVAL).await;
         }
     }
 

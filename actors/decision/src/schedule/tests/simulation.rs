@@ -444,6 +444,7 @@ impl Simulation {
         let checked = super::SERVICES.into_iter().filter(|s| is_reported(s));
         let up: BTreeMap<&str, u8> = checked.map(|s| (s, passes(s).into())).collect();
         Observed {
+            is_extra: false,
             at,
             host: "db-01".parse().unwrap(),
             anomalies,

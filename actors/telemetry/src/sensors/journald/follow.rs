@@ -90,6 +90,7 @@ impl Follower {
             state.position = Some(position);
             state.entries += 1;
             state.filter.route(&entry, &mut state.log, now());
+            state.wake.notify_one();
         }
     }
 }

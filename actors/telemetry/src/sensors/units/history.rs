@@ -29,14 +29,22 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Records a poll and updates `unit` with the conclusions that need several polls.
-    pub(super) fn update(&mut self, unit: &mut Unit) {
+    /// Returns whether further polls would conclude nothing new while the unit stays as it is.
+    pub(super) fn is_settled(&self) -> bool {
+        let has_restarted = self.restarts_when_stable != Some(self.restarts);
+        let has_just_stopped = matches!(self.inactive_polls, Some(1..=STABLE_POLLS));
+        !has_restarted && !has_just_stopped && self.stopping_since.is_none()
+    }
+
+    /// Records a poll and updates `unit` with the conclusions that need several polls. A poll that
+    /// is early `counts` only as the first after a change.
+    pub(super) fn update(&mut self, unit: &mut Unit, counts: bool) {
         let is_active = unit.active == "active";
         // To keep an enabled unit stopped, the operator disables it or sets maintenance mode. A
         // unit that was never seen running is not reported.
         self.inactive_polls = match (is_active, self.inactive_polls) {
             (true, _) => Some(0),
-            (false, polls) => polls.map(|n| n.saturating_add(1)),
+            (false, polls) => polls.map(|n| n.saturating_add(counts.into()).max(1)),
         };
         self.has_exited = self.has_exited.filter(|_| !is_active);
         let is_stopping = unit.active == "deactivating";
@@ -54,7 +62,7 @@ impl History {
         }
         let is_stable = is_active && unit.restarts == self.restarts;
         self.stable_polls = if is_stable {
-            self.stable_polls.saturating_add(1)
+            self.stable_polls.saturating_add(counts.into())
         } else {
             0
         };
@@ -80,6 +88,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn early_polls_do_not_shorten_the_wait_for_a_stopped_unit() {
+        let mut history = History::default();
+        let mut poll = |active: &str, counts| {
+            let mut unit = Unit {
+                active: active.into(),
+                down: (active != "active").then_some(Down::Stopped),
+                ..Unit::default()
+            };
+            history.update(&mut unit, counts);
+            (unit.down, history.is_settled())
+        };
+        assert_eq!(poll("active", true), (None, true));
+        for counts in [false, false, false, false, true] {
+            assert_eq!(poll("inactive", counts), (None, false));
+        }
+        assert_eq!(poll("inactive", true), (Some(Down::Stopped), false));
+        assert_eq!(poll("active", false), (None, true));
+    }
+
+    #[test]
     fn a_unit_stuck_deactivating_is_reported_after_the_timeout() {
         let mut history = History::default();
         let mut reported = |active: &str, earlier: Duration| {
@@ -90,7 +118,7 @@ mod tests {
                 active: active.into(),
                 ..Unit::default()
             };
-            history.update(&mut unit);
+            history.update(&mut unit, true);
             unit.down
         };
         assert_eq!(reported("deactivating", Duration::ZERO), None);

@@ -34,7 +34,7 @@ fn a_failed_unit_is_reported_for_its_service() {
         result: "signal".into(),
         ..Unit::default()
     });
-    let found = monitored().report(at, &listed, &units);
+    let found = monitored().report(at, &listed, &units, true);
     let reported: Vec<_> = found.events.iter().map(|e| e.message.as_str()).collect();
     let shop = "systemd unit shop.service failed: result exit-code, exit status 203";
     assert_eq!(
@@ -55,7 +55,7 @@ fn a_service_that_exited_is_down_but_a_stopped_one_is_not() {
             "Id=db.service\nActiveState=inactive\nResult=success\nNRestarts=0\n{more}\n\
                  ExecMainExitTimestampMonotonic={process_exited}\nActiveExitTimestampMonotonic=50\n"
         );
-        let found = monitored().report(Timestamp::from_secs(1), &[], &parse(&text));
+        let found = monitored().report(Timestamp::from_secs(1), &[], &parse(&text), true);
         assert_eq!(found.samples.len(), 2 + found.events.len());
         found.events.len()
     };
@@ -98,7 +98,7 @@ fn a_stopped_enabled_unit_is_reported_after_several_polls() {
             "Id=db.service\nActiveState={active}\nResult=success\nType=simple\nUnitFileState={state}\n\
                  ExecMainExitTimestampMonotonic=51\nActiveExitTimestampMonotonic=50\n"
         );
-        let found = units.report(Timestamp::from_secs(1), &[], &parse(&text));
+        let found = units.report(Timestamp::from_secs(1), &[], &parse(&text), true);
         found.events.into_iter().map(|e| e.message).next()
     };
     for _ in 0..9 {
@@ -133,7 +133,7 @@ fn a_stopped_timer_is_reported_for_the_service_of_its_job() {
     let mut reported = |trigger: &str, active: &str| {
         let text =
             format!("Id={trigger}\nActiveState={active}\nResult=success\nUnitFileState=enabled\n");
-        let found = units.report(Timestamp::from_secs(1), &[], &parse(&text));
+        let found = units.report(Timestamp::from_secs(1), &[], &parse(&text), true);
         let of = |e: Event| (e.service.map(|s| s.to_string()), e.message);
         found.events.into_iter().map(of).next()
     };
@@ -161,7 +161,7 @@ fn a_restart_loop_is_reported_as_a_failure() {
         let text = format!(
             "Id=db.service\nActiveState={active}\nResult={result}\nNRestarts={restarts}\nExecMainStatus=1\n"
         );
-        let found = units.report(Timestamp::from_secs(1), &[], &parse(&text));
+        let found = units.report(Timestamp::from_secs(1), &[], &parse(&text), true);
         found.events.into_iter().map(|e| e.message).next()
     };
     for _ in 0..20 {

@@ -1,0 +1,76 @@
+//! The open incidents, whose series are sampled faster for a while.
+
+use super::specs::Spec;
+use crate::sensors::{Found, Source};
+use hale_model::{IncidentId, SeriesKey, Timestamp};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long sampling stays fast after an incident has opened or changed. One can be open for days.
+const FAST_PERIOD: Duration = Duration::from_secs(120);
+
+#[derive(Default)]
+pub(crate) struct Followed(BTreeMap<IncidentId, (Instant, Vec<SeriesKey>)>);
+
+impl Followed {
+    /// Starts or renews the fast period of an incident, or ends it if there are no `series`.
+    pub(super) fn set(&mut self, incident: IncidentId, series: Option<Vec<SeriesKey>>) {
+        let now = Instant::now();
+        self.0
+            .retain(|id, (until, _)| *id != incident && *until > now);
+        (self.0).extend(series.map(|series| (incident, (now + FAST_PERIOD, series))));
+    }
+
+    /// Returns the series to sample faster, or `None` if no incident is in its fast period.
+    pub(super) fn series(&self) -> Option<BTreeSet<SeriesKey>> {
+        let now = Instant::now();
+        let mut current = self.0.values().filter(|(until, _)| *until > now).peekable();
+        current.peek()?;
+        Some(current.flat_map(|(_, series)| series).cloned().collect())
+    }
+}
+
+/// Reads a second instance of a sensor, and keeps only `series`. The regular instance measures rates
+/// since its last read, so extra reads would shorten the period that baselines learn.
+pub(super) async fn read(
+    spec: &Spec,
+    spare: &mut Option<Source>,
+    series: &BTreeSet<SeriesKey>,
+    at: Timestamp,
+) -> Found {
+    let Some(spare) = spare else {
+        // A rate needs 2 readings, so the first cycle only creates the instance.
+        let spec = spec.clone();
+        *spare = tokio::task::spawn_blocking(move || spec.spare())
+            .await
+            .ok()
+            .flatten();
+        return Found::default();
+    };
+    let mut samples = spare.read(at).await.samples;
+    samples.retain(|sample| series.contains(&sample.series));
+    Found {
+        samples,
+        ..Found::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn sampling_is_fast_until_the_incident_ends_or_stops_changing() {
+        let id: IncidentId = "inc_20260101_000000_0123abcd".parse().unwrap();
+        let (mut followed, series) = (Followed::default(), SeriesKey::new("system.load"));
+        followed.set(id.clone(), Some(vec![series.clone()]));
+        assert_eq!(followed.series(), Some([series].into()));
+        tokio::time::advance(FAST_PERIOD).await;
+        assert_eq!(followed.series(), None);
+        followed.set(id.clone(), Some(vec![]));
+        assert_eq!(followed.series(), Some([].into()));
+        followed.set(id, None);
+        assert_eq!(followed.series(), None);
+    }
+}
