@@ -1,4 +1,6 @@
 # Prometheus alerts for Hale, which cannot remediate its own failures.
+# They assume that Prometheus scrapes every node of one cluster, in a job named `hale`.
+# Every node reports the cluster's figures, so the rules take their maximum, not their sum.
 groups:
   - name: hale
     rules:
@@ -9,8 +11,15 @@ groups:
         annotations:
           summary: "Hale on {{ $labels.instance }} is down"
           description: "Incidents on this host are not remediated. Run `systemctl status hale`, then `hale status`."
+      - alert: HaleNotReady
+        expr: hale_ready == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Hale on {{ $labels.instance }} runs but cannot remediate"
+          description: "Run `hale status` for the reasons."
       - alert: HaleNoLeader
-        expr: max by (instance) (hale_raft_leader) == 0 and max(hale_raft_leader) == 0
+        expr: max(hale_raft_leader) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -49,13 +58,27 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Hale on {{ $labels.instance }} has stopped collecting telemetry"
+      - alert: HaleSourceFailing
+        expr: hale_source_up == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Hale on {{ $labels.instance }} gets no data from {{ $labels.source }} {{ $labels.target }}"
+          description: "Incidents that only this source shows go unnoticed. Run `hale status` for the cause."
+      - alert: HaleSignalsUnrouted
+        expr: max by (source) (hale_signals_firing{routed="false"}) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} signals from {{ $labels.source }} name no member of the cluster"
+          description: "No playbook runs for them. Correct their host labels, or install Hale on those hosts."
       - alert: HaleDropsData
         expr: sum by (instance, reason) (increase(hale_dropped_total[15m])) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "Hale on {{ $labels.instance }} is dropping data: {{ $labels.reason }}"
-          description: "A limit was reached. Raise it in [telemetry.limits] or send less data."
+          description: "A limit was reached, or a receiver refuses requests. `hale status` shows the latest refusal; the limits are in [telemetry.limits]."
       - alert: HaleGrantStaysOpen
         expr: hale_leases_open > 0
         for: 1h
@@ -64,11 +87,52 @@ groups:
           summary: "Leases have been open for more than 1 hour"
           description: "Run `hale leases` to list them."
       - alert: HalePlaybookFails
-        expr: sum by (playbook) (increase(hale_executions_total{outcome="failed"}[1d])) >= 2
+        expr: sum by (playbook) (max by (playbook, service) (increase(hale_executions_total{outcome="failed"}[1d]))) >= 2
         labels: { severity: warning }
         annotations:
           summary: "Playbook {{ $labels.playbook }} failed at least twice in 24 hours"
           description: "Run `hale incidents --state all` to list the incidents, and `hale why ID` for details."
+      - alert: HalePlaybooksNotLoaded
+        expr: hale_playbooks_problems > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Hale on {{ $labels.instance }} could not load all playbooks"
+          description: "Run `hale status` for the cause."
+      - alert: HalePlaybooksOutdated
+        expr: hale_playbooks_published_version < scalar(max(hale_playbooks_published_version))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Hale on {{ $labels.instance }} has not loaded the latest published playbooks"
+          description: "Run `hale status` on that host."
+      - alert: HaleApprovalWaiting
+        expr: max(hale_approvals_oldest_age_seconds) > 900
+        labels: { severity: warning }
+        annotations:
+          summary: "An approval request has waited for more than 15 minutes"
+          description: "Run `hale approve` to list the requests before they expire."
+      - alert: HaleAlertUnacknowledged
+        expr: max(hale_alerts_open{severity="critical", acknowledged="false"}) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Critical alerts have been open for 30 minutes without an acknowledgment"
+          description: "Run `hale ack` to list them."
+      - alert: HaleProblemRecordOpen
+        expr: max(hale_notes_open) > 0
+        for: 4h
+        labels: { severity: warning }
+        annotations:
+          summary: "A recurring incident has waited for its root cause for 4 hours"
+          description: "It is not remediated unattended until `hale note close` records the cause."
+      - alert: HaleBudgetSpent
+        expr: max by (budget) (hale_budget_used >= hale_budget_allowed)
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Budget {{ $labels.budget }} has been used up for 30 minutes"
+          description: "Further runs must wait. Run `hale budget ls`."
       - alert: HaleLedgerDiskSlow
         expr: hale_ledger_sync_p99_seconds > 0.25
         for: 10m
@@ -106,6 +170,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} saw audit log checkpoints that disagree"
           description: "A voter may be compromised. `hale status` names the file with the evidence."
+      - alert: HaleAuditNotCosigned
+        expr: max(hale_chain_entries offset 5m) > max(hale_audit_cosigned_entries)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The voters have stopped cosigning the audit log"
+          description: "New entries cannot be verified against a trust file. Run `hale status` on the leader for the cause."
+      - alert: HaleAuditWitnessFailing
+        expr: max(hale_audit_witnesses_failing) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} outside witnesses do not cosign the audit log"
+          description: "Run `hale status` on the leader for the cause."
       - alert: HaleAuditArchiveBehind
         expr: hale_audit_archive_lag_seconds > 60
         for: 5m
@@ -120,3 +198,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejected its configuration file and would not restart"
           description: "Run `hale status` for the cause."
+      - alert: HaleConfigNeedsRestart
+        expr: hale_config_keys_needing_restart > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} changed settings on {{ $labels.instance }} wait for a restart"
+          description: "`hale status` lists them."
+      - alert: HaleLoginsFailing
+        expr: sum by (instance) (rate(hale_http_requests_total{status=~"401|429"}[5m])) * 60 > 5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Hale on {{ $labels.instance }} rejects more than 5 tokens or logins per minute"
+          description: "A client has an outdated token, or someone is guessing. The node logs the addresses that it limits."

@@ -1,6 +1,8 @@
 //! Prometheus' text format, version 0.0.4, written by hand: families with HELP and TYPE, escaped
 //! labels, no series twice.
 
+mod conventions;
+
 use hale_model::{HostName, Sample, SeriesKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -9,6 +11,9 @@ use std::fmt::Write;
 pub const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// The most series one family may show: what is over it is left out and counted.
 pub const MAX_SERIES: usize = 10_000;
+const HOST_PREFIX: &str = "hale_host_";
+/// Without a prefix of its own, an outside `health_up` would pass for `health.up`.
+const EXTERNAL_PREFIX: &str = "hale_external_";
 
 /// What a family measures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,9 +94,30 @@ impl Family {
     }
 }
 
-/// A host's latest samples as families named `hale_host_GROUP_NAME`, each series with a `host`
-/// label.
+/// Returns a host's latest samples as families named `hale_host_NAME` or `hale_external_NAME`, each
+/// series with a `host` label.
+///
+/// Names follow Prometheus' conventions. 0.5.0 exported the host's own series without them, so those
+/// also keep their old name.
 pub fn of_samples(host: &HostName, samples: &[Sample]) -> Vec<Family> {
+    let of_origin = |is_external| samples.iter().filter(move |s| s.is_external == is_external);
+    let mut out = Vec::new();
+    for family in group(host, HOST_PREFIX, of_origin(false)) {
+        let alias = conventions::apply(HOST_PREFIX, family.clone());
+        let is_renamed = alias.name != family.name;
+        out.push(family);
+        out.extend(is_renamed.then_some(alias));
+    }
+    let external = group(host, EXTERNAL_PREFIX, of_origin(true));
+    out.extend(external.map(|family| conventions::apply(EXTERNAL_PREFIX, family)));
+    out
+}
+
+fn group<'a>(
+    host: &HostName,
+    prefix: &str,
+    samples: impl Iterator<Item = &'a Sample>,
+) -> impl Iterator<Item = Family> {
     let mut families: BTreeMap<String, Family> = BTreeMap::new();
     for sample in samples {
         let kind = match sample.kind {
@@ -103,13 +129,7 @@ pub fn of_samples(host: &HostName, samples: &[Sample]) -> Vec<Family> {
         } else {
             ""
         };
-        // Without a prefix of its own, an outside `health_up` would pass for `health.up`.
-        let origin = if sample.is_external {
-            "external"
-        } else {
-            "host"
-        };
-        let name = format!("hale_{origin}_{}{end}", metric_name(&sample.series.metric));
+        let name = format!("{prefix}{}{end}", metric_name(&sample.series.metric));
         let family = families.entry(name.clone()).or_insert_with(|| {
             Family::new(
                 kind,
@@ -133,7 +153,7 @@ pub fn of_samples(host: &HostName, samples: &[Sample]) -> Vec<Family> {
             value: sample.value,
         });
     }
-    families.into_values().collect()
+    families.into_values()
 }
 
 /// Writes families as text: each name once, each series once (the first wins: a scraper would
@@ -292,5 +312,23 @@ mod tests {
             )
         );
         assert!(text.contains("# TYPE hale_host_database_deadlocks_total counter\n"));
+    }
+
+    #[test]
+    fn only_a_hosts_own_series_keeps_an_unconventional_name() {
+        let own = Sample::gauge(SeriesKey::new("process.total"), 3.0);
+        let external = Sample {
+            is_external: true,
+            ..Sample::gauge(SeriesKey::new("jobs_total"), 4.0)
+        };
+        let families = of_samples(&HostName::new("db-01").unwrap(), &[own, external]);
+        assert_eq!(
+            Vec::from_iter(families.iter().map(|f| f.name.as_str())),
+            [
+                "hale_host_process_total",
+                "hale_host_process_total_value",
+                "hale_external_jobs_total_value"
+            ]
+        );
     }
 }

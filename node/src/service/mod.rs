@@ -22,6 +22,7 @@ mod node_metrics;
 mod notes;
 mod notifications;
 mod oidc;
+mod operator_metrics;
 pub(crate) mod peer_baselines;
 mod playbooks;
 mod publish;

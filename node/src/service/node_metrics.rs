@@ -12,6 +12,7 @@ pub(crate) async fn families(n: &NodeState) -> Vec<Family> {
     let mut out = of_samples(&n.host, &n.cache.samples());
     super::audit::families(n, &mut out);
     super::notifications::families(n, &mut out);
+    super::operator_metrics::families(n, &mut out);
     let g = Family::gauge;
     let c = Family::counter;
     out.push(
@@ -78,6 +79,11 @@ fn process(out: &mut Vec<Family>) {
 
 fn configuration(n: &NodeState, out: &mut Vec<Family>) {
     let status = n.config.status();
+    out.push(Family::gauge(
+        "hale_playbooks_problems",
+        "Problems with loading the local or published playbooks; `hale status` lists them.",
+        n.library.snapshot().problems().len() as f64,
+    ));
     out.push(Family::gauge(
         "hale_playbooks_published_version",
         "The version of the published playbooks that this node has loaded; 0 for none.",

@@ -33,10 +33,16 @@ impl NodeState {
         }));
         let stalled = self.consensus.checkpoint_problem();
         problems.extend(stalled.map(|cause| format!("cannot cosign the audit log: {cause}")));
-        if self.consensus.group().leader == Some(self.key.node_id()) {
-            problems.extend(self.witnesses.problems());
-        }
+        problems.extend(self.witness_problems());
         problems
+    }
+
+    /// Only the leader submits checkpoints, so a former leader's failures are outdated.
+    fn witness_problems(&self) -> Vec<String> {
+        match self.consensus.group().leader == Some(self.key.node_id()) {
+            true => self.witnesses.problems(),
+            false => Vec::new(),
+        }
     }
 }
 
@@ -59,6 +65,11 @@ pub(crate) fn families(node: &NodeState, out: &mut Vec<Family>) {
             "1 if this node has evidence that 2 checkpoints disagree.",
             f64::from(u8::from(status.conflict)),
         ),
+        Family::gauge(
+            "hale_audit_witnesses_failing",
+            "Outside witnesses that did not cosign the last checkpoint; 0 unless this node leads.",
+            node.witness_problems().len() as f64,
+        ),
     ]);
     let by_archive = |name, help, value: fn(&hale_api::ArchiveView) -> Option<u64>| {
         let points = status
@@ -74,6 +85,11 @@ pub(crate) fn families(node: &NodeState, out: &mut Vec<Family>) {
     };
     if status.archives.iter().any(|view| view.entries.is_some()) {
         out.extend([
+            by_archive(
+                "hale_audit_archive_up",
+                "0 if this node's last upload to the archive failed, otherwise 1.",
+                |view| view.entries.map(|_| u64::from(view.error.is_none())),
+            ),
             by_archive(
                 "hale_audit_archive_lag_entries",
                 "Audit log entries not archived yet.",
