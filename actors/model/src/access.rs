@@ -18,7 +18,7 @@ pub const MAX_NAME_BYTES: usize = 64;
 /// The maximum number of names and tags in one selector.
 pub const MAX_SELECTOR_TERMS: usize = 64;
 /// The longest name or tag in a selector, in bytes.
-const MAX_TERM_BYTES: usize = 256;
+pub const MAX_TERM_BYTES: usize = 256;
 /// The most approvers that a policy can require.
 pub const MAX_APPROVERS: u8 = 5;
 

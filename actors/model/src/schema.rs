@@ -33,6 +33,7 @@ named_schema!(HostName, ServiceName, PlaybookName, IncidentId, ExecutionId, Appr
     "type": "string",
     "minLength": 1,
     "maxLength": MAX_NAME_BYTES,
+    "pattern": "^[A-Za-z0-9_.:@/-]+$",
 });
 named_schema!(Timestamp => "Time", {
     "description": "An RFC 3339 timestamp.",

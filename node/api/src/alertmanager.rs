@@ -2,7 +2,7 @@
 
 use crate::call::{Call, now};
 use crate::problem::Problem;
-use crate::request::Validate;
+use crate::request::{Validate, object};
 use axum::response::Response;
 use hale_model::signal::{Signal, SignalState};
 use hale_model::{Digest, Level, ServiceName, Timestamp};
@@ -33,6 +33,7 @@ const CRITICAL: &[&str] = &["critical", "page", "fatal", "emergency", "disaster"
 #[serde(rename_all = "camelCase")]
 pub struct AlertmanagerMessage {
     /// The alerts of one group.
+    #[serde(deserialize_with = "object::list")]
     pub alerts: Vec<AlertmanagerAlert>,
     /// The number of alerts that Alertmanager left out because of `max_alerts`.
     #[serde(default)]
@@ -46,6 +47,7 @@ pub struct AlertmanagerAlert {
     /// Whether the alert is firing or resolved.
     pub status: AlertmanagerStatus,
     /// The labels, which identify the alert and name its host and service.
+    #[schemars(extend("minProperties" = 1))]
     pub labels: BTreeMap<String, String>,
     /// The annotations. `summary` and `description` are used to match playbooks.
     #[serde(default)]

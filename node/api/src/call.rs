@@ -6,9 +6,10 @@ use crate::console::{Credentials, LINK_LIFETIME, Secrets};
 use crate::guard::{Door, Peer};
 use crate::meter::Meter;
 use crate::problem::{Code, Problem};
+use crate::request::object::Object;
 use crate::request::{Consistency, Validate};
 use crate::response::{ErrorBody, ErrorView};
-use crate::routes::{Access, Pace, Route, ValueKind, Verb};
+use crate::routes::{Access, MAX_QUERY_TEXT_BYTES, Pace, Route, ValueKind, Verb};
 use crate::throttle;
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, RawPathParamsRejection};
@@ -311,8 +312,13 @@ impl ValueKind {
     /// What a value should have been, if it is not.
     fn unlike(self, value: &str) -> Option<String> {
         match self {
-            Self::Text if value.len() > 512 || value.chars().any(char::is_control) => {
-                Some("a string of at most 512 bytes without control characters".into())
+            // The handler parses a name or time, and says what is wrong with it.
+            Self::Text | Self::Name | Self::Time
+                if value.len() > MAX_QUERY_TEXT_BYTES || value.chars().any(char::is_control) =>
+            {
+                Some(format!(
+                    "a string of at most {MAX_QUERY_TEXT_BYTES} bytes without control characters"
+                ))
             }
             Self::Integer { min, max } => match value.parse::<u64>() {
                 Ok(n) if (min..=max).contains(&n) => None,
@@ -395,7 +401,7 @@ impl Call {
 
     /// The body as JSON: broken JSON is a 400, a field that is unknown, missing or wrong a 422.
     pub(crate) fn body<T: DeserializeOwned + Validate>(&self) -> Result<T, Problem> {
-        let value: T = self.parse_body().map_err(|e| {
+        let Object::<T>(value) = self.parse_body().map_err(|e| {
             let code = match e.classify() {
                 serde_json::error::Category::Data => Code::Invalid,
                 _ => Code::BadRequest,

@@ -2,7 +2,7 @@
 
 use crate::backend::{Backend, Reply};
 use crate::problem::Problem;
-use crate::request::{Consistency, MAX_BY_BYTES, Validate, validate_operator};
+use crate::request::{Consistency, MAX_BY_BYTES, Validate, object, rules, validate_operator};
 use hale_model::access::{
     self, AccessChange, AccessEvent, Caller, LocalTokenScope, MAX_APPROVERS, MAX_NAME_BYTES,
     Method, Policy, Role, Selector, User, UserToken,
@@ -96,12 +96,13 @@ pub struct Empty {}
 #[serde(deny_unknown_fields)]
 pub struct AddUserRequest {
     /// The user's name.
-    #[schemars(length(min = 1, max = MAX_NAME_BYTES))]
+    #[schemars(length(min = 1, max = MAX_NAME_BYTES), pattern(rules::USER_NAME))]
     pub name: String,
     /// The role.
     pub role: Role,
     /// The part of the fleet in which the role applies. Defaults to the whole cluster.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "object::one")]
+    #[schemars(with = "rules::Scope")]
     pub scope: Selector,
     /// The token's lifetime. By default it does not expire.
     #[serde(default)]
@@ -119,7 +120,8 @@ pub struct SetRoleRequest {
     /// The role.
     pub role: Role,
     /// The part of the fleet in which the role applies. Defaults to the user's current scope.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "object::optional")]
+    #[schemars(with = "Option<rules::Scope>")]
     pub scope: Option<Selector>,
     /// The operator's name.
     #[schemars(length(min = 1, max = MAX_BY_BYTES))]
@@ -144,10 +146,11 @@ pub struct RotateRequest {
 #[serde(deny_unknown_fields)]
 pub struct SetPolicyRequest {
     /// The policy's name.
-    #[schemars(length(min = 1, max = MAX_NAME_BYTES))]
+    #[schemars(length(min = 1, max = MAX_NAME_BYTES), pattern(rules::USER_NAME))]
     pub name: String,
     /// The part of the fleet to which it applies. Defaults to the whole cluster.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "object::one")]
+    #[schemars(with = "rules::Scope")]
     pub scope: Selector,
     /// The number of different people who must approve.
     #[schemars(range(min = 1, max = MAX_APPROVERS))]
@@ -176,6 +179,7 @@ pub struct LocalTokenRequest {
 #[serde(deny_unknown_fields)]
 pub struct DevicePollRequest {
     /// The code from the start of the login.
+    #[schemars(length(max = MAX_PROVIDER_TOKEN_BYTES))]
     pub device_code: String,
 }
 
@@ -184,9 +188,11 @@ pub struct DevicePollRequest {
 #[serde(deny_unknown_fields)]
 pub struct ExchangeRequest {
     /// An ID token that the provider issued for Hale's client ID.
+    #[schemars(length(max = MAX_PROVIDER_TOKEN_BYTES))]
     pub id_token: String,
     /// The access token, with which claims that the ID token lacks are read from `userinfo`.
     #[serde(default)]
+    #[schemars(length(max = MAX_PROVIDER_TOKEN_BYTES))]
     pub access_token: Option<String>,
     /// The nonce that the ID token must have.
     #[serde(default)]

@@ -1,10 +1,12 @@
 //! The OpenAPI document, generated from the route table and the request and response types.
 
+mod parameters;
 mod schemas;
 
 use crate::problem::Code;
 use crate::response::ErrorBody;
-use crate::routes::{Access, Content, Pace, Parameter, ROUTES, Route, ValueKind};
+use crate::response::untyped::Text;
+use crate::routes::{Access, Content, Pace, ROUTES, Route, ValueKind};
 use hale_model::TimelineEvent;
 use schemas::Schemas;
 use serde_json::{Map, Value, json};
@@ -24,7 +26,7 @@ pub fn document() -> Value {
         "info": {
             "title": "Hale",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "The HTTP API of a Hale node. Every error response suggests the next command to run.",
+            "description": "The HTTP API of a Hale node. Every error response suggests the next command to run. In a request, `maxLength` counts UTF-8 bytes. A request with a node's local token needs its body even where that is optional.",
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
         },
         "servers": [{ "url": "/" }],
@@ -42,18 +44,7 @@ pub fn document() -> Value {
     })
 }
 
-fn reference(schema: &str) -> Value {
-    json!({ "$ref": format!("#/components/schemas/{schema}") })
-}
-
 fn operation(route: &Route, schemas: &mut Schemas) -> Value {
-    let parameters: Vec<Value> = path_parts(route.path)
-        .map(|name| {
-            let kind = if name == "index" { "Count" } else { "Id" };
-            json!({ "name": name, "in": "path", "required": true, "schema": reference(kind) })
-        })
-        .chain(route.query.iter().map(query))
-        .collect();
     let mut response = |content: &Content, description: &str| {
         json!({
             "description": description,
@@ -83,50 +74,39 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
     let mut operation = json!({
         "operationId": route.name,
         "summary": route.about,
-        "parameters": parameters,
+        "parameters": parameters::of(route),
         "responses": responses,
         "security": match route.access {
             Access::Open | Access::Login => json!([]),
             Access::Token => json!([{ "token": [] }]),
         },
     });
+    for media in other_media(route) {
+        let schema = schemas.response(&Content::of::<Text>(media));
+        operation["responses"]["200"]["content"][media] = json!({ "schema": schema });
+    }
     if route.access == Access::Token {
         let role = route.permission().role;
         operation["description"] = format!("Requires the role `{role}` or a higher one.").into();
         operation["x-hale-role"] = json!(role);
     }
     if let Some(body) = &route.body {
+        let schema = schemas.request(body);
         operation["requestBody"] = json!({
-            "required": true,
-            "content": { body.media: { "schema": schemas.request(body) } },
+            "required": schemas.has_required_fields(body),
+            "content": { body.media: { "schema": schema } },
         });
     }
     operation
 }
 
-/// Returns the names of a path's parameters.
-fn path_parts(path: &str) -> impl Iterator<Item = &str> {
-    path.split('/')
-        .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
-}
-
-fn query(parameter: &Parameter) -> Value {
-    let schema = match parameter.kind {
-        ValueKind::Text => json!({ "type": "string", "maxLength": 512 }),
-        ValueKind::Integer { min, max: u64::MAX } => json!({ "type": "integer", "minimum": min }),
-        ValueKind::Integer { min, max } => {
-            json!({ "type": "integer", "minimum": min, "maximum": max })
-        }
-        ValueKind::OneOf(words) => json!({ "enum": words }),
-        ValueKind::Flag => json!({ "type": "boolean" }),
-    };
-    json!({
-        "name": parameter.name,
-        "in": "query",
-        "required": false,
-        "description": parameter.about,
-        "schema": schema,
-    })
+/// Returns the media types that a request can select instead of the route's usual one.
+fn other_media(route: &Route) -> &'static [&'static str] {
+    match route.name {
+        "events" => &["text/event-stream"],
+        "report" => &["text/html", "text/csv"],
+        _ => &[],
+    }
 }
 
 /// Returns the errors that a route can respond with.
@@ -148,7 +128,7 @@ fn problems(route: &Route) -> Vec<Code> {
     if route.access == Access::Login {
         codes.push(Code::Refused);
     }
-    if path_parts(route.path).next().is_some() {
+    if route.path.contains('{') || names_an_object(route) {
         codes.push(Code::NotFound);
     }
     if let Some(body) = &route.body {
@@ -160,6 +140,12 @@ fn problems(route: &Route) -> Vec<Code> {
     // A stream that has started cannot change its status; it is aborted instead.
     codes.retain(|c| route.pace != Pace::Stream || *c != Code::TimedOut);
     codes
+}
+
+/// Returns whether a route's query or body names an object that must exist.
+fn names_an_object(route: &Route) -> bool {
+    const NAMES: &[&str] = &["revert_playbooks", "test_notifiers", "transfer_leadership"];
+    NAMES.contains(&route.name) || route.query.iter().any(|p| p.kind == ValueKind::Name)
 }
 
 fn meaning(code: Code) -> &'static str {
@@ -178,7 +164,9 @@ fn meaning(code: Code) -> &'static str {
         Code::Misdirected => {
             "The listener is on loopback and the Host header is not a loopback name."
         }
-        Code::Invalid => "A field is unknown, missing or out of range; the message names it.",
+        Code::Invalid => {
+            "A field is unknown, missing, out of range or names no member; the message says which."
+        }
         Code::Internal => "An internal error occurred.",
         Code::Unavailable => {
             "The node is not ready or is overloaded; retry after the delay in Retry-After."

@@ -4,7 +4,9 @@ mod audit;
 mod cluster;
 mod maintenance;
 mod notifications;
+pub(crate) mod object;
 mod publish;
+pub(crate) mod rules;
 mod search;
 
 pub use audit::{EntryQuery, ReportQuery, StatsQuery, filter_query};
@@ -155,6 +157,7 @@ fn glob_matches(glob: &str, text: &str) -> bool {
 /// A request to approve or deny a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(transform = rules::comment_alias)]
 pub struct AnswerRequest {
     /// The operator's name, for the audit log.
     #[schemars(length(min = 1, max = MAX_BY_BYTES))]
@@ -164,7 +167,7 @@ pub struct AnswerRequest {
     pub plan_digest: Option<Digest>,
     /// A comment, for the audit log. `comment` is an alias.
     #[serde(default, alias = "comment")]
-    #[schemars(length(max = MAX_REASON_BYTES))]
+    #[schemars(length(max = MAX_REASON_BYTES), pattern(rules::LINE))]
     pub reason: String,
 }
 
@@ -208,15 +211,15 @@ pub struct StatesRequest {
 pub struct ExcludeRequest {
     /// A metric pattern, such as `system.disk_*`. Defaults to all metrics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = MAX_PATTERN_BYTES))]
+    #[schemars(length(max = MAX_PATTERN_BYTES), pattern(rules::LINE))]
     pub series: Option<String>,
     /// A service pattern. Defaults to all services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = MAX_PATTERN_BYTES))]
+    #[schemars(length(max = MAX_PATTERN_BYTES), pattern(rules::LINE))]
     pub service: Option<String>,
     /// The start of the period. Must not be in the future.
     pub from: Timestamp,
-    /// The end of the period, at most 1 day ahead.
+    /// The end of the period: after its start, and at most 1 day ahead.
     pub until: Timestamp,
     /// Also resets the matching baselines, so they are learned from scratch.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -226,7 +229,7 @@ pub struct ExcludeRequest {
     pub by: String,
     /// The reason, for the audit log.
     #[serde(default)]
-    #[schemars(length(max = MAX_REASON_BYTES))]
+    #[schemars(length(max = MAX_REASON_BYTES), pattern(rules::LINE))]
     pub reason: String,
 }
 
@@ -239,7 +242,7 @@ pub struct FreezeRequest {
     pub by: String,
     /// The reason, for the audit log.
     #[serde(default)]
-    #[schemars(length(max = MAX_REASON_BYTES))]
+    #[schemars(length(max = MAX_REASON_BYTES), pattern(rules::LINE))]
     pub reason: String,
 }
 
@@ -251,7 +254,7 @@ pub struct CloseNoteRequest {
     #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
     /// The root cause.
-    #[schemars(length(min = 1, max = MAX_REASON_BYTES))]
+    #[schemars(length(min = 1, max = MAX_REASON_BYTES), pattern(rules::FILLED_LINE))]
     pub cause: String,
 }
 

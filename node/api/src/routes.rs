@@ -25,6 +25,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// The maximum length of a query parameter's value.
+pub(crate) const MAX_QUERY_TEXT_BYTES: usize = 512;
+
 /// Every method of every path.
 pub static ROUTES: &[Route] = &{
     const PARTS: [&[Route]; 3] = [table::ROUTES, console::ROUTES, identity::ROUTES];
@@ -73,8 +76,12 @@ pub enum Pace {
 /// The type of a query parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueKind {
-    /// Any text, up to 512 bytes.
+    /// Any text without control characters, up to 512 bytes.
     Text,
+    /// The name or ID of a host, service, playbook or incident.
+    Name,
+    /// An RFC 3339 timestamp.
+    Time,
     /// An integer.
     Integer {
         /// The minimum.

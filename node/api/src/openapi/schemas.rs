@@ -1,5 +1,6 @@
 //! Derives the component schemas of the OpenAPI document from the request and response types.
 
+use crate::request::rules::FILLED_LINE;
 use crate::routes::Content;
 use hale_model::ledger::EntryRef;
 use hale_model::{Decision, Digest, HostName, NodeId, Outcome, Timestamp};
@@ -44,14 +45,18 @@ impl Schemas {
     pub(super) fn new() -> Self {
         let settings = SchemaSettings::draft2020_12()
             .with(|s| s.definitions_path = "/components/schemas".into())
-            .with_transform(RecursiveTransform(remove_number_format))
             .with_transform(RecursiveTransform(merge_constants));
         let responses = settings
             .clone()
             .for_serialize()
+            .with_transform(RecursiveTransform(remove_number_format))
             .with_transform(RecursiveTransform(remove_input_rules));
+        let requests = settings
+            .for_deserialize()
+            .with_transform(RecursiveTransform(limit_integer))
+            .with_transform(RecursiveTransform(remove_number_format));
         Self {
-            requests: settings.for_deserialize().into_generator(),
+            requests: requests.into_generator(),
             responses: responses.into_generator(),
         }
     }
@@ -59,6 +64,13 @@ impl Schemas {
     /// Registers a request body's schema and returns a reference to it.
     pub(super) fn request(&mut self, content: &Content) -> Schema {
         (content.schema)(&mut self.requests)
+    }
+
+    /// Returns whether a registered request body has a field that every caller must send.
+    pub(super) fn has_required_fields(&self, content: &Content) -> bool {
+        let schema = self.requests.definitions().get(&*(content.schema_name)());
+        let required = schema.and_then(|schema| schema["required"].as_array());
+        required.is_some_and(|names| names.iter().any(|name| name != "by"))
     }
 
     /// Registers a response body's schema and returns a reference to it.
@@ -79,6 +91,13 @@ impl Schemas {
         components.values_mut().for_each(describe_claimed_name);
         components.extend(self.responses.take_definitions(true));
         components
+    }
+}
+
+/// States the maximum of a 64-bit integer, which only its format implied.
+fn limit_integer(schema: &mut Schema) {
+    if schema.get("format").is_some_and(|f| f == "uint64") && schema.get("maximum").is_none() {
+        schema.insert("maximum".into(), u64::MAX.into());
     }
 }
 
@@ -127,6 +146,7 @@ fn describe_claimed_name(schema: &mut Value) {
         return;
     };
     by["description"] = "A name for the audit log, recorded as `claimed_name` beside the authenticated one. Required with a node's local token.".into();
+    by["pattern"] = FILLED_LINE.into();
     if let Some(Value::Array(required)) = schema.get_mut("required") {
         required.retain(|name| name != "by");
     }

@@ -1,9 +1,9 @@
 //! Requests that manage the cluster: join tokens, member removal, leadership and budgets.
 
-use super::{MAX_BY_BYTES, MAX_REASON_BYTES, Validate, validate_line, validate_operator};
+use super::{MAX_BY_BYTES, MAX_REASON_BYTES, Validate, rules, validate_line, validate_operator};
 use crate::problem::{Code, Problem};
 use crate::response::{BudgetLimitView, MemberView};
-use hale_model::id::{InvalidId, MAX_NAME_BYTES};
+use hale_model::id::InvalidId;
 use hale_model::{HostName, ServiceName};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -120,7 +120,7 @@ pub struct RemoveRequest {
     pub by: String,
     /// The reason, for the audit log.
     #[serde(default)]
-    #[schemars(length(max = MAX_REASON_BYTES))]
+    #[schemars(length(max = MAX_REASON_BYTES), pattern(rules::LINE))]
     pub reason: String,
 }
 
@@ -131,7 +131,7 @@ pub struct TransferRequest {
     /// The new leader's host name, or at least 8 digits of its node ID. Defaults to the most
     /// up-to-date voter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = MAX_NAME_BYTES))]
+    #[schemars(with = "Option<HostName>")]
     pub to: Option<String>,
     /// The operator's name, for the audit log.
     #[schemars(length(min = 1, max = MAX_BY_BYTES))]
@@ -155,9 +155,10 @@ impl TransferRequest {
 /// required.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(transform = rules::one_limit)]
 pub struct SetBudgetRequest {
     /// The budget's name.
-    #[schemars(pattern("^[A-Za-z0-9_.:-]{1,64}$"))]
+    #[schemars(pattern(rules::SHORT_NAME))]
     pub name: String,
     /// The service whose executions count. Defaults to all executions.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,6 +1,6 @@
 //! The request that starts a maintenance window.
 
-use super::{MAX_BY_BYTES, MAX_REASON_BYTES, Validate, validate_line, validate_operator};
+use super::{MAX_BY_BYTES, MAX_REASON_BYTES, Validate, rules, validate_line, validate_operator};
 use crate::problem::Problem;
 use hale_model::ledger::MAX_WINDOW;
 use hale_model::{HostName, ServiceName};
@@ -24,7 +24,7 @@ pub struct StartWindowRequest {
     #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
     /// The reason, for the audit log.
-    #[schemars(length(min = 1, max = MAX_REASON_BYTES))]
+    #[schemars(length(min = 1, max = MAX_REASON_BYTES), pattern(rules::FILLED_LINE))]
     pub reason: String,
 }
 

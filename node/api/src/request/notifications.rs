@@ -1,6 +1,6 @@
 //! The requests that test notifiers, acknowledge alerts and create silences.
 
-use super::{MAX_BY_BYTES, MAX_REASON_BYTES, Validate, validate_line, validate_operator};
+use super::{MAX_BY_BYTES, MAX_REASON_BYTES, Validate, rules, validate_line, validate_operator};
 use crate::problem::Problem;
 use hale_model::notify::MAX_SILENCE;
 use hale_model::{HostName, ServiceName};
@@ -19,6 +19,7 @@ const MAX_LABEL_BYTES: usize = 128;
 pub struct NotifyTestRequest {
     /// The notifier, such as `slack.ops`. Defaults to all notifiers of this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = MAX_LABEL_BYTES), pattern(rules::LINE))]
     pub notifier: Option<String>,
 }
 
@@ -41,7 +42,7 @@ pub struct AckRequest {
     pub by: String,
     /// A comment, for the audit log and the receivers.
     #[serde(default)]
-    #[schemars(length(max = MAX_REASON_BYTES))]
+    #[schemars(length(max = MAX_REASON_BYTES), pattern(rules::LINE))]
     pub reason: String,
 }
 
@@ -64,7 +65,11 @@ pub struct SilenceRequest {
     pub service: Option<ServiceName>,
     /// The tags that a host must have.
     #[serde(default)]
-    #[schemars(extend("maxProperties" = MAX_TAGS))]
+    #[schemars(extend(
+        "maxProperties" = MAX_TAGS,
+        "propertyNames" = rules::line(0, MAX_LABEL_BYTES),
+        "additionalProperties" = rules::line(0, MAX_LABEL_BYTES),
+    ))]
     pub tags: BTreeMap<String, String>,
     /// The silence's duration, at most 30 days.
     #[schemars(range(min = 1, max = MAX_SILENCE.as_secs()))]
@@ -73,7 +78,7 @@ pub struct SilenceRequest {
     #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
     /// The reason, for the audit log.
-    #[schemars(length(min = 1, max = MAX_REASON_BYTES))]
+    #[schemars(length(min = 1, max = MAX_REASON_BYTES), pattern(rules::FILLED_LINE))]
     pub reason: String,
 }
 

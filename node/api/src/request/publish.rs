@@ -1,6 +1,6 @@
 //! The requests that publish and revert playbooks.
 
-use super::{MAX_BY_BYTES, MAX_REASON_BYTES, Validate, validate_line, validate_operator};
+use super::{MAX_BY_BYTES, MAX_REASON_BYTES, Validate, rules, validate_line, validate_operator};
 use crate::problem::Problem;
 use hale_model::ledger::{MAX_PUBLISHED_BYTES, MAX_PUBLISHED_PLAYBOOKS};
 use schemars::JsonSchema;
@@ -16,6 +16,11 @@ const MAX_FILE_NAME_BYTES: usize = 1024;
 pub struct PublishRequest {
     /// The YAML of each playbook by file name: 1 to 256 files of at most 512 KiB in total. The names
     /// appear only in errors.
+    #[schemars(extend(
+        "minProperties" = 1,
+        "maxProperties" = MAX_PUBLISHED_PLAYBOOKS,
+        "propertyNames" = rules::line(0, MAX_FILE_NAME_BYTES),
+    ))]
     pub files: BTreeMap<String, String>,
     /// Lints and compares the playbooks, but does not publish them.
     #[serde(default)]
@@ -25,7 +30,7 @@ pub struct PublishRequest {
     pub by: String,
     /// The reason, for the audit log.
     #[serde(default)]
-    #[schemars(length(max = MAX_REASON_BYTES))]
+    #[schemars(length(max = MAX_REASON_BYTES), pattern(rules::LINE))]
     pub reason: String,
 }
 
@@ -78,7 +83,7 @@ pub struct RevertRequest {
     pub by: String,
     /// The reason, for the audit log.
     #[serde(default)]
-    #[schemars(length(max = MAX_REASON_BYTES))]
+    #[schemars(length(max = MAX_REASON_BYTES), pattern(rules::LINE))]
     pub reason: String,
 }
 

@@ -36,11 +36,11 @@ const SEARCH: &[Parameter] = &[
     ),
     parameter(
         "host",
-        ValueKind::Text,
+        ValueKind::Name,
         "Queries this host now, and searches its last 1,000 incidents.",
     ),
-    parameter("service", ValueKind::Text, "Filters by service."),
-    parameter("playbook", ValueKind::Text, "Filters by playbook."),
+    parameter("service", ValueKind::Name, "Filters by service."),
+    parameter("playbook", ValueKind::Name, "Filters by playbook."),
     parameter(
         "search",
         ValueKind::Text,

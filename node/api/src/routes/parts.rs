@@ -29,19 +29,19 @@ pub(super) const INCIDENTS: &[Parameter] = &[
         ValueKind::OneOf(&["open", "resolved", "all"]),
         "Filters by state. Default: `open`.",
     ),
-    parameter("service", ValueKind::Text, "Filters by service."),
+    parameter("service", ValueKind::Name, "Filters by service."),
     limit(1000, "The maximum number of results. Default: 50."),
     CONSISTENCY,
-    parameter("host", ValueKind::Text, "Filters by host."),
+    parameter("host", ValueKind::Name, "Filters by host."),
     parameter(
         "since",
-        ValueKind::Text,
+        ValueKind::Time,
         "Selects incidents that opened at or after this RFC 3339 time.",
     ),
 ];
 pub(super) const FACTS: &[Parameter] = &[parameter(
     "service",
-    ValueKind::Text,
+    ValueKind::Name,
     "The service to examine. Default: only the host.",
 )];
 pub(super) const BASELINES: &[Parameter] = &[
@@ -80,17 +80,17 @@ pub(super) const ENTRIES: &[Parameter] = &[
 ];
 const SINCE: Parameter = parameter(
     "since",
-    ValueKind::Text,
+    ValueKind::Time,
     "Selects entries at or after this RFC 3339 time.",
 );
 const UNTIL: Parameter = parameter(
     "until",
-    ValueKind::Text,
-    "Selects entries before this RFC 3339 time.",
+    ValueKind::Time,
+    "Selects entries before this RFC 3339 time, which must be after `since`.",
 );
 const HOST: Parameter = parameter(
     "host",
-    ValueKind::Text,
+    ValueKind::Name,
     "Selects the entries about a host, and those without a host that it signed.",
 );
 const KIND: Parameter = parameter(
@@ -117,7 +117,7 @@ const KIND: Parameter = parameter(
     ]),
     "Filters by entry type.",
 );
-const INCIDENT: Parameter = parameter("incident", ValueKind::Text, "Filters by incident ID.");
+const INCIDENT: Parameter = parameter("incident", ValueKind::Name, "Filters by incident ID.");
 pub(super) const EXPORT: &[Parameter] = &[SINCE, UNTIL, HOST, KIND, INCIDENT];
 pub(super) const REPORT: &[Parameter] = &[
     parameter(
@@ -137,8 +137,8 @@ pub(super) const STATS: &[Parameter] = &[
         "The length of the periods. Default: `week`.",
     ),
     HOST,
-    parameter("service", ValueKind::Text, "Filters by service."),
-    parameter("playbook", ValueKind::Text, "Filters by playbook."),
+    parameter("service", ValueKind::Name, "Filters by service."),
+    parameter("playbook", ValueKind::Name, "Filters by playbook."),
 ];
 pub(super) const EVENTS: &[Parameter] = &[
     parameter(

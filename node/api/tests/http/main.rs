@@ -308,6 +308,37 @@ async fn a_field_that_is_unknown_missing_or_wrong_is_named() {
 }
 
 #[tokio::test]
+async fn an_array_is_not_taken_for_an_object() {
+    let node = node().await;
+    for (path, body) in [
+        ("/v1/freeze", r#"["ana","tested"]"#),
+        (
+            "/v1/users",
+            r#"{"by":"ana","name":"bo","role":"admin","scope":[]}"#,
+        ),
+        (
+            "/v1/users/bo/role",
+            r#"{"by":"ana","role":"admin","scope":[]}"#,
+        ),
+        (
+            "/v1/policies",
+            r#"{"by":"ana","name":"two","approvers":2,"scope":[]}"#,
+        ),
+        (
+            "/v1/alerts/alertmanager",
+            r#"{"alerts":[["firing",{"a":"b"}]]}"#,
+        ),
+    ] {
+        let answer = node.post(path, body).await;
+        assert_eq!(answer.status, 422, "{body}: {answer:?}");
+        assert!(
+            error(&answer).1.contains("expected an object"),
+            "{answer:?}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn an_answer_to_an_approval_comes_back_and_refusals_say_why() {
     let node = node().await;
     let path = format!("/v1/approvals/{APPROVAL}/deny");
