@@ -20,6 +20,7 @@ use hale_model::Timestamp;
 use hale_model::access::{AccessEvent, Caller, Method, Role};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -413,17 +414,25 @@ impl Call {
         Ok(value)
     }
 
-    /// Parses the body. A caller who is authenticated as a person may omit `by`, and then the body.
+    /// Parses the body. As in JSON Schema, `4.0` is an integer.
     fn parse_body<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
+        match self.parse_json(&self.body) {
+            Err(e) if e.to_string().starts_with("invalid type: floating point") => {
+                let mut body: Value = serde_json::from_slice(&self.body)?;
+                remove_zero_fractions(&mut body);
+                self.parse_json(&serde_json::to_vec(&body)?)
+            }
+            parsed => parsed,
+        }
+    }
+
+    /// Parses JSON. A caller who is authenticated as a person may omit `by`, and then the body.
+    fn parse_json<T: DeserializeOwned>(&self, body: &[u8]) -> Result<T, serde_json::Error> {
         let actor = self.caller.as_ref().map(|caller| &caller.actor);
         if actor.is_some_and(|actor| actor.method == Method::Local) {
-            return serde_json::from_slice(&self.body);
+            return serde_json::from_slice(body);
         }
-        let body: &[u8] = if self.body.is_empty() {
-            b"{}"
-        } else {
-            &self.body
-        };
+        let body: &[u8] = if body.is_empty() { b"{}" } else { body };
         match (serde_json::from_slice(body), actor) {
             (Err(e), Some(actor)) if e.to_string().starts_with("missing field `by`") => {
                 let mut fields: serde_json::Map<_, _> = serde_json::from_slice(body)?;
@@ -450,6 +459,18 @@ impl Call {
             );
         }
         Ok(response)
+    }
+}
+
+/// Turns an object's fields such as `4.0` into integers. No request has a nested or negative one.
+fn remove_zero_fractions(body: &mut Value) {
+    let Value::Object(fields) = body else { return };
+    for field in fields.values_mut().filter(|field| field.is_f64()) {
+        // A whole number is displayed without a point or an exponent. Adding 0 turns -0 into 0.
+        let text = field.as_f64().map(|number| (number + 0.0).to_string());
+        if let Some(whole) = text.and_then(|text| text.parse::<u64>().ok()) {
+            *field = whole.into();
+        }
     }
 }
 

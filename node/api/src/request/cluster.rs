@@ -14,8 +14,10 @@ use std::str::FromStr;
 pub const MAX_TOKEN_SECONDS: u64 = 30 * 86_400;
 /// The maximum number of nodes that may join with one token.
 pub const MAX_TOKEN_USES: u64 = 1000;
-/// The maximum limit of a budget, concurrent or per hour.
+/// The maximum limit of a budget.
 pub const MAX_BUDGET: u64 = 1_000_000;
+/// The maximum limit of an hourly budget. The ledger rejects a higher one.
+const MAX_BUDGET_PER_HOUR: u64 = 10_000;
 /// The minimum length of a node ID prefix. It equals the length that commands display.
 const MIN_PREFIX_DIGITS: usize = 8;
 
@@ -173,7 +175,7 @@ pub struct SetBudgetRequest {
     pub percent: Option<u64>,
     /// The maximum number of executions started per hour.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = MAX_BUDGET))]
+    #[schemars(range(min = 1, max = MAX_BUDGET_PER_HOUR))]
     pub per_hour: Option<u64>,
     /// The operator's name, for the audit log.
     #[schemars(length(min = 1, max = MAX_BY_BYTES))]
@@ -256,7 +258,7 @@ impl Validate for SetBudgetRequest {
         match self.limit()? {
             BudgetLimitView::AtMost(n) => validate_range("at_most", n, MAX_BUDGET),
             BudgetLimitView::Percent(n) => validate_range("percent", n, 100),
-            BudgetLimitView::PerHour(n) => validate_range("per_hour", n, MAX_BUDGET),
+            BudgetLimitView::PerHour(n) => validate_range("per_hour", n, MAX_BUDGET_PER_HOUR),
         }
     }
 }
@@ -337,6 +339,7 @@ mod tests {
             set(Some(1), Some(1), None),
             set(Some(0), None, None),
             set(None, Some(101), None),
+            set(None, None, Some(10_001)),
         ] {
             assert_eq!(wrong.unwrap_err().code, Code::Invalid);
         }

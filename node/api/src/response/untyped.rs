@@ -13,8 +13,7 @@ named_schema!(Lines => "Lines", {
 
 pub(crate) enum PlaybookText {}
 named_schema!(PlaybookText => "PlaybookText", {
-    "description": "A playbook in YAML.",
-    "type": "string",
+    "description": "A playbook in YAML. Any other text is accepted too, and yields findings.",
 });
 
 pub(crate) enum Bytes {}

@@ -308,6 +308,16 @@ async fn a_field_that_is_unknown_missing_or_wrong_is_named() {
 }
 
 #[tokio::test]
+async fn a_number_with_a_zero_fraction_is_an_integer() {
+    let node = node().await;
+    for (uses, status) in [("3.0", 200), ("3e0", 200), ("3.5", 422), ("-3.0", 422)] {
+        let body = format!(r#"{{"by":"ana","uses":{uses}}}"#);
+        let answer = node.post("/v1/tokens", &body).await;
+        assert_eq!(answer.status, status, "{body}: {answer:?}");
+    }
+}
+
+#[tokio::test]
 async fn an_array_is_not_taken_for_an_object() {
     let node = node().await;
     for (path, body) in [
