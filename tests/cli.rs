@@ -577,3 +577,23 @@ fn the_demo_heals_everything_and_survives_its_leader_within_a_minute_and_leaves_
     .unwrap();
     assert_demo_is_brief(faults.len());
 }
+
+#[test]
+fn only_a_failure_that_no_restart_fixes_has_the_requested_exit_code() {
+    let late_file = "[notify.pagerduty.a]\nrouting_key = { file = \"/nonexistent\" }";
+    for (section, requested, expected) in [
+        ("[notify]\nwebhook_url_env = \"HALE_UNSET\"", "78", 78),
+        ("[notify]\nwebhook_url_env = \"HALE_UNSET\"", "", 1),
+        ("[heartbeat]\nurl_env = \"HALE_UNSET\"", "78", 78),
+        ("[notify", "78", 78),
+        (late_file, "78", 1),
+    ] {
+        let scratch = Scratch::new();
+        let mut node = hale_tests::hale_command(&["node", "--listen", "127.0.0.1:0", "--config"]);
+        node.arg(scratch.write("hale.toml", section))
+            .env("HALE_DATA_DIR", scratch.path("data"))
+            .env("HALE_PERMANENT_FAILURE_CODE", requested);
+        let ended = hale_tests::run(&mut node, std::time::Duration::from_secs(30));
+        assert_eq!(ended.code, Some(expected), "{section}: {ended}");
+    }
+}

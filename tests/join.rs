@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
-use hale_tests::{Ended, Fleet, Member, Start, free_port, skipped, wait_until};
+use hale_tests::{
+    Ended, Fleet, Member, Node, Scratch, Start, free_port, hale, skipped, wait_until,
+};
 use serde_json::json;
 use std::net::{Ipv6Addr, TcpListener, UdpSocket};
 use std::path::Path;
@@ -339,4 +341,54 @@ fn a_host_that_lost_the_answer_joins_again_with_the_same_token() {
     let chain = fleet.members[0].chain();
     let enrolled = chain.entries.iter().filter(|e| e["kind"] == "enrolment");
     assert_eq!(enrolled.count(), 2, "it was let in once");
+}
+
+#[test]
+fn a_running_standalone_node_becomes_a_first_member_and_the_token_leaves_the_process_list() {
+    let scratch = Scratch::new();
+    let mut alone = Node::new(&scratch, "").start();
+    alone
+        .cli(&["freeze", "--reason", "from-before"])
+        .succeeded();
+    let (seed, data) = (format!("127.0.0.1:{}", free_port()), alone.data_dir());
+    let init = [
+        "init",
+        "--bind",
+        &seed,
+        "--data-dir",
+        data.to_str().unwrap(),
+    ];
+    let said = hale(&init).succeeded().stdout;
+    assert!(said.contains("Restart it"), "{said}");
+    expect(&hale(&init), &["another node is running"]);
+    alone.stop();
+    alone.start_again();
+
+    let created = alone.cli(&["token", "create", "--json"]).json();
+    let token = created["token"].as_str().unwrap();
+    let start = Start::Join(vec![seed.clone()], Some(token.to_owned()));
+    let mut second = Member::new(scratch.dir(), "second", start, "");
+    second.run();
+    wait_until("the second node has the earlier freeze", SOON, || {
+        second.cli(&["status"]).stdout.contains("from-before")
+    });
+    let processes = std::fs::read_dir("/proc").unwrap().flatten();
+    let listed = processes.filter_map(|p| std::fs::read_to_string(p.path().join("cmdline")).ok());
+    let joining = format!("\0join\0{seed}\0");
+    let listed: Vec<String> = listed.filter(|line| line.contains(&joining)).collect();
+    assert!(!listed.is_empty());
+    assert!(!listed.concat().contains(token), "{listed:?}");
+}
+
+#[test]
+fn a_standalone_node_does_not_ignore_seeds_silently() {
+    let scratch = Scratch::new();
+    let mut alone = Node::new(&scratch, "").start();
+    alone.stop();
+    let (seed, config) = (format!("127.0.0.1:{}", free_port()), alone.config_path());
+    let joined = hale(&["join", &seed, "--config", config.to_str().unwrap()]);
+    expect(&joined, &["holds a standalone node", "move the directory"]);
+    alone.reconfigure(&format!("[cluster]\nseeds = [{seed:?}]"));
+    alone.start_again();
+    assert!(alone.log().contains("ignoring cluster.seeds"));
 }

@@ -6,6 +6,7 @@ use hale_model::ConfigDuration;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs::File;
 use std::future::pending;
 use std::io::{self, Read, Seek, Write};
@@ -137,6 +138,16 @@ pub fn inherited_env() -> BTreeMap<String, String> {
     let mut env = BTreeMap::from([("PATH".to_owned(), PATH.to_owned())]);
     env.extend(["PATH", "LANG", "HOME"].into_iter().filter_map(inherited));
     env
+}
+
+/// Replaces this process with its own program, with `argv` and one more environment variable.
+/// Returns only on failure.
+pub fn execute_self(argv: &[OsString], name: &str, value: &str) -> io::Error {
+    let (Some((first, rest)), Ok(program)) = (argv.split_first(), std::env::current_exe()) else {
+        return io::Error::other("the program's path is unknown");
+    };
+    let mut command = Command::new(program);
+    command.arg0(first).args(rest).env(name, value).exec()
 }
 
 impl Runner {

@@ -102,7 +102,9 @@ Examples:
   hale init --config /etc/hale/hale.toml
 
 Run this once, on one host. Other hosts use `hale join`. The data directory stores --bind,
---advertise and --zone. Pass all other options again at each start; `hale init` prints the command.")]
+--advertise and --zone. Pass all other options again at each start; `hale init` prints the command.
+
+A standalone node keeps its data and becomes the first member at its next start.")]
     Init(NodeArgs),
     /// Join a cluster and run a node on this host
     Join(JoinArgs),
@@ -318,10 +320,10 @@ pub(crate) struct JoinArgs {
     /// Cluster addresses of existing members (seeds)
     #[arg(value_name = "HOST:PORT")]
     pub(crate) seeds: Vec<String>,
-    /// Join token; prefer the variable or --token-file, because other users can see arguments
+    /// Join token; prefer the variable or --token-file, because sudo and shells keep arguments
     #[arg(
         long,
-        env = "HALE_JOIN_TOKEN",
+        env = super::join_token::VARIABLE,
         hide_env_values = true,
         value_name = "TOKEN"
     )]

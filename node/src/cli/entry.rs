@@ -20,6 +20,12 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Runs the command line and returns the exit code.
 pub fn main() -> ExitCode {
     let cli = Cli::parse();
+    if let Command::Join(JoinArgs {
+        token: Some(token), ..
+    }) = &cli.command
+    {
+        super::join_token::remove_from_arguments(token);
+    }
     tls::install_provider();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
@@ -99,8 +105,12 @@ fn overrides(args: NodeArgs, globals: &Globals) -> Overrides {
 }
 
 async fn node(args: NodeArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Error>> {
-    daemon::run(ConfigSource::new(overrides(args, globals)), None).await?;
-    Ok(ExitCode::SUCCESS)
+    let file = args.config.clone();
+    let Err(error) = daemon::run(ConfigSource::new(overrides(args, globals)), None).await else {
+        return Ok(ExitCode::SUCCESS);
+    };
+    let failure = cli::failed(&error, globals);
+    Ok(daemon::permanent_failure_code(&error, file.as_deref()).map_or(failure, ExitCode::from))
 }
 
 async fn init(args: NodeArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Error>> {

@@ -18,6 +18,7 @@ mod error;
 mod facts;
 mod freeze;
 mod incidents;
+mod join_token;
 mod leases;
 mod login;
 mod maintenance;
@@ -80,9 +81,19 @@ pub(crate) fn print_initialized(
         return;
     }
     let dir = founding.data_dir.display();
+    let unit = match founding.data_dir == std::path::Path::new("/var/lib/hale") {
+        true => "  or as a unit:  systemctl enable hale && systemctl restart hale\n",
+        false => "",
+    };
+    let start = match founding.was_standalone {
+        true => "The standalone node keeps its data. Restart it to open the cluster port:\n",
+        false => "",
+    };
     let text = format!(
         "Created cluster {}\n  host     {}, node {}\n  address  UDP {}, advertised as {}\n  data     {dir}\n\n\
+         {start}\
          Start the node:  hale node --data-dir {dir}{options}\n\
+         {unit}\
          Add a host:      hale token create --data-dir {dir}\n",
         founding.cluster,
         founding.host,

@@ -24,6 +24,13 @@ impl Config {
         })
     }
 
+    /// Returns whether `test` holds for any environment variable that a readable file names.
+    pub(crate) fn any_variable(path: &Path, test: &dyn Fn(&str) -> bool) -> bool {
+        let text = std::fs::read_to_string(path).unwrap_or_default();
+        let table = text.parse::<toml::Table>();
+        table.is_ok_and(|table| any_variable("", &table.into(), test))
+    }
+
     /// Resolves the values that depend on the machine's host name or on other sections, then
     /// validates the result.
     pub(crate) fn settled(mut self, machine: &str) -> Result<Self, ConfigError> {
@@ -59,5 +66,15 @@ impl Config {
                 .or_insert_with(|| value.clone());
         }
         Ok(())
+    }
+}
+
+/// Applies `test` to the values of the keys `env` and `*_env`, at any depth.
+fn any_variable(key: &str, value: &toml::Value, test: &dyn Fn(&str) -> bool) -> bool {
+    match value {
+        toml::Value::String(name) => (key == "env" || key.ends_with("_env")) && test(name),
+        toml::Value::Array(items) => items.iter().any(|item| any_variable(key, item, test)),
+        toml::Value::Table(table) => table.iter().any(|(k, v)| any_variable(k, v, test)),
+        _ => false,
     }
 }

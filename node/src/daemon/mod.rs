@@ -5,12 +5,15 @@ mod check;
 mod discovery;
 mod memory;
 mod node;
+mod permanent;
 mod playbooks;
 mod reload;
 mod setup;
+mod standalone;
 
 pub(crate) use check::check;
 pub(crate) use discovery::{Discovery, VARIABLE as DISCOVER_VARIABLE};
+pub(crate) use permanent::permanent_failure_code;
 pub(crate) use setup::{ConfigSource, Overrides, advertised, machine_name};
 
 use crate::cluster::join::JoinError;
@@ -65,6 +68,11 @@ pub(crate) enum NodeError {
          join`, or choose another --data-dir for a new cluster"
     )]
     AlreadyInCluster(PathBuf),
+    #[error(
+        "cannot join: {0} holds a standalone node with its own audit log; stop that node, move \
+         the directory away and join again"
+    )]
+    Standalone(PathBuf),
     /// The node joined a cluster, but its copy of the ledger is missing.
     #[error(
         "{0} belongs to a cluster that this node joined, but holds no ledger; restore the \
@@ -93,6 +101,7 @@ pub(crate) async fn run(
     let hangup = signal(SignalKind::hangup()).map_err(NodeError::Signals)?;
     let config = source.load_and_discover()?;
     logging::start(&config.node.log_level, config.node.log_format);
+    standalone::check_seeds(&config, &source.overrides)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(NodeError::Signals)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(NodeError::Signals)?;
     let starting = Box::pin(Node::start(
@@ -131,13 +140,19 @@ pub(crate) struct InitResult {
     pub(crate) data_dir: PathBuf,
     pub(crate) bind: SocketAddr,
     pub(crate) advertise: SocketAddr,
+    /// Whether the directory held a standalone node, which opens its port at its next start.
+    pub(crate) was_standalone: bool,
 }
 
-/// Creates a single-node cluster, which `hale node` then runs.
+/// Creates a single-node cluster, which `hale node` then runs. A standalone node becomes its first
+/// member and keeps its data.
 ///
 /// # Errors
 /// Fails if the data directory already belongs to a cluster or cannot be used.
 pub(crate) async fn init(config: Config) -> Result<InitResult, NodeError> {
+    if let Some(opened) = standalone::open_to_peers(&config)? {
+        return Ok(opened);
+    }
     let (data, dir, key, host) = open_data_dir(&config)?;
     let mut settings = settings(&config, &data)?;
     let bind = *settings
@@ -165,5 +180,6 @@ pub(crate) async fn init(config: Config) -> Result<InitResult, NodeError> {
         data_dir: dir,
         bind,
         advertise,
+        was_standalone: false,
     })
 }

@@ -10,7 +10,7 @@ use crate::storage::data_dir::{self, DataDir};
 use hale_membership::join::{JoinToken, NotAToken};
 use hale_telemetry::sensors::running::{self, RunningUnit};
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The maximum number of stopped units that discovery remembers.
@@ -187,7 +187,7 @@ pub(crate) fn advertised(settings: &Settings, bind: SocketAddr) -> Result<Socket
     })
 }
 
-fn data_dir_of(config: &Config) -> PathBuf {
+pub(super) fn data_dir_of(config: &Config) -> PathBuf {
     let configured = config.node.data_dir.clone();
     configured.unwrap_or_else(data_dir::default_data_dir)
 }
@@ -199,20 +199,25 @@ pub(super) fn open_data_dir(
     let dir = data_dir_of(config);
     let data = DataDir::open(&dir)?;
     let key = data.key()?;
-    let host = config
-        .telemetry
-        .host
-        .clone()
-        .ok_or_else(|| ConfigError::Field {
-            field: "node.host".into(),
-            why: "it is not set".into(),
-        })?;
-    Ok((data, dir, key, host))
+    Ok((data, dir, key, host_of(config)?))
+}
+
+pub(super) fn host_of(config: &Config) -> Result<hale_model::HostName, ConfigError> {
+    let host = config.telemetry.host.clone();
+    host.ok_or_else(|| ConfigError::Field {
+        field: "node.host".into(),
+        why: "it is not set".into(),
+    })
 }
 
 /// Returns the cluster settings. The configuration overrides those stored in the data directory.
 pub(super) fn settings(config: &Config, data: &DataDir) -> Result<Settings, NodeError> {
-    let stored = Settings::read(data.path())?;
+    settings_in(config, data.path())
+}
+
+/// Like [`settings`], for a directory that another process may have locked.
+pub(super) fn settings_in(config: &Config, dir: &Path) -> Result<Settings, NodeError> {
+    let stored = Settings::read(dir)?;
     let configured = &config.cluster;
     Ok(Settings {
         bind: configured.bind.or(stored.bind),

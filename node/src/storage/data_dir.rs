@@ -121,18 +121,12 @@ impl DataDir {
 
     /// Returns the node's key, generating it on the first start.
     pub(crate) fn key(&self) -> Result<Keypair, DataDirError> {
-        let path = self.join("node.key");
-        match fs::read(&path) {
-            Ok(bytes) => <[u8; 32]>::try_from(bytes)
-                .map(|seed| Keypair::from_seed(&seed))
-                .map_err(|_| DataDirError::BadKey(path)),
-            Err(e) if e.kind() == io::ErrorKind::NotFound => {
-                let key = Keypair::generate().map_err(DataDirError::Key)?;
-                write_private(&path, &key.seed())?;
-                Ok(key)
-            }
-            Err(e) => Err(io_error(&path)(e)),
+        if let Some(key) = stored_key(&self.path)? {
+            return Ok(key);
         }
+        let key = Keypair::generate().map_err(DataDirError::Key)?;
+        write_private(&self.join("node.key"), &key.seed())?;
+        Ok(key)
     }
 
     /// Returns the API's bearer token, generating it on the first start.
@@ -169,14 +163,7 @@ impl DataDir {
 
     /// Returns the cluster ID, which every frame carries, or `None` if the node has no cluster.
     pub(crate) fn cluster(&self) -> Result<Option<u64>, DataDirError> {
-        let path = self.join("cluster.id");
-        match fs::read_to_string(&path) {
-            Ok(text) => u64::from_str_radix(text.trim(), 16)
-                .map(Some)
-                .map_err(|e| io_error(&path)(io::Error::other(format!("invalid cluster ID: {e}")))),
-            Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(e) => Err(io_error(&path)(e)),
-        }
+        stored_cluster(&self.path)
     }
 
     /// Stores the ID of the node's cluster.
@@ -219,6 +206,30 @@ impl DataDir {
         let generation = now_ms.max(last.saturating_add(1));
         write_private(&path, format!("{generation}\n").as_bytes())?;
         Ok(generation)
+    }
+}
+
+/// Reads the node's key, if it has one. Needs no lock, because the key never changes.
+pub(crate) fn stored_key(dir: &Path) -> Result<Option<Keypair>, DataDirError> {
+    let path = dir.join("node.key");
+    match fs::read(&path) {
+        Ok(bytes) => <[u8; 32]>::try_from(bytes)
+            .map(|seed| Some(Keypair::from_seed(&seed)))
+            .map_err(|_| DataDirError::BadKey(path)),
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(e) => Err(io_error(&path)(e)),
+    }
+}
+
+/// Reads the cluster ID, if the node has one. Needs no lock, because the ID never changes.
+pub(crate) fn stored_cluster(dir: &Path) -> Result<Option<u64>, DataDirError> {
+    let path = dir.join("cluster.id");
+    match fs::read_to_string(&path) {
+        Ok(text) => u64::from_str_radix(text.trim(), 16)
+            .map(Some)
+            .map_err(|e| io_error(&path)(io::Error::other(format!("invalid cluster ID: {e}")))),
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(e) => Err(io_error(&path)(e)),
     }
 }
 
