@@ -1,5 +1,5 @@
-# Runs Hale on every Kubernetes node. It monitors the host, not the pod, so it shares the host's
-# PID and network namespaces and mounts its logs.
+# Runs Hale on every Kubernetes node without Helm. The node runs in the host's namespaces, where the
+# pod's files are below /run/hale/container. See docs/install.md.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -26,11 +26,13 @@ data:
     [cluster]
     bind = "0.0.0.0:7118"
     seeds = ["node-1.example.internal:7118", "node-2.example.internal:7118"]
-    token_file = "/run/secrets/hale/token"
+    token_file = "/run/hale/container/run/secrets/hale/token"
     [telemetry]
     interval = "30s"
     # One pod at a time reads node conditions and Warning events, with the role in rbac.yaml.
     [telemetry.kubernetes]
+    token_file = "/run/hale/container/run/secrets/kubernetes.io/serviceaccount/token"
+    ca_file = "/run/hale/container/run/secrets/kubernetes.io/serviceaccount/ca.crt"
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -51,19 +53,23 @@ spec:
       serviceAccountName: hale
       hostPID: true
       hostNetwork: true
-      dnsPolicy: ClusterFirstWithHostNet
       priorityClassName: system-node-critical
       tolerations: [{ operator: Exists }]
       terminationGracePeriodSeconds: 60
       containers:
         - name: hale
-          image: hale:0.6.0
-          args: [node, --config, /etc/hale/hale.toml, --data-dir, /var/lib/hale]
+          image: hale:0.10.0
+          command: [/usr/bin/hale-on-host]
+          args: [node, --config, /run/hale/container/etc/hale/hale.toml, --data-dir, /var/lib/hale]
           env:
             - name: HALE_HOST
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
           securityContext:
             privileged: true
+          startupProbe:
+            httpGet: { host: 127.0.0.1, path: /healthz, port: 7117 }
+            periodSeconds: 2
+            failureThreshold: 150
           livenessProbe:
             httpGet: { host: 127.0.0.1, path: /healthz, port: 7117 }
             periodSeconds: 10
@@ -77,10 +83,8 @@ spec:
           volumeMounts:
             - { name: config, mountPath: /etc/hale, readOnly: true }
             - { name: state, mountPath: /var/lib/hale }
-            - { name: log, mountPath: /var/log }
             - { name: join, mountPath: /run/secrets/hale, readOnly: true }
       volumes:
         - { name: config, configMap: { name: hale } }
         - { name: state, hostPath: { path: /var/lib/hale, type: DirectoryOrCreate } }
-        - { name: log, hostPath: { path: /var/log } }
         - { name: join, secret: { secretName: hale-join, optional: true } }

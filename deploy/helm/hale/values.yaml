@@ -1,0 +1,47 @@
+image:
+  repository: hale
+  # Default: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+cluster:
+  # First step of the bootstrap: run only on this Kubernetes node, and create the cluster there.
+  firstNode: ""
+  # Second step: run on all nodes, and join through these members, given as HOST:PORT.
+  seeds: []
+  # The Secret whose key `token` holds the join token.
+  joinSecret: hale-join
+  # The UDP port on the hosts.
+  port: 7118
+  voters: 5
+
+environment: production
+# observe, ask, safe or auto.
+mode: safe
+# The port of the HTTP API, on the hosts' loopback interface.
+apiPort: 7117
+
+# Further sections of hale.toml, other than [node], [cluster] and [telemetry.kubernetes].
+# Paths are the host's. The pod's own files are below /run/hale/container.
+config: ""
+# Custom playbooks by file name. If there are any, `config` must not contain [playbooks].
+playbooks: {}
+# A Secret whose keys become environment variables, for `env` and `*_env` keys.
+envSecret: ""
+
+# Read node conditions and Warning events from the API server.
+watchKubernetes: true
+rbac:
+  create: true
+
+# Directories on the hosts. The second one must allow programs to run.
+dataDir: /var/lib/hale
+binDir: /var/lib/hale-container
+
+resources:
+  requests: { cpu: 20m, memory: 64Mi }
+  limits: { memory: 512Mi }
+priorityClassName: system-node-critical
+nodeSelector: { kubernetes.io/os: linux }
+tolerations: [{ operator: Exists }]
