@@ -52,6 +52,10 @@ pub struct Playbook {
     /// The kind of remedy, for ranking. Not part of the digest.
     #[serde(skip)]
     pub remedy: Remedy,
+    /// The declared programs; see [`Self::requirements`]. They decide where it is offered and not
+    /// what a run does, so they are not part of the digest.
+    #[serde(skip)]
+    pub requires: Vec<crate::Requirement>,
     /// Typed parameters.
     pub parameters: Vec<Parameter>,
     /// The settings that overlay the service's, for facts and typed actions.

@@ -24,6 +24,7 @@ mod lint;
 mod node;
 mod quantity;
 mod relations;
+mod requirements;
 mod review;
 mod safety;
 mod schema;
@@ -45,6 +46,7 @@ pub use lazy::{LazyPlaybook, release_unused};
 pub use library::{built_in, built_in_names, library, shared_steps};
 pub use lint::{lint, lint_for_library};
 pub use node::MAX_PLAYBOOK_BYTES;
+pub use requirements::Requirement;
 pub use schema::schema;
 pub use settle::{SettleError, settle};
 

@@ -69,6 +69,7 @@ fn metadata(root: &Node, findings: &mut Findings) {
     let Some(meta) = root.get("metadata") else {
         return;
     };
+    crate::requirements::check(meta, findings);
     let text = |name| meta.get(name).and_then(|n| n.text().map(|t| (n.at, t)));
     if let Some((at, name)) = text("name")
         && !(is_name(name) && name == name.to_lowercase() && name.len() >= 3 && !name.contains('-'))

@@ -225,6 +225,12 @@ const METADATA: &[Field] = &[
         Want::OneOf(&["generic_restart", "partial_restart", "other"]),
         "Keeps equivalent playbooks from competing in ranking. `generic_restart` restarts the incident's service, whatever the product; `partial_restart` does part of that, such as flushing a cache. Default: the value of the built-in playbook with the same name, otherwise `other`.",
     ),
+    may(
+        "requires",
+        Want::List(&LINE),
+        "Programs that must be installed, as `jq` or `ss >= 5.8`. The programs that every run \
+         starts are required without being listed.",
+    ),
     may("references", Want::List(&LINE), "Sources of the procedure."),
     may(
         "compliance",

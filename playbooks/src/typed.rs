@@ -76,6 +76,7 @@ pub(crate) fn playbook(root: &Node) -> Result<Playbook, String> {
         },
         impact: impact(meta).unwrap_or_default(),
         remedy: remedy(meta),
+        requires: crate::requirements::declared(meta),
         target: root
             .get("target")
             .map_or(&[][..], Node::entries)

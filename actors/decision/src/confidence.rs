@@ -40,6 +40,8 @@ const RECURRENCE_BONUS: f64 = 0.005;
 const MAX_RECURRENCE_BONUS: f64 = 0.02;
 /// Limit on the matches that a decision lists.
 const MAX_MATCHES: usize = 5;
+/// Limit on the further candidates that a decision lists because they lack programs.
+const MAX_UNAVAILABLE: usize = 2;
 
 /// Confidence thresholds and other limits on a decision's route.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -219,11 +221,7 @@ pub fn route(input: &GateInput<'_>) -> Decision {
         input.policy,
     );
     let (gates, route) = gates::pass(input, &confidence);
-    let matches: Vec<Match> = input
-        .ranking
-        .playbooks
-        .iter()
-        .take(MAX_MATCHES)
+    let matches: Vec<Match> = recorded(input.ranking)
         .enumerate()
         .map(|(i, candidate)| {
             let share = candidate.probability.min(similarity);
@@ -246,6 +244,15 @@ pub fn route(input: &GateInput<'_>) -> Decision {
         gates,
         took_us: 0,
     }
+}
+
+/// Returns the best candidates, then those that fell behind them only because programs are missing.
+fn recorded(ranking: &Ranking) -> impl Iterator<Item = &Candidate> {
+    let all = &ranking.playbooks;
+    let (best, rest) = all.split_at(all.len().min(MAX_MATCHES));
+    let lacks_programs = |k: &&Candidate| k.lacks_only_programs(&best[0], ranking.stage);
+    let unavailable = rest.iter().filter(lacks_programs).take(MAX_UNAVAILABLE);
+    best.iter().chain(unavailable)
 }
 
 /// Lowers a decision's route to the current policy, and updates its gate and rationale.

@@ -115,6 +115,16 @@ impl Candidate {
             .any(|f| f.is_strong && f.found == Some(true))
     }
 
+    /// Returns whether it lacks a program and might otherwise have been chosen instead of `first`.
+    pub(crate) fn lacks_only_programs(&self, first: &Self, stage: Stage) -> bool {
+        let before_probes = |k: &Self| k.score(stage) - k.evidence.probes;
+        let mut others = self.findings.iter().filter(|f| !f.is_unmet_requirement());
+        let is_refuted = others.any(|f| f.is_strong && f.found == Some(false));
+        self.findings.iter().any(Finding::is_unmet_requirement)
+            && !is_refuted
+            && (self.is_shown() || before_probes(self) >= before_probes(first))
+    }
+
     /// What speaks for it, in log-odds.
     fn score(&self, stage: Stage) -> f64 {
         stage.coefficients().score(&self.features) + self.evidence.score()

@@ -34,6 +34,7 @@ fn playbooks() -> Vec<Playbook> {
         summary: None,
         alias_of: None,
         obsolete_parameters: vec![],
+        requires: vec![],
         impact: hale_playbooks::Impact::Routine,
         remedy: entry.remedy,
         idempotent: true,

@@ -23,6 +23,14 @@ pub enum Error {
         /// Why.
         why: String,
     },
+    /// A program that the playbook needs is missing or too old.
+    #[error("`{playbook}` cannot run on this host: {why}")]
+    Requirements {
+        /// The playbook.
+        playbook: PlaybookName,
+        /// The unmet requirements.
+        why: String,
+    },
     /// A value has no canonical form.
     #[error("failed to sign the plan of `{playbook}`")]
     NotCanonical {

@@ -14,6 +14,7 @@ pub mod health;
 pub mod http;
 pub mod journal;
 pub mod proc;
+pub mod programs;
 pub mod proxy_config;
 pub mod stop;
 pub mod systemd;

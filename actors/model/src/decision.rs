@@ -77,6 +77,16 @@ pub struct Finding {
     pub took_ms: u64,
 }
 
+impl Finding {
+    /// The `probe` of a finding that a required program is missing or too old.
+    pub const REQUIREMENTS: &str = "default:requirements";
+
+    /// Returns whether it reports that a required program is missing or too old.
+    pub fn is_unmet_requirement(&self) -> bool {
+        self.probe == Self::REQUIREMENTS
+    }
+}
+
 /// The probe results of several playbooks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Diagnosis {

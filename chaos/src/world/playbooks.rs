@@ -71,6 +71,7 @@ pub(super) fn playbook(idempotent: bool) -> Playbook {
         summary: None,
         alias_of: None,
         obsolete_parameters: vec![],
+        requires: vec![],
         impact: hale_playbooks::Impact::Routine,
         remedy: hale_playbooks::Remedy::default(),
         idempotent,

@@ -59,6 +59,6 @@ pub use response::{
 };
 pub use response::{ClusterSummary, ConfigStatus, Incidents, RecordedDetails, UnhealthyHost};
 pub use response::{Fleet, FleetHost, HostHealth, IncidentMatches, LoginLink};
-pub use response::{PlaybookVersions, Published, PublishedStatus};
+pub use response::{PlaybookVersions, Published, PublishedStatus, RequirementView};
 pub use server::{ApiConfig, Server, ServerError, bind};
 pub use tls::{Certificate, TlsError};

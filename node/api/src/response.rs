@@ -395,6 +395,20 @@ pub struct PlaybookView {
     /// The parameters that are accepted and ignored.
     #[serde(default)]
     pub obsolete_parameters: Vec<String>,
+    /// The programs that it needs, except those that a service's settings or a parameter name.
+    #[serde(default)]
+    pub requirements: Vec<RequirementView>,
+}
+
+/// A program that a playbook needs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RequirementView {
+    /// The program's name or path.
+    pub program: String,
+    /// The lowest version. Null if any version works.
+    pub min_version: Option<String>,
+    /// Why the responding node does not meet the requirement. Null if it does.
+    pub problem: Option<String>,
 }
 
 /// A lint finding in a playbook.

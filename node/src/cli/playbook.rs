@@ -285,6 +285,7 @@ async fn show(
         let service = on.service.as_ref().map_or("the host", ServiceName::as_str);
         comment(&format!("on {service}: {}", on.reason), out)?;
     }
+    print_requirements(&view, out)?;
     let text = view.expanded_text.as_ref().filter(|_| expanded);
     out.line(out.paint(Style::Plain, text.unwrap_or(&view.text).trim_end()))?;
     if let Some(text) = view.expanded_text.as_ref().filter(|_| !expanded) {
@@ -292,6 +293,24 @@ async fn show(
     }
     print_scripts(&view, out)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Prints the programs that the playbook needs and those that the node lacks, as comments.
+fn print_requirements(view: &PlaybookView, out: &Out) -> Result<(), CliError> {
+    let (mut all, mut problems) = (vec![], vec![]);
+    for needed in &view.requirements {
+        let version = needed.min_version.as_ref().map(|v| format!(" >= {v}"));
+        all.push(needed.program.clone() + &version.unwrap_or_default());
+        problems.extend(needed.problem.as_deref());
+    }
+    if !all.is_empty() {
+        comment(&format!("requires: {}", all.join(", ")), out)?;
+    }
+    if !problems.is_empty() {
+        let problems = problems.join("; ");
+        comment(&format!("not offered on this host: {problems}"), out)?;
+    }
+    Ok(())
 }
 
 /// Prints the scripts that the playbook runs, as comments.

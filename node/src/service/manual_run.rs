@@ -140,7 +140,7 @@ async fn call_executor(n: &NodeState, manual: Manual) -> Result<ManualAnswer, Pr
         Some(Ok(response)) => Ok(response),
         Some(Err(why)) => Err(Problem::refused(
             why,
-            "`hale playbook show NAME` lists its parameters",
+            "`hale playbook show NAME` lists its parameters and the programs that it needs",
         )),
         None => Err(Problem::unavailable(
             "the executor did not respond in time",
@@ -187,6 +187,9 @@ fn view(planned_run: DryRun, name: &PlaybookName) -> RunView {
             .cloned()
             .collect::<Vec<_>>()
             .join(" · ");
+        if does.is_empty() {
+            does.clone_from(&step.kind);
+        }
         if let Some(when) = &step.when {
             does = format!("if {when}: {does}");
         }

@@ -3,7 +3,8 @@
 use super::NodeState;
 use crate::library::LoadedPlaybook;
 use crate::pipeline::autonomy::levels::Levels;
-use hale_api::{Consistency, PlaybookRow, PlaybookView, Problem, ServiceLevel};
+use hale_api::{Consistency, PlaybookRow, PlaybookView, Problem, RequirementView, ServiceLevel};
+use hale_executor::actions::requirements::Checker;
 use hale_model::ledger::History;
 use hale_model::{NodeMode, PlaybookName, Route};
 use hale_playbooks::effects::Effect;
@@ -46,6 +47,7 @@ impl NodeState {
             expanded_text: hale_playbooks::expanded(&text),
             text,
             obsolete_parameters: playbook.obsolete_parameters.clone(),
+            requirements: requirements(&playbook).await,
         })
     }
 
@@ -64,6 +66,18 @@ impl NodeState {
         })
         .await
     }
+}
+
+async fn requirements(playbook: &Playbook) -> Vec<RequirementView> {
+    let (checker, mut views) = (Checker::start(), vec![]);
+    for needed in playbook.requirements(&Env::new()) {
+        views.push(RequirementView {
+            problem: checker.problem(&needed).await,
+            min_version: needed.min_version_text(),
+            program: needed.program,
+        });
+    }
+    views
 }
 
 fn row(levels: Levels<'_>, loaded: &LoadedPlaybook, p: &Playbook) -> PlaybookRow {

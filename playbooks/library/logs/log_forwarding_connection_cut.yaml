@@ -9,6 +9,7 @@ metadata:
     connects again and keeps what waits in its queue.
   tags: [logs, rsyslog, shipper, forwarding, connection, firewall]
   impact: change
+  requires: [ss >= 5.8]
   idempotent: true
   proof: proven
   services: [rsyslog, syslog-ng, fluent-bit, fluentd, filebeat, promtail, vector, logstash]

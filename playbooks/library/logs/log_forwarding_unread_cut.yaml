@@ -8,6 +8,7 @@ metadata:
     keeps what waits in its queue.
   tags: [logs, rsyslog, shipper, forwarding, connection, relay]
   impact: change
+  requires: [ss >= 5.8]
   idempotent: true
   proof: proven
   services: [rsyslog, syslog-ng, fluent-bit, fluentd, filebeat, promtail, vector, logstash]

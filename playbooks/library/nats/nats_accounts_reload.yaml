@@ -8,6 +8,7 @@ metadata:
     others, if nats-server accepts it and it names who is refused.
   tags: [nats, authorization, users, reload]
   impact: change
+  requires: [systemctl >= 251]
   idempotent: true
   services: [nats]
   not_when:

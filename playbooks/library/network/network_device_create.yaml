@@ -7,6 +7,7 @@ metadata:
     its files. Lets systemd-networkd make what is missing, with its addresses and routes.
   tags: [network, bridge, vlan, dummy, tunnel, networkd]
   impact: change
+  requires: [networkctl >= 244]
   idempotent: true
   proof: proven
   services: []

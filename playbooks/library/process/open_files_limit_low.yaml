@@ -8,6 +8,7 @@ metadata:
     it until the next boot; what its unit should say is for its owners.
   tags: [process, files, descriptors, nofile, limit, systemd]
   impact: change
+  requires: [ss >= 5.8]
   idempotent: true
   proof: proven
   services: []

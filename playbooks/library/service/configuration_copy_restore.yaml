@@ -9,6 +9,7 @@ metadata:
     software's own test accepts it, and starts the service.
   tags: [configuration, edit, typo, backup, rollback, proxy, web server]
   impact: change
+  requires: [systemctl >= 251]
   idempotent: true
   services: []
   not_when:

@@ -9,6 +9,7 @@ metadata:
     starts the failed one.
   tags: [systemd, unit, deploy, daemon-reload]
   impact: change
+  requires: [systemd-analyze >= 250]
   idempotent: true
   proof: proven
   services: []

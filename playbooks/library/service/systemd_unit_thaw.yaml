@@ -9,6 +9,7 @@ metadata:
     not thaw it again. Thaws the unit; nothing is restarted and no state is lost.
   tags: [systemd, cgroup, freezer, frozen, hang]
   impact: routine
+  requires: [systemctl >= 246]
   idempotent: true
   services: []
   not_when:

@@ -7,6 +7,7 @@ metadata:
     key, for the same names, has nginx or Apache read it, and watches until the check that told is content.
   tags: [tls, ssl, certificate, self-signed, expired, renewal]
   impact: change
+  requires: [openssl >= 3.0]
   idempotent: true
   proof: proven
   services: []

@@ -7,11 +7,12 @@ use crate::node::{self, Kind, Node};
 use crate::relations::DIAGNOSE;
 
 /// The keys of `metadata` that describe the steps. The others describe the incident or the file.
-const INHERITED: [&str; 7] = [
+const INHERITED: [&str; 8] = [
     "idempotent",
     "impact",
     "max_route",
     "remedy",
+    "requires",
     "scope",
     "max_duration",
     "max_duration_seconds",

@@ -248,7 +248,11 @@ fn diagnosis(g: &GateInput<'_>) -> (Route, Gate) {
     let against = findings
         .iter()
         .find(|f| f.is_strong && f.found == Some(false));
-    let mut value = match against {
+    let unmet = findings.iter().find(|f| f.is_unmet_requirement());
+    let mut value = match unmet.or(against) {
+        Some(finding) if unmet.is_some() => {
+            format!("the playbook cannot run on this host: {}", finding.saw)
+        }
         Some(finding) => format!(
             "probe {} contradicts the playbook: {}",
             finding.probe, finding.saw
@@ -271,7 +275,10 @@ fn diagnosis(g: &GateInput<'_>) -> (Route, Gate) {
         value.push_str(&format!("; probe {} timed out", late.probe));
     }
     let is_open = against.is_none() && late.is_none() && *g.looked != Looked::Unanswered;
-    let flip = "the host state that the playbook's `diagnose` probes expect";
+    let flip = match unmet {
+        Some(_) => "install the programs that `hale playbook show` lists for the playbook",
+        None => "the host state that the playbook's `diagnose` probes expect",
+    };
     // Approval would either not make the playbook run, or run it without supporting evidence.
     let is_refuted = against.is_some() && !findings.iter().any(speaks_for);
     let left = if is_refuted || findings.iter().any(|f| f.rules_out) {

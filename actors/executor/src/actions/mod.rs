@@ -18,6 +18,7 @@ mod mysql_query;
 mod path;
 pub(crate) mod process;
 mod redis_command;
+pub mod requirements;
 mod script;
 mod service;
 mod sql_query;

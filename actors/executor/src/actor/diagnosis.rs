@@ -8,6 +8,7 @@ mod shared_lease;
 use super::State;
 use super::manual::look;
 use super::shared::{Shared, entropy, wall};
+use crate::actions::requirements::Checker;
 use crate::actions::{Context, Level, Stop, templates};
 use crate::journal::Phase;
 use crate::run::Perform;
@@ -18,7 +19,7 @@ use hale_model::{
 };
 use hale_playbooks::facts::names;
 use hale_playbooks::language::{Action, FailAction, Probe, Step, Weight};
-use hale_playbooks::{Env, EvalError, Playbook};
+use hale_playbooks::{Env, EvalError, Playbook, SettleError};
 use ractor::RpcReplyPort;
 use schedule::{ProbeId, ProbeResult, Schedule};
 use serde_json::Value;
@@ -86,6 +87,7 @@ async fn diagnose(
     };
     // What they see is gathered before the share is asked for: nobody waits for that.
     let envs = shared.envs_of(&incident, playbooks).await;
+    let unmet = unmet_requirements(playbooks, &envs).await;
     let lease = match playbooks.iter().any(|p| !p.diagnose.is_empty()) {
         true => Some(shared_lease::acquire(shared, &incident, &context.execution).await),
         false => None,
@@ -103,7 +105,9 @@ async fn diagnose(
                 continue;
             }
         };
-        all.push((name, impossible(playbook, env)));
+        let mut against = impossible(playbook, env);
+        against.extend(unmet.get(&p).cloned());
+        all.push((name, against));
         for (n, probe) in playbook.diagnose.iter().enumerate() {
             looks.insert((p, n), (probe, env));
         }
@@ -231,6 +235,22 @@ fn impossible(playbook: &Playbook, env: &Env) -> Vec<Finding> {
         .filter_map(|step| Some((step, lacks(step, env)?)));
     let all = failing.chain(lacking).take(MAX_MISSING_VALUES);
     all.map(|(step, saw)| ruled_out(&step.name, saw)).collect()
+}
+
+/// Returns a finding for each playbook whose programs are missing, by the playbook's position.
+async fn unmet_requirements(
+    playbooks: &[Arc<Playbook>],
+    envs: &[Result<Env, SettleError>],
+) -> BTreeMap<usize, Finding> {
+    let (checker, mut unmet) = (Checker::start(), BTreeMap::new());
+    for (p, (playbook, env)) in playbooks.iter().zip(envs).enumerate() {
+        if let Ok(env) = env
+            && let Some(why) = checker.unmet(playbook, env).await
+        {
+            unmet.insert(p, ruled_out(Finding::REQUIREMENTS, why));
+        }
+    }
+    unmet
 }
 
 fn ruled_out(by: &str, saw: String) -> Finding {

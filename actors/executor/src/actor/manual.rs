@@ -346,7 +346,8 @@ fn would(phase: Phase, step: &Step, env: &hale_playbooks::Env) -> DryStep {
         phase,
         name: step.name.clone(),
         kind: step.action.kind().into(),
-        texts: match step.action {
+        texts: match &step.action {
+            Action::Condition { condition } => vec![format!("`{}` must hold", condition.as_str())],
             // Their templates alone would not show the operation.
             Action::Service(_)
             | Action::Path(_)

@@ -1,6 +1,7 @@
 //! What the actor and the tasks beside it share: configuration, ports, tools, clocks, keys.
 
 use super::Ports;
+use crate::actions::requirements::Checker;
 use crate::actions::{Lookups, Stop, Tools};
 use crate::config::ExecutorConfig;
 use crate::error::Error;
@@ -211,6 +212,10 @@ impl Shared {
         let execution = ExecutionId::at(wall(), entropy());
         let mut env = self.env(&incident, &plan::settled(params.clone())).await;
         self.bind_target(playbook, &mut env);
+        if let Some(why) = Checker::start().unmet(playbook, &env).await {
+            let playbook = playbook.name.clone();
+            return Err(Error::Requirements { playbook, why });
+        }
         let plan = plan::of(&incident, playbook, params, execution);
         plan::digest(&plan)?;
         let intent = Intent {

@@ -104,6 +104,7 @@ pub(crate) fn playbook() -> Playbook {
         summary: None,
         alias_of: None,
         obsolete_parameters: vec![],
+        requires: vec![],
         impact: hale_playbooks::Impact::Routine,
         remedy: hale_playbooks::Remedy::default(),
         idempotent: true,

@@ -449,6 +449,7 @@ pub(crate) fn playbook(name: &str, file: &Path) -> Playbook {
         summary: None,
         alias_of: None,
         obsolete_parameters: vec![],
+        requires: vec![],
         impact: hale_playbooks::Impact::Routine,
         remedy: hale_playbooks::Remedy::default(),
         idempotent: true,

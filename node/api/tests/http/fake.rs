@@ -308,6 +308,7 @@ impl Backend for Fake {
             text: "name: x".into(),
             expanded_text: None,
             obsolete_parameters: vec![],
+            requirements: vec![],
         })
     }
     fn run(&self, _: PlaybookName, request: RunRequest) -> Reply<RunView> {

@@ -57,6 +57,9 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
             @if let Some(original) = &row.alias_of {
                 dt { "Steps from" } dd { a href={ "/ui/playbooks/" (segment(original)) } { (original) } }
             }
+            @for problem in playbook.requirements.iter().filter_map(|r| r.problem.as_ref()) {
+                dt { "Not offered here" } dd { (problem) }
+            }
             dt { "Version" } dd { (row.version) ", from " (row.source) }
         }
         (section("What it does", &definition(&playbook)))

@@ -174,7 +174,9 @@ fn candidates(page: &mut Page<'_>, decision: &Decision) {
         None => "Candidate playbooks (none matches well enough)",
     });
     let limit = if verbose { usize::MAX } else { MAX_CANDIDATES };
-    for candidate in decision.matches.iter().take(limit) {
+    let lacks_programs = |m: &&Match| m.findings.iter().any(|f| f.is_unmet_requirement());
+    let unavailable = decision.matches.iter().skip(limit).filter(lacks_programs);
+    for candidate in decision.matches.iter().take(limit).chain(unavailable) {
         let score = format!("  {}  ", format_confidence(candidate.similarity));
         page.item(&score, Style::Plain, candidate.playbook.as_str());
         candidate_details(page, candidate);
@@ -205,6 +207,11 @@ fn candidates(page: &mut Page<'_>, decision: &Decision) {
 fn candidate_details(page: &mut Page<'_>, candidate: &Match) {
     const INDENT: &str = "        ";
     for finding in &candidate.findings {
+        if finding.is_unmet_requirement() {
+            let line = format!("not offered on this host: {}", finding.saw);
+            page.item(INDENT, Style::Warn, &line);
+            continue;
+        }
         let (verdict, style) = match finding.found {
             Some(true) => ("supports it", Style::Good),
             Some(false) => ("contradicts it", Style::Dim),
