@@ -22,6 +22,7 @@ Exit codes:
 
 Getting started:
   hale demo                 watch Hale fix real faults on this machine, in under a minute
+  hale doctor               check this host
   hale node                 run a node on this host
   hale init, hale join      create a cluster and add hosts
   hale status               show the node's status
@@ -218,6 +219,8 @@ pub(crate) enum ClientCommand {
     Backtest(backtest::BacktestArgs),
     /// Find the servers and logs on this host, and print them as configuration
     Discover(super::discover::DiscoverArgs),
+    /// Check this host for problems that would hinder a node
+    Doctor(super::doctor::DoctorArgs),
     /// Validate the configuration
     #[command(subcommand)]
     Config(super::config::ConfigCommand),

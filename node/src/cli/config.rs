@@ -44,7 +44,7 @@ pub(crate) struct CheckArgs {
 }
 
 /// The file that the shipped systemd unit uses.
-const DEFAULT_FILE: &str = "/etc/hale/hale.toml";
+pub(super) const DEFAULT_FILE: &str = "/etc/hale/hale.toml";
 
 pub(super) fn run(
     ConfigCommand::Check(args): ConfigCommand,

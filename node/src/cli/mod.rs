@@ -13,6 +13,7 @@ mod client;
 mod cluster_summary;
 mod config;
 mod discover;
+mod doctor;
 pub(crate) mod entry;
 mod error;
 mod facts;
@@ -126,6 +127,7 @@ async fn dispatch(
         ClientCommand::Recover(args) => return recover::run(args, globals, out),
         ClientCommand::Config(command) => return config::run(command, globals, out),
         ClientCommand::Discover(_) => return discover::run(out).await,
+        ClientCommand::Doctor(args) => return doctor::run(args, globals, out).await,
         ClientCommand::Completions(args) => return manual::completions(&args, out),
         ClientCommand::Man(args) => return manual::man(&args, out),
         ClientCommand::Login(_) => return login::login(globals, out).await,
@@ -174,6 +176,7 @@ async fn dispatch(
         ClientCommand::Recover(args) => recover::run(args, globals, out),
         ClientCommand::Config(command) => config::run(command, globals, out),
         ClientCommand::Discover(_) => discover::run(out).await,
+        ClientCommand::Doctor(args) => doctor::run(args, globals, out).await,
         ClientCommand::Completions(args) => manual::completions(&args, out),
         ClientCommand::Man(args) => manual::man(&args, out),
     }

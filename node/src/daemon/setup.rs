@@ -69,7 +69,7 @@ impl ConfigSource {
     }
 
     /// Like [`Self::load`], and adds the servers and the system log that are found on the host.
-    pub(super) fn load_and_discover(&mut self) -> Result<Config, ConfigError> {
+    pub(crate) fn load_and_discover(&mut self) -> Result<Config, ConfigError> {
         let file = with_overrides(self.overrides.clone())?;
         let configured = self.complete(file.clone());
         let data_dir = data_dir_of(&file);

@@ -14,10 +14,10 @@ const FILE_NAMES: [&str; 2] = ["ballast", "ballast.last"];
 /// Size of each file: 1.5 times the space that the ledger keeps free.
 const FILE_BYTES: u64 = 48 << 20;
 /// With less free space than this, the ledger soon rejects writes.
-const RELEASE_BELOW_BYTES: u64 = 40 << 20;
+pub(crate) const RELEASE_BELOW_BYTES: u64 = 40 << 20;
 /// Ballast is created only above this much free space, so that it does not starve the host's
 /// services.
-const RESERVE_ABOVE_BYTES: u64 = 256 << 20;
+pub(crate) const RESERVE_ABOVE_BYTES: u64 = 256 << 20;
 /// Interval between checks of the free space, below and above [`AMPLE_MIB`].
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const AMPLE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
