@@ -51,7 +51,7 @@ fn a_playbook_is_not_offered_until_its_program_is_installed_and_new_enough() {
         scene.node.get("/v1/approvals")["approvals"],
         serde_json::json!([])
     );
-    let incident = record["incident"]["id"].as_str().unwrap();
+    let incident = record["incident_id"].as_str().unwrap();
     for text in [words(&scene.node.cli(&["why", incident]).stdout), show()] {
         assert!(
             text.contains(&format!("not offered on this host: {missing}")),
@@ -108,7 +108,7 @@ fn the_playbook_whose_programs_are_installed_runs_and_why_names_those_passed_ove
     assert_eq!(record["outcome"]["status"], "success", "{record:#}");
     let why = scene
         .node
-        .cli(&["why", record["incident"]["id"].as_str().unwrap()]);
+        .cli(&["why", record["incident_id"].as_str().unwrap()]);
     let expected = "shop_repair not offered on this host: hale-test-missing is not installed";
     assert!(words(&why.stdout).contains(expected), "{why}");
 }
