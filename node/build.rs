@@ -15,7 +15,9 @@ fn main() {
 fn links_with_lld() -> bool {
     const TARGET: &str = "x86_64-unknown-linux-gnu";
     let flags = var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
-    let is_default = var("RUSTC_LINKER").is_err() && !flags.contains("link");
+    let selects_linker = ["linker", "fuse-ld", "link-self-contained"];
+    let is_default =
+        var("RUSTC_LINKER").is_err() && !selects_linker.iter().any(|flag| flags.contains(flag));
     let rustc = var("RUSTC").unwrap_or_else(|_| "rustc".into());
     let Ok(output) = Command::new(rustc).args(["--print", "sysroot"]).output() else {
         return false;
