@@ -1,6 +1,6 @@
 //! Playbooks that are parsed on first use and released afterwards.
 //!
-//! The parsed library takes about 30 MB, and an incident needs a few playbooks of it.
+//! An incident needs only a few of the built-in playbooks, and an idle node none.
 
 use crate::{Playbook, library, parse_linted};
 use hale_model::{Digest, PlaybookName};

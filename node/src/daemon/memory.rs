@@ -1,6 +1,6 @@
 //! Returns memory to the kernel after start-up and after an incident.
 //!
-//! This is the only module with `unsafe` code: no crate offers its two calls safely.
+//! This is the only module with `unsafe` code: no crate offers its calls safely.
 
 use crate::support::next_tick;
 use std::ops::Range;
@@ -9,6 +9,18 @@ use std::time::Duration;
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// Growth of the resident memory that is worth a release.
 const MIN_GROWTH_BYTES: usize = 2 << 20;
+
+/// Gives each large allocation its own mapping. sled allocates 34 MB of zeros in blocks of 512 KiB
+/// and more, which glibc would otherwise take from the heap and fill.
+#[allow(unsafe_code, reason = "see the module's documentation")]
+pub(super) fn tune_allocator() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: `mallopt` checks its arguments, and takes the allocator's lock.
+    unsafe {
+        libc::mallopt(libc::M_MMAP_THRESHOLD, 512 << 10);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 2 << 20);
+    }
+}
 
 /// Releases what the node has stopped using, until it is aborted.
 pub(super) async fn release_when_idle() {

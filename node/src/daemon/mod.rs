@@ -99,6 +99,7 @@ pub(crate) async fn run(
 ) -> Result<(), NodeError> {
     // First, because SIGHUP ends a process that does not handle it.
     let hangup = signal(SignalKind::hangup()).map_err(NodeError::Signals)?;
+    memory::tune_allocator();
     let config = source.load_and_discover()?;
     logging::start(&config.node.log_level, config.node.log_format);
     standalone::check_seeds(&config, &source.overrides)?;
