@@ -10,11 +10,13 @@ from chart import test_chart
 from container import test_container
 from host import FailureError, World, create_bridge
 from packages import test_deb, test_rpm, test_upgrade
+from reactions import test_reactions
 
 TESTS = {
     "deb": test_deb,
     "upgrade": test_upgrade,
     "rpm": test_rpm,
+    "reactions": test_reactions,
     "container": test_container,
     "chart": test_chart,
 }

@@ -1,0 +1,33 @@
+"""Faults that only an event can reveal, because the next collection cycle is an hour away."""
+
+import time
+
+from host import Host, World
+from packages import INSTALL_DEB, start
+
+UNIT = "[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n"
+CONFIG = '[telemetry]\ninterval = "1h"\n[services.worker]\nunit = "worker.service"\n'
+
+
+def test_reactions(world: World) -> None:
+    host = Host(world)
+    host.sh(INSTALL_DEB)
+    host.write("/etc/systemd/system/worker.service", UNIT)
+    host.write("/etc/hale/hale.toml", CONFIG)
+    host.sh("systemctl enable --now worker")
+    start(host)
+
+    began = time.monotonic()
+    host.sh("systemctl kill --signal KILL worker")
+    host.wait("hale incidents --all | grep 'worker'")
+    detected = time.monotonic() - began
+    host.wait('systemctl is-active worker && hale audit export | grep \'"kind":"record"\'')
+    print(
+        f"killed unit: incident after {detected:.1f} s, record after {time.monotonic() - began:.1f} s"
+    )
+
+    # A link counts as in use after 3 polls. Here, only the changes of another link cause them.
+    for state in ("up", "down", "up", "down"):
+        host.sh(f"ip link add a type veth peer name b || true; ip link set a {state}; sleep 1.5")
+    host.sh("ip link set eth0 down")
+    host.wait("hale incidents | grep 'eth0 is down'")
