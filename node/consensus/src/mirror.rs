@@ -208,10 +208,12 @@ impl Mirror {
         self.age().is_some_and(|age| age < WAIT + TOO_OLD)
     }
 
-    /// Returns whether a long poll is waiting at a member that had a leader. An idle member responds
-    /// only when the poll times out, but at once when it loses its leader.
-    pub(crate) fn is_following(&self) -> bool {
-        self.is_fresh() && locked(&self.known).source.is_some()
+    /// Returns whether `me` is outside the group, with a long poll waiting at a member that had a
+    /// leader. An idle member responds only when the poll times out, but at once when it loses its leader.
+    pub(crate) fn is_following(&self, me: &NodeId) -> bool {
+        let is_fresh = self.is_fresh();
+        let known = locked(&self.known);
+        is_fresh && known.source.is_some() && known.group.members().all(|p| p.node != *me)
     }
 
     /// The copy as bytes.

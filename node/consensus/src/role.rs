@@ -214,7 +214,7 @@ impl Shell {
     pub(crate) fn is_led(&self) -> bool {
         let alone = self.running().is_ok_and(|r| r.group().voters.len() == 1) && self.leads();
         let is_in_contact = self.age().is_some_and(|age| age < LEADER_CONTACT_TIMEOUT);
-        alone || is_in_contact || !self.is_raft_member() && self.mirror.is_following()
+        alone || is_in_contact || !self.is_raft_member() && self.mirror.is_following(&self.me.node)
     }
 
     /// See [`crate::Consensus::age`].
