@@ -17,6 +17,7 @@ fn repair(scratch: &Scratch, name: &str, program: &str) -> Playbook {
 fn start(scratch: Scratch) -> Scene {
     let mut scene = Scene::prepare("shop", scratch, "", "");
     scene.node.start_again();
+    scene.learn();
     scene
 }
 
