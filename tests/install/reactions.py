@@ -19,7 +19,7 @@ def test_reactions(world: World) -> None:
 
     began = time.monotonic()
     host.sh("systemctl kill --signal KILL worker")
-    host.wait("hale incidents --all | grep 'worker'")
+    host.wait("hale incidents | grep worker")
     detected = time.monotonic() - began
     host.wait('systemctl is-active worker && hale audit export | grep \'"kind":"record"\'')
     print(
@@ -27,7 +27,8 @@ def test_reactions(world: World) -> None:
     )
 
     # A link counts as in use after 3 polls. Here, only the changes of another link cause them.
+    host.sh("ip link add name spare0 type veth peer name spare1")
     for state in ("up", "down", "up", "down"):
-        host.sh(f"ip link add a type veth peer name b || true; ip link set a {state}; sleep 1.5")
+        host.sh(f"ip link set dev spare0 {state}; sleep 1.5")
     host.sh("ip link set eth0 down")
     host.wait("hale incidents | grep 'eth0 is down'")
