@@ -65,7 +65,7 @@ fn a_host_joins_over_ipv6_and_is_told_when_it_listens_on_ipv4_only() {
     assert!(created.stdout.contains(&line), "{created}");
 
     let token = fleet.token(1);
-    let on_ipv4 = stranger(&fleet, "v4", std::slice::from_ref(&seed), Some(&token));
+    let on_ipv4 = joining_node(&fleet, "v4", std::slice::from_ref(&seed), Some(&token));
     told(&on_ipv4, &["only IPv6 addresses", "--bind '[::]:"]);
 
     let joiner = fleet.add(Start::Join(vec![seed], Some(token)));
@@ -89,7 +89,7 @@ fn a_host_joins_a_cluster_whose_ledger_has_grown() {
         let body = json!({ "by": "ana", "reason": format!("{n}") });
         fleet.members[0].post("/v1/freeze", &body);
     }
-    // Hosts with many services of long names: together more than a stranger may say, which is less
+    // Hosts with many services of long names: together more than a joining node may send, which is less
     // than it is told.
     let names: Vec<String> = (10..74)
         .map(|n| format!("{}-{n}", "service".repeat(34)))
@@ -134,9 +134,9 @@ fn expect(ended: &Ended, words: &[&str]) {
 }
 
 /// A host that is no member, with a directory of its own.
-fn stranger(fleet: &Fleet, n: &str, seeds: &[String], token: Option<&str>) -> Member {
+fn joining_node(fleet: &Fleet, n: &str, seeds: &[String], token: Option<&str>) -> Member {
     let start = Start::Join(seeds.to_vec(), token.map(str::to_owned));
-    let mut member = Member::new(fleet.scratch.dir(), &format!("stranger-{n}"), start, "");
+    let mut member = Member::new(fleet.scratch.dir(), &format!("joiner-{n}"), start, "");
     member.join_timeout = "3s";
     member
 }
@@ -151,32 +151,32 @@ fn who_is_not_let_in_is_told_why_and_what_to_type() {
 
     let unknown = format!("tok_0123456789.{secret}");
     told(
-        &stranger(&fleet, "id", &seeds, Some(&unknown)),
+        &joining_node(&fleet, "id", &seeds, Some(&unknown)),
         &["tok_0123456789", "hale token ls", "hale token create"],
     );
     let wrong = format!("{id}.{}", "ab".repeat(32));
     let ended = told(
-        &stranger(&fleet, "secret", &seeds, Some(&wrong)),
+        &joining_node(&fleet, "secret", &seeds, Some(&wrong)),
         &["wrong secret for token", id, "hale token create"],
     );
     assert!(!ended.stderr.contains(&"ab".repeat(32)), "{ended}");
     for malformed in ["", "tok_", "hello", &good[..good.len() - 1]] {
-        let ended = stranger(&fleet, "malformed", &seeds, Some(malformed)).refuses();
+        let ended = joining_node(&fleet, "malformed", &seeds, Some(malformed)).refuses();
         expect(&ended, &["not a join token", "hale token create"]);
         assert!(!ended.stderr.contains(secret), "{ended}");
     }
     told(
-        &stranger(&fleet, "no-token", &seeds, None),
+        &joining_node(&fleet, "no-token", &seeds, None),
         &["no join token was given", "hale token create"],
     );
     let nobody = [format!("127.0.0.1:{}", free_port())];
     let ended = told(
-        &stranger(&fleet, "no-seed", &nobody, Some(&good)),
+        &joining_node(&fleet, "no-seed", &nobody, Some(&good)),
         &["no seed could be reached", &nobody[0], "hale members"],
     );
     assert!(ended.took < Duration::from_secs(20), "{ended}");
     told(
-        &stranger(
+        &joining_node(
             &fleet,
             "no-name",
             &["nobody.invalid:7118".into()],
@@ -186,26 +186,26 @@ fn who_is_not_let_in_is_told_why_and_what_to_type() {
     );
 
     // The good token still lets one in, and then no other.
-    let mut first = stranger(&fleet, "first", &seeds, Some(&good));
+    let mut first = joining_node(&fleet, "first", &seeds, Some(&good));
     first.run();
     told(
-        &stranger(&fleet, "second", &seeds, Some(&good)),
+        &joining_node(&fleet, "second", &seeds, Some(&good)),
         &["is used up", "hale token create --uses"],
     );
     let more = fleet.token(10);
-    let mut double = stranger(&fleet, "first", &seeds, Some(&more));
+    let mut double = joining_node(&fleet, "first", &seeds, Some(&more));
     double.data = fleet.scratch.path("another-directory");
     (double.http, double.udp) = (
-        stranger(&fleet, "x", &[], None).http,
-        stranger(&fleet, "x", &[], None).udp,
+        joining_node(&fleet, "x", &[], None).http,
+        joining_node(&fleet, "x", &[], None).udp,
     );
-    told(&double, &["stranger-first", "hale remove"]);
+    told(&double, &["joiner-first", "hale remove"]);
 
     fleet.members[0]
         .cli(&["token", "revoke", more.split_once('.').unwrap().0])
         .succeeded();
     told(
-        &stranger(&fleet, "revoked", &seeds, Some(&more)),
+        &joining_node(&fleet, "revoked", &seeds, Some(&more)),
         &["has expired or was revoked", "hale token create"],
     );
     let short = fleet.members[0].post("/v1/tokens", &json!({ "ttl_seconds": 1, "by": "ana" }));
@@ -216,7 +216,7 @@ fn who_is_not_let_in_is_told_why_and_what_to_type() {
         all.any(|t| t["id"] == *id && t["state"] == "expired")
     });
     told(
-        &stranger(&fleet, "late", &seeds, short["token"].as_str()),
+        &joining_node(&fleet, "late", &seeds, short["token"].as_str()),
         &["has expired or was revoked", "hale token create"],
     );
 }
@@ -228,10 +228,10 @@ fn a_seed_of_another_cluster_lets_nobody_in() {
     theirs.found();
     let token = ours.token(1);
     let seeds = [theirs.members[0].seed()];
-    let astray = stranger(&ours, "astray", &seeds, Some(&token));
+    let astray = joining_node(&ours, "astray", &seeds, Some(&token));
     told(&astray, &[&seeds[0], "unknown token", "hale token ls"]);
     // Nothing of the other cluster was kept: with the right seed it joins.
-    let mut again = stranger(&ours, "astray", &[ours.members[0].seed()], Some(&token));
+    let mut again = joining_node(&ours, "astray", &[ours.members[0].seed()], Some(&token));
     again.run();
 }
 
@@ -240,11 +240,11 @@ fn a_port_that_is_taken_is_named() {
     let mut fleet = Fleet::new(None);
     fleet.found();
     let (token, seeds) = (fleet.token(5), [fleet.members[0].seed()]);
-    let member = stranger(&fleet, "udp", &seeds, Some(&token));
+    let member = joining_node(&fleet, "udp", &seeds, Some(&token));
     let taken = UdpSocket::bind(member.udp).unwrap();
     told(&member, &[&member.udp.to_string(), "ss -lunp"]);
     drop(taken);
-    let member = stranger(&fleet, "http", &seeds, Some(&token));
+    let member = joining_node(&fleet, "http", &seeds, Some(&token));
     let _taken = TcpListener::bind(member.http).unwrap();
     told(
         &member,
@@ -301,7 +301,7 @@ fn a_host_whose_clock_is_far_off_is_told_to_set_it() {
     fleet.found();
     let (token, seeds) = (fleet.token(5), [fleet.members[0].seed()]);
     for (offset, word) in [("+10m", "ahead of"), ("-10m", "behind")] {
-        let mut member = stranger(&fleet, "clock", &seeds, Some(&token));
+        let mut member = joining_node(&fleet, "clock", &seeds, Some(&token));
         let pairs = [
             ("LD_PRELOAD", library),
             ("FAKETIME", offset),
@@ -310,7 +310,7 @@ fn a_host_whose_clock_is_far_off_is_told_to_set_it() {
         member.env = pairs.map(|(n, v)| (n.to_owned(), v.to_owned())).to_vec();
         told(&member, &["this host's clock is", word, "chronyc makestep"]);
     }
-    let mut member = stranger(&fleet, "clock", &seeds, Some(&token));
+    let mut member = joining_node(&fleet, "clock", &seeds, Some(&token));
     member.run();
 }
 

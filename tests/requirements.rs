@@ -8,10 +8,10 @@ use hale_tests::{Playbook, Scene, Scratch, check, command};
 fn repair(scratch: &Scratch, name: &str, program: &str) -> Playbook {
     Playbook::of(name, "shop")
         .step(command(
-            "mend",
+            "repair",
             &[program, "-f", &scratch.text_path("shop.broken")],
         ))
-        .verify(check("fine", "steps.mend.exit == 0"))
+        .verify(check("fine", "steps.repair.exit == 0"))
 }
 
 fn start(scratch: Scratch) -> Scene {
@@ -117,7 +117,8 @@ fn the_playbook_whose_programs_are_installed_runs_and_why_names_those_passed_ove
 #[test]
 fn a_dry_run_describes_a_conditional_check_after_its_condition() {
     let scratch = Scratch::new();
-    let conditional = check("quiet", "steps.mend.stderr == ''") + "\nwhen: steps.mend.exit == 0";
+    let conditional =
+        check("quiet", "steps.repair.stderr == ''") + "\nwhen: steps.repair.exit == 0";
     repair(&scratch, "shop_repair", "rm")
         .verify(conditional)
         .write(&scratch);
@@ -125,6 +126,6 @@ fn a_dry_run_describes_a_conditional_check_after_its_condition() {
     let plan = scene
         .node
         .cli(&["playbook", "run", "shop_repair", "--dry-run", "--verbose"]);
-    let expected = "if steps.mend.exit == 0: `steps.mend.stderr == ''` must hold";
+    let expected = "if steps.repair.exit == 0: `steps.repair.stderr == ''` must hold";
     assert!(plan.stdout.contains(expected), "{plan}");
 }
