@@ -138,3 +138,17 @@ async fn a_missing_directory_is_a_failing_source_and_an_empty_one_is_followed() 
     assert_eq!(found.status[0].state, SourceState::Failing);
     assert!(found.status[0].detail.contains("No such file"), "{found:?}");
 }
+
+#[tokio::test]
+async fn a_new_entry_wakes_the_collection_loop() {
+    let Some(mut host) = Host::new("a_new_entry_wakes_the_collection_loop") else {
+        return;
+    };
+    let (mut journald, wake) = (host.follow().await, Arc::default());
+    journald.notify(&wake);
+    host.log("a.journal", "first").await;
+    tokio::time::timeout(TIMEOUT, wake.notified())
+        .await
+        .unwrap();
+    assert_eq!(read_until(&mut journald, "first").await, ["first"]);
+}
