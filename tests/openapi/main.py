@@ -67,6 +67,19 @@ def populate(node: Node) -> dict[str, str]:
     }
 
 
+def refuses_too_many_requests(node: Node) -> None:
+    """Reaches the limit of open approval requests, which generated requests seldom do."""
+    node.fetch("POST", "/v1/policies", {"name": "two", "approvers": 2, "by": "ada"})
+    run = (f"/v1/playbooks/{shop.PLAYBOOK}/run", {"service": "shop", "by": "ada"})
+    # One request is open already.
+    opened = [json.loads(node.fetch("POST", *run))["approval"] for _ in range(31)]
+    status, body = node.request("POST", *run)
+    node.fetch("DELETE", "/v1/policies/two", {"by": "ada"})
+    for approval in opened:
+        node.cli("deny", approval, "--by", "ada", "--reason", "a test")
+    require(status == 409 and b"limit of 32 reached" in body, f"{status} {body!r}")
+
+
 def conforms(node: Node, token: str, scratch: Path, existing: dict[str, str]) -> None:
     command = [Path(sys.executable).with_name("schemathesis")]
     command += ["--config-file", HERE / "schemathesis.toml", "run"]
@@ -102,7 +115,9 @@ def main() -> int:
     binary = sandbox.install(os.environ.get("HALE_BIN") or target / "release/hale", scratch / "bin")
     node, report = start_node(Hale(binary, scratch / "node")), Report()
     token = node.cli("user", "add", USER, "--role", "admin")["token"]
-    report.check("openapi::the_node_conforms", conforms, node, token, scratch, populate(node))
+    existing = populate(node)
+    report.check("openapi::too_many_approval_requests_are_refused", refuses_too_many_requests, node)
+    report.check("openapi::the_node_conforms", conforms, node, token, scratch, existing)
     report.check("openapi::the_node_survives_with_a_valid_audit_log", survives, node, token)
     return report.finish()
 

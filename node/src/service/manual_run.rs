@@ -85,6 +85,17 @@ pub(crate) async fn run(
         return Err(Problem::refused(why, "hale thaw"));
     }
     let start = rule.map_or(Start::Now, |_| Start::AfterApproval);
+    if start == Start::AfterApproval {
+        let node = n.consensus.node();
+        let room = n.consensus.read_stale(|l| l.check_room_to_ask(&node));
+        room.map_err(|refusal| {
+            let why = format!("cannot request approval: {refusal}");
+            Problem::refused(
+                why,
+                "`hale approve` lists the open requests; approve or deny some",
+            )
+        })?;
+    }
     match call_executor(n, manual(start)).await? {
         ManualAnswer::Requested { approval, plan } => {
             wait_for_request(n, &approval).await?;

@@ -41,7 +41,7 @@ impl Ledger {
                 _ => Err(Refusal::NotWaiting { id, state }),
             };
         }
-        self.check_room_to_ask(&ask)?;
+        self.check_room_to_ask(&ask.node)?;
         let body = std::mem::take(&mut ask.entry.body);
         let entry = Signed {
             body,
@@ -61,7 +61,11 @@ impl Ledger {
         Ok(out)
     }
 
-    fn check_room_to_ask(&self, ask: &Approval) -> Result<(), Refusal> {
+    /// Checks that `node` may open another approval request.
+    ///
+    /// # Errors
+    /// If the cluster or the node has reached its limit of open requests.
+    pub fn check_room_to_ask(&self, node: &NodeId) -> Result<(), Refusal> {
         let full = |what: &str, limit: usize| {
             Err(Refusal::Full {
                 what: what.into(),
@@ -72,7 +76,7 @@ impl Ledger {
         if open().count() >= limits::MAX_OPEN_APPROVALS {
             return full("open approvals in the cluster", limits::MAX_OPEN_APPROVALS);
         }
-        if open().filter(|a| a.node == ask.node).count() >= limits::MAX_OPEN_APPROVALS_PER_NODE {
+        if open().filter(|a| a.node == *node).count() >= limits::MAX_OPEN_APPROVALS_PER_NODE {
             return full(
                 "open approvals of one node",
                 limits::MAX_OPEN_APPROVALS_PER_NODE,
