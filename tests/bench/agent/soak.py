@@ -18,7 +18,18 @@ import lab
 SERVICES = 12
 FAULT_INTERVAL = 10
 SERIES_PER_SECOND = 20
-# The last third of the run may exceed the middle third by this factor. The first third is warm-up.
+# The default limits on series take over an hour to reach. These take 17 minutes: a silent StatsD
+# series is reported for 120 more cycles, and keeps its baseline for 15 minutes after that.
+CONFIG = """
+[baseline]
+max_series = 500
+[telemetry]
+interval = "1s"
+statsd = "127.0.0.1:{port}"
+limits.statsd_series = 200
+"""
+WARM_UP_MINUTES = 18
+# After the warm-up, the second half of the run may exceed the first by this factor.
 MAX_GROWTH = 1.1
 
 
@@ -41,10 +52,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--minutes", type=int, default=60)
     seconds = parser.parse_args().minutes * 60
+    if seconds < (WARM_UP_MINUTES + 10) * 60:
+        parser.error(f"--minutes must be at least {WARM_UP_MINUTES + 10}")
     lab.enter()
     shops, port = [lab.Shop(f"shop{n}") for n in range(SERVICES)], next(lab.PORTS)
-    telemetry = f'[telemetry]\ninterval = "3s"\nstatsd = "127.0.0.1:{port}"\n'
-    node = lab.Node("soak", telemetry + "".join(shop.section() for shop in shops)).run("node")
+    config = CONFIG.format(port=port) + "".join(shop.section() for shop in shops)
+    node = lab.Node("soak", config).run("node")
     sender, names = socket.socket(type=socket.SOCK_DGRAM), itertools.count()
     samples = []
     for second in range(seconds):
@@ -58,18 +71,19 @@ def main() -> None:
                 lab.start(earlier.home, str(earlier.control), "restart").wait()
             try:
                 samples.append(measure(node))
-            except FileNotFoundError:
+            except (FileNotFoundError, ProcessLookupError):
                 pass  # A file or a child process ended during the measurement.
         time.sleep(1)
-    third, has_grown = len(samples) // 3, False
+    start, has_grown = len(samples) * WARM_UP_MINUTES * 60 // seconds, False
+    middle = (start + len(samples)) // 2
+    parts = (samples[:start], samples[start:middle], samples[middle:])
     entries = node.call("/v1/audit/entries?kind=record&limit=1000")["entries"]
     print(f"{seconds // FAULT_INTERVAL} faults, {len(entries)} records, {next(names)} series\n")
-    print("| Median | First third | Middle third | Last third |\n| --- | --- | --- | --- |")
+    print("| Median | Warm-up | First half | Second half |\n| --- | --- | --- | --- |")
     for name in samples[0]:
-        parts = (samples[n * third : (n + 1) * third] for n in range(3))
-        first, middle, last = (statistics.median(s[name] for s in part) for part in parts)
-        print(f"| {name} | {first:.1f} | {middle:.1f} | {last:.1f} |")
-        has_grown |= last > middle * MAX_GROWTH
+        warm_up, first, second_half = (statistics.median(s[name] for s in part) for part in parts)
+        print(f"| {name} | {warm_up:.1f} | {first:.1f} | {second_half:.1f} |")
+        has_grown |= second_half > first * MAX_GROWTH
     if has_grown or not entries:
         sys.exit("resource use has grown, or no incident was recorded")
 
