@@ -8,10 +8,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tokio::runtime::Handle;
 
+/// openraft's `heartbeat_interval`, in milliseconds. Its timer wakes every node at 1.5 times this,
+/// even while disabled, and only serves to make a removed leader resign. `heartbeats` sends the
+/// heartbeats, and `network` limits the time of a replication request.
+const OPENRAFT_TICK_MS: u64 = 600;
+
 /// How long things may take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timeouts {
-    /// Between two heartbeats of a leader; also what a replication request may take.
+    /// The timeout of a replication request. A leader sends heartbeats at 1.5 times this.
     pub heartbeat: Duration,
     /// How long an answer to a vote is waited for.
     pub election_min: Duration,
@@ -89,9 +94,7 @@ impl Config {
     }
 
     pub(crate) fn raft(&self) -> Result<openraft::Config, ConsensusError> {
-        // openraft's timer wakes at the heartbeat interval even while its ticks are disabled.
-        let scale = if self.is_standalone { 1000 } else { 1 };
-        let ms = |d: Duration| d.as_millis() as u64 * scale;
+        let ms = |d: Duration| d.as_millis() as u64;
         let t = &self.timeouts;
         let config = openraft::Config {
             cluster_name: format!("{:016x}", self.cluster),
@@ -100,6 +103,7 @@ impl Config {
             election_timeout_max: ms(t.election_max),
             // Who stands and when is decided by `campaign`, which asks before it disturbs.
             enable_elect: false,
+            enable_heartbeat: false,
             install_snapshot_timeout: 10_000,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),
             max_in_snapshot_log_to_keep: self.snapshot_every / 5,
@@ -107,8 +111,13 @@ impl Config {
             snapshot_max_chunk_size: 1 << 20,
             ..openraft::Config::default()
         };
-        config
-            .validate()
-            .map_err(|e| ConsensusError::Raft(e.to_string()))
+        let config = config.validate();
+        let config = config.map_err(|e| ConsensusError::Raft(e.to_string()))?;
+        // Validation would reject an interval above the election timeout.
+        let scale = if self.is_standalone { 100 } else { 1 };
+        Ok(openraft::Config {
+            heartbeat_interval: OPENRAFT_TICK_MS * scale,
+            ..config
+        })
     }
 }

@@ -27,7 +27,10 @@ pub(crate) async fn run(shell: Arc<Shell>) {
     loop {
         let running = runs.borrow_and_update().clone();
         if let Some(running) = running {
-            stand(&shell, &running).await;
+            tokio::select! {
+                () = stand(&shell, &running) => {}
+                () = crate::heartbeats::send(&shell, &running) => {}
+            }
         }
         if runs.changed().await.is_err() {
             return;
@@ -66,9 +69,6 @@ async fn stand(shell: &Arc<Shell>, running: &Running) {
                 });
             }
             let membership = m.membership_config.membership();
-            // Only a leader acts on Raft's ticks: it sends heartbeats, or resigns once it is removed.
-            let has_others = membership.nodes().any(|(id, _)| *id != m.id);
-            running.raft.runtime_config().tick(now_leads && has_others);
             let now_voters: BTreeSet<NodeId> = membership
                 .voter_ids()
                 .filter_map(|id| membership.get_node(&id).map(|p| p.node))

@@ -60,7 +60,7 @@ pub(crate) async fn transfer(
         return Err(HandoverError::GoesOn);
     }
     let handed = hand_over(shell, &running, &successor).await;
-    running.raft.runtime_config().heartbeat(true);
+    shell.role.is_silent.store(false, Ordering::Relaxed);
     shell.role.stepping_down.store(false, Ordering::Relaxed);
     handed.map(|()| successor.node)
 }
@@ -141,7 +141,7 @@ async fn hand_over(
     while !caught_up() && began.elapsed() < CATCH_UP {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    running.raft.runtime_config().heartbeat(false);
+    shell.role.is_silent.store(true, Ordering::Relaxed);
     let patience = shell.config.timeouts.forward;
     let asked = shell
         .asker
@@ -184,13 +184,13 @@ pub(crate) async fn watch_the_disk(shell: Arc<Shell>) {
                 tracing::error!(why, "stepping down as leader");
                 silent = true;
                 shell.role.stepping_down.store(true, Ordering::Relaxed);
-                running.raft.runtime_config().heartbeat(false);
+                shell.role.is_silent.store(true, Ordering::Relaxed);
             }
             None if silent => {
                 tracing::info!("the Raft log's disk accepts writes again");
                 silent = false;
                 shell.role.stepping_down.store(false, Ordering::Relaxed);
-                running.raft.runtime_config().heartbeat(true);
+                shell.role.is_silent.store(false, Ordering::Relaxed);
             }
             _ => {}
         }

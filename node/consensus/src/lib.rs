@@ -25,6 +25,7 @@ pub mod expiry;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod handover;
+mod heartbeats;
 pub mod ledger;
 mod membership_hints;
 mod metrics;
@@ -266,6 +267,11 @@ impl Consensus {
     /// Reads what this node applied so far, which may be old on a node that lost its leader.
     pub fn read_stale<T>(&self, view: impl FnOnce(&Ledger) -> T) -> T {
         view(&self.shell.view())
+    }
+
+    /// Returns a future that completes once the local ledger has changed since this call.
+    pub fn next_change(&self) -> impl Future<Output = ()> + '_ {
+        self.shell.wait_for_applied(self.shell.applied() + 1)
     }
 
     /// How old what [`Consensus::read_stale`] shows may be: the time since a quorum confirmed this

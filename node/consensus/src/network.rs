@@ -281,12 +281,17 @@ impl Asker {
 pub(crate) struct Lines {
     asker: Asker,
     syncs: Syncs,
+    append_timeout: Duration,
 }
 
 impl Lines {
     /// `syncs` are those of this node's own log.
-    pub(crate) fn new(asker: Asker, syncs: Syncs) -> Self {
-        Self { asker, syncs }
+    pub(crate) fn new(asker: Asker, syncs: Syncs, append_timeout: Duration) -> Self {
+        Self {
+            asker,
+            syncs,
+            append_timeout,
+        }
     }
 }
 
@@ -297,6 +302,7 @@ impl RaftNetworkFactory<Types> for Lines {
         Line {
             asker: self.asker.clone(),
             syncs: self.syncs.clone(),
+            append_timeout: self.append_timeout,
             target,
             peer: node.clone(),
             told: None,
@@ -308,6 +314,7 @@ impl RaftNetworkFactory<Types> for Lines {
 pub(crate) struct Line {
     asker: Asker,
     syncs: Syncs,
+    append_timeout: Duration,
     target: u64,
     peer: Peer,
     /// When the peer last took what this line sent, and what it was told is committed.
@@ -338,38 +345,7 @@ impl Line {
 }
 
 impl Line {
-    /// Whether these are no news but how far is committed, and the next entry is there to bring
-    /// them along. Of a leader that is written to without a pause every other message would only
-    /// tell that the last entry is committed, and the next entry would wait for its answer.
-    ///
-    /// A peer that is not asked is taken to follow still. That was true a moment ago on this very
-    /// line, and what openraft makes of the answer it knew: that the log matches up to where it
-    /// matched. A read's confirmation comes on a line of its own, and is always sent.
-    async fn comes_with_the_next(&self, rpc: &AppendEntriesRequest<Types>) -> bool {
-        let Some((at, told)) = self.told else {
-            return false;
-        };
-        let may_wait = rpc.entries.is_empty() && rpc.leader_commit > told && at.elapsed() < FRESH;
-        let matched = rpc.prev_log_id.map_or(0, |id| id.index);
-        may_wait && self.syncs.written_beyond(matched, NEXT_ENTRY).await
-    }
-
-    /// Waits until this node's own disk has all up to here.
-    async fn on_disk(&self, up_to: Option<LogId>) -> Result<(), RpcError> {
-        let Some(id) = up_to else {
-            return Ok(());
-        };
-        let reached = self.syncs.reached(id.index).await;
-        reached.map_err(|e| RPCError::Unreachable(Unreachable::new(&e)))
-    }
-}
-
-fn unexpected<E: std::error::Error>() -> RpcError<E> {
-    RPCError::Unreachable(Unreachable::new(&AskError::Unexpected))
-}
-
-impl RaftNetwork<Types> for Line {
-    async fn append_entries(
+    async fn append(
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
@@ -408,6 +384,49 @@ impl RaftNetwork<Types> for Line {
             self.told = Some((Instant::now(), commit));
         }
         Ok(reply)
+    }
+
+    /// Whether these are no news but how far is committed, and the next entry is there to bring
+    /// them along. Of a leader that is written to without a pause every other message would only
+    /// tell that the last entry is committed, and the next entry would wait for its answer.
+    ///
+    /// A peer that is not asked is taken to follow still. That was true a moment ago on this very
+    /// line, and what openraft makes of the answer it knew: that the log matches up to where it
+    /// matched. A read's confirmation comes on a line of its own, and is always sent.
+    async fn comes_with_the_next(&self, rpc: &AppendEntriesRequest<Types>) -> bool {
+        let Some((at, told)) = self.told else {
+            return false;
+        };
+        let may_wait = rpc.entries.is_empty() && rpc.leader_commit > told && at.elapsed() < FRESH;
+        let matched = rpc.prev_log_id.map_or(0, |id| id.index);
+        may_wait && self.syncs.written_beyond(matched, NEXT_ENTRY).await
+    }
+
+    /// Waits until this node's own disk has all up to here.
+    async fn on_disk(&self, up_to: Option<LogId>) -> Result<(), RpcError> {
+        let Some(id) = up_to else {
+            return Ok(());
+        };
+        let reached = self.syncs.reached(id.index).await;
+        reached.map_err(|e| RPCError::Unreachable(Unreachable::new(&e)))
+    }
+}
+
+fn unexpected<E: std::error::Error>() -> RpcError<E> {
+    RPCError::Unreachable(Unreachable::new(&AskError::Unexpected))
+}
+
+impl RaftNetwork<Types> for Line {
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<Types>,
+        _: RPCOption,
+    ) -> Result<AppendEntriesResponse<u64>, RpcError> {
+        // openraft derives its own timeout from its tick, which is much longer than a heartbeat.
+        let timeout = self.append_timeout;
+        let appended = tokio::time::timeout(timeout, self.append(rpc, RPCOption::new(timeout)));
+        let timed_out = |_| RPCError::Network(NetworkError::new(&TransportError::TimedOut));
+        appended.await.map_err(timed_out)?
     }
 
     async fn install_snapshot(

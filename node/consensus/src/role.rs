@@ -25,8 +25,10 @@ pub(crate) struct RoleState {
     last_contact: Mutex<Option<Instant>>,
     /// Incremented when a leader transfers leadership to this node.
     pub(crate) take_over: watch::Sender<u64>,
-    /// This node is stepping down: it accepts no writes and sends no heartbeats.
+    /// This node is stepping down: it accepts no writes.
     pub(crate) stepping_down: AtomicBool,
+    /// This node sends no heartbeats, so that another is elected.
+    pub(crate) is_silent: AtomicBool,
     /// This node must not campaign: it is leaving, or its disk rejects writes.
     pub(crate) unable: AtomicBool,
     /// An unknown voter acted as leader or candidate, so the membership must be queried.
@@ -42,6 +44,7 @@ impl Default for RoleState {
             last_contact: Mutex::default(),
             take_over: watch::Sender::new(0),
             stepping_down: AtomicBool::new(false),
+            is_silent: AtomicBool::new(false),
             unable: AtomicBool::new(false),
             needs_membership_query: AtomicBool::new(false),
             plan: Mutex::default(),
@@ -248,19 +251,21 @@ impl Shell {
     }
 
     /// Waits until a log index is applied locally, through Raft or the mirror.
-    pub(crate) async fn reached(&self, index: u64) -> Result<(), LedgerError> {
+    pub(crate) async fn wait_for_applied(&self, index: u64) {
         let (mut own, mut reported) = (
             self.ledger.watch_applied(),
             self.mirror.ledger.watch_applied(),
         );
-        let reached = async {
-            tokio::select! {
-                _ = own.wait_for(|i| *i >= index) => {}
-                _ = reported.wait_for(|i| *i >= index) => {}
-            }
-        };
+        tokio::select! {
+            _ = own.wait_for(|i| *i >= index) => {}
+            _ = reported.wait_for(|i| *i >= index) => {}
+        }
+    }
+
+    /// Like [`Self::wait_for_applied`], within the timeout of a write.
+    pub(crate) async fn reached(&self, index: u64) -> Result<(), LedgerError> {
         let timeout = self.config.timeouts.write;
-        let reached = tokio::time::timeout(timeout, reached).await;
+        let reached = tokio::time::timeout(timeout, self.wait_for_applied(index)).await;
         reached.map_err(|_| self.no_leader())
     }
 

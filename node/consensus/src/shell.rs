@@ -28,8 +28,6 @@ use tokio::time::{Instant, timeout};
 
 /// How often a node whose disk failed tries again.
 const RETRY: Duration = Duration::from_secs(1);
-/// How soon it is noticed that Raft ended.
-const FAILURE_LOOK: Duration = Duration::from_millis(100);
 /// How long the log's end may take to be applied after a restart.
 const CATCH_UP: Duration = Duration::from_secs(60);
 /// What happened and was not heard yet; who falls further behind is told so.
@@ -202,7 +200,11 @@ impl Shell {
             let raft = Raft::new(
                 self.me.node.raft_id(),
                 config,
-                Lines::new(self.asker.clone(), log.syncs().clone()),
+                Lines::new(
+                    self.asker.clone(),
+                    log.syncs().clone(),
+                    self.config.timeouts.heartbeat,
+                ),
                 log.clone(),
                 machine.clone(),
             )
@@ -343,26 +345,17 @@ impl Shell {
 
 /// Why Raft ended; nothing if it was told to.
 async fn failure(running: &Running) -> Option<String> {
-    let mut metrics = running.raft.metrics();
-    loop {
-        let state = metrics.borrow_and_update().running_state.clone();
-        match state {
-            Err(openraft::error::Fatal::Stopped) => return None,
-            Err(e) => return Some(e.to_string()),
-            Ok(()) => {}
-        }
-        // Raft tells of every entry: to be asked now and then is enough.
-        let told = async {
-            tokio::time::sleep(FAILURE_LOOK).await;
-            metrics.changed().await
-        };
-        tokio::select! {
-            changed = told => if changed.is_err() {
-                return None;
-            },
-            // Raft may have nothing to write, and so not know yet.
-            why = running.log.syncs().failed() => return Some(why),
-        }
+    // Unlike the full metrics, these do not change with every heartbeat. Raft closes them when it ends.
+    let mut server = running.raft.server_metrics();
+    tokio::select! {
+        _ = server.wait_for(|_| false) => {}
+        // Raft may have nothing to write, and so not know yet.
+        why = running.log.syncs().failed() => return Some(why),
+    }
+    let state = running.raft.metrics().borrow().running_state.clone();
+    match state {
+        Ok(()) | Err(openraft::error::Fatal::Stopped) => None,
+        Err(e) => Some(e.to_string()),
     }
 }
 

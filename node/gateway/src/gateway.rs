@@ -470,6 +470,10 @@ async fn sweep(inner: Weak<Inner>, limits: Limits) {
     let every = (limits.idle.min(limits.opening) / 4)
         .clamp(Duration::from_millis(20), Duration::from_secs(1));
     loop {
+        let filled = inner.upgrade().and_then(|inner| inner.table().if_empty());
+        if let Some(filled) = filled {
+            filled.notified().await;
+        }
         tokio::time::sleep(every).await;
         let Some(inner) = inner.upgrade() else {
             return;

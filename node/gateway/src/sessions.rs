@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 
 /// Sessions that one peer may have: one, and those that lose against it when both ends open at
 /// once, or that have not noticed yet that they ended.
@@ -115,9 +115,15 @@ pub(crate) struct Table {
     next: u64,
     sessions: BTreeMap<u64, Arc<Session>>,
     peers: BTreeMap<NodeId, Arc<Peer>>,
+    filled: Arc<Notify>,
 }
 
 impl Table {
+    /// If the table is empty, returns what is notified when a session or a peer is added.
+    pub(crate) fn if_empty(&self) -> Option<Arc<Notify>> {
+        (self.sessions.is_empty() && self.peers.is_empty()).then(|| Arc::clone(&self.filled))
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.sessions.len()
     }
@@ -173,6 +179,7 @@ impl Table {
             self.sessions.remove(&old.serial);
         }
         self.next += 1;
+        self.filled.notify_one();
         let session = Arc::new(Session {
             serial: self.next,
             peer,
@@ -194,6 +201,7 @@ impl Table {
 
     /// A peer to ask.
     pub(crate) fn peer(&mut self, node: NodeId, room: usize) -> Arc<Peer> {
+        self.filled.notify_one();
         let fresh = || {
             Arc::new(Peer {
                 turn: tokio::sync::Mutex::default(),

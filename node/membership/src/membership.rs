@@ -242,7 +242,8 @@ impl Membership {
 
     /// When [`Event::Tick`] is due, as the time that is handed to [`Membership::on`].
     pub fn next_deadline(&self) -> Option<Duration> {
-        self.timers.next()
+        let news = self.foca.updates_backlog() + self.foca.custom_broadcast_backlog();
+        self.timers.next(news > 0)
     }
 
     /// Takes in what happened at `now`, the time since the node's start, and says what to do.

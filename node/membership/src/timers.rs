@@ -46,10 +46,17 @@ impl PartialOrd for Due {
 pub(crate) struct Timers {
     heap: BinaryHeap<Reverse<Due>>,
     number: u64,
+    /// foca's gossip timer, which is kept apart because it does nothing while there is no news. A
+    /// new one makes the previous one obsolete.
+    gossip: Option<(Duration, Alarm)>,
 }
 
 impl Timers {
     pub(crate) fn set(&mut self, at: Duration, alarm: Alarm) {
+        if matches!(alarm, Alarm::Foca(foca::Timer::PeriodicGossip(_))) {
+            self.gossip = Some((at, alarm));
+            return;
+        }
         self.number += 1;
         self.heap.push(Reverse(Due {
             at,
@@ -58,20 +65,47 @@ impl Timers {
         }));
     }
 
-    pub(crate) fn next(&self) -> Option<Duration> {
-        self.heap.peek().map(|Reverse(due)| due.at)
+    /// Returns when to wake up. Without news, the gossip timer waits for another wake-up.
+    pub(crate) fn next(&self, has_news: bool) -> Option<Duration> {
+        let gossip = self.gossip.iter().filter(|_| has_news).map(|(at, _)| *at);
+        gossip
+            .chain(self.heap.peek().map(|Reverse(due)| due.at))
+            .min()
     }
 
     /// All that is due at `now`.
     pub(crate) fn due(&mut self, now: Duration) -> Vec<Alarm> {
         let mut due = vec![];
-        while self.next().is_some_and(|at| at <= now) {
+        while self.next(false).is_some_and(|at| at <= now) {
             due.extend(self.heap.pop().map(|Reverse(d)| d.alarm));
         }
+        due.extend(
+            self.gossip
+                .take_if(|(at, _)| *at <= now)
+                .map(|(_, alarm)| alarm),
+        );
         due.sort_by(|a, b| match (a, b) {
             (Alarm::Foca(a), Alarm::Foca(b)) => a.cmp(b),
             _ => Ordering::Equal,
         });
         due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_gossip_timer_wakes_a_node_only_if_there_is_news() {
+        let (mut timers, ms) = (Timers::default(), Duration::from_millis);
+        let gossip = Alarm::Foca(foca::Timer::PeriodicGossip(0));
+        timers.set(ms(200), gossip.clone());
+        timers.set(ms(1000), Alarm::Exchange);
+        assert_eq!(timers.next(true), Some(ms(200)));
+        assert_eq!(timers.next(false), Some(ms(1000)));
+        assert_eq!(timers.due(ms(199)), []);
+        assert_eq!(timers.due(ms(1000)), [Alarm::Exchange, gossip]);
+        assert_eq!(timers.next(true), None);
     }
 }

@@ -33,6 +33,7 @@ struct Archiver {
     uploaded: Option<u64>,
     /// The last time that another node moved the cursor.
     moved_at: Option<Instant>,
+    has_observed: bool,
     has_tried_lifecycle: bool,
 }
 
@@ -42,14 +43,20 @@ pub(super) async fn run(audit: Arc<AuditLog>, index: usize, consensus: Arc<Conse
         is_shared: audit.archives[index].retention().is_some(),
         audit,
         index,
-        consensus,
+        consensus: Arc::clone(&consensus),
         uploaded: None,
         moved_at: None,
+        has_observed: false,
         has_tried_lifecycle: false,
     };
     let mut delay = POLL_INTERVAL;
+    let mut change = consensus.next_change();
     loop {
-        tokio::time::sleep(delay).await;
+        match archiver.is_idle() {
+            true => crate::support::next_tick_after(change, POLL_INTERVAL).await,
+            false => tokio::time::sleep(delay).await,
+        }
+        change = consensus.next_change();
         delay = match archiver.catch_up().await {
             Ok(()) => POLL_INTERVAL,
             Err(error) => {
@@ -67,6 +74,12 @@ pub(super) async fn run(audit: Arc<AuditLog>, index: usize, consensus: Arc<Conse
 }
 
 impl Archiver {
+    /// Returns whether only a change of the ledger can give this node something to upload.
+    fn is_idle(&self) -> bool {
+        let has_lag = lock(&self.audit.progress[self.index]).lag.since().is_some();
+        self.has_observed && (!has_lag || !self.consensus.is_raft_member())
+    }
+
     /// Refreshes the cursor and the lag, and returns the cursor.
     fn observe(&mut self, own: Option<Receipt>) -> Option<Receipt> {
         let destination = self.audit.archives[self.index].destination();
@@ -82,6 +95,7 @@ impl Archiver {
             .chain(shared.filter(|_| self.is_shared));
         progress.cursor = known.chain(own).max_by_key(|cursor| cursor.end);
         progress.is_known = self.is_shared || self.consensus.is_raft_member();
+        self.has_observed = true;
         let archived = progress.archived();
         if archived > before {
             progress.error = None;

@@ -4,6 +4,7 @@
 use super::Context;
 use crate::library::{Library, Listing, PublishedFiles};
 use crate::support::now;
+use crate::support::{next_tick, next_tick_after};
 use hale_model::{PlaybookName, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,8 +22,14 @@ impl Context {
     /// Watches the published playbooks and the directory of local ones for as long as the node runs.
     pub(super) async fn watch_playbooks(self: Arc<Self>) {
         let mut before = None;
+        let mut change = self.deps.consensus.next_change();
         loop {
-            crate::support::next_tick(POLL_INTERVAL).await;
+            let has_directory = self.deps.config.current().playbooks.directory.is_some();
+            match has_directory {
+                true => next_tick(POLL_INTERVAL).await,
+                false => next_tick_after(change, POLL_INTERVAL).await,
+            }
+            change = self.deps.consensus.next_change();
             let loaded = self.deps.library.snapshot();
             if self
                 .deps

@@ -24,6 +24,17 @@ pub(crate) async fn next_tick(interval: Duration) {
     tokio::time::sleep_until(*EPOCH + interval.mul_f64(ticks)).await;
 }
 
+/// The interval of periodic tasks while they have nothing to do.
+pub(crate) const IDLE_INTERVAL: Duration = Duration::from_secs(4);
+
+/// Sleeps for [`IDLE_INTERVAL`] at most, or until the next multiple of `interval` after `event`.
+pub(crate) async fn next_tick_after(event: impl Future<Output = ()>, interval: Duration) {
+    tokio::select! {
+        () = event => next_tick(interval).await,
+        () = next_tick(IDLE_INTERVAL) => {}
+    }
+}
+
 /// Formats an error and its causes on one line.
 pub(crate) fn with_causes(error: &dyn Error) -> String {
     let mut text = error.to_string();

@@ -16,16 +16,19 @@ pub(super) async fn run(watch: Arc<FleetWatch>) {
     let mut client = None;
     // The start of the last request, and whether it failed.
     let mut last: Option<(Instant, bool)> = None;
+    let mut interval = super::TICK_INTERVAL;
     loop {
-        crate::support::next_tick(super::TICK_INTERVAL).await;
+        crate::support::next_tick(interval).await;
         let config = watch.deps.config.current().heartbeat.clone();
         let is_due = last.is_none_or(|(at, has_failed)| {
             at.elapsed() >= config.interval.0 || has_failed && at.elapsed() >= RETRY_DELAY
         });
         // The configuration is checked before it takes effect.
         let Ok(Some(url)) = config.url() else {
+            interval = crate::support::IDLE_INTERVAL;
             continue;
         };
+        interval = super::TICK_INTERVAL;
         if !is_due || !watch.deps.consensus.metrics().leads {
             continue;
         }

@@ -134,6 +134,7 @@ impl FleetWatch {
     async fn run(self: Arc<Self>) {
         let (mut policy, node) = (Policy::new(Instant::now()), self.deps.consensus.node());
         loop {
+            let change = self.deps.consensus.next_change();
             let view = self.view();
             for effect in policy.on(Instant::now(), now(), &view) {
                 match effect {
@@ -151,7 +152,12 @@ impl FleetWatch {
                 let is_stopped = false;
                 self.write(Command::PlannedStop { node, is_stopped }).await;
             }
-            crate::support::next_tick(TICK_INTERVAL).await;
+            // Delays the detection of this node's own faults, which are reported after 15 s or more.
+            let is_idle = view.members.len() <= 1 && !policy.has_timers();
+            match is_idle {
+                true => crate::support::next_tick_after(change, TICK_INTERVAL).await,
+                false => crate::support::next_tick(TICK_INTERVAL).await,
+            }
         }
     }
 

@@ -125,6 +125,11 @@ impl Policy {
         effects
     }
 
+    /// Returns whether a fault or a recovery is being timed.
+    pub(super) fn has_timers(&self) -> bool {
+        !self.present_since.is_empty() || !self.absent_since.is_empty()
+    }
+
     /// Reports and resolves the known incidents.
     fn advance(
         &mut self,
