@@ -70,6 +70,25 @@ fn a_death_is_known_everywhere_within_ten_seconds() {
 }
 
 #[test]
+fn an_idle_cluster_probes_less_often_and_still_notices_a_death() {
+    for seed in 20..25 {
+        let mut w = formed(seed, 0);
+        w.run(ms(90_000));
+        let before = w.traffic().packets;
+        w.run(ms(60_000));
+        // A probe per second and its acknowledgement would be 120.
+        let per_node = (w.traffic().packets - before) / NODES as u64;
+        assert!((20..45).contains(&per_node), "{per_node} packets a minute");
+        w.kill(11);
+        assert!(
+            w.run_until(ms(30_000), |w| w.all_see(NODES - 1)),
+            "seed {seed}"
+        );
+        assert!(downs(&w).iter().all(|n| *n == 11));
+    }
+}
+
+#[test]
 fn nobody_is_taken_for_dead_while_one_packet_in_twenty_is_lost() {
     for seed in 3..5 {
         let mut w = formed(seed, 5);

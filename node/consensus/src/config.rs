@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 /// openraft's `heartbeat_interval`, in milliseconds. Its timer wakes every node at 1.5 times this,
 /// even while disabled, and only serves to make a removed leader resign. `heartbeats` sends the
 /// heartbeats, and `network` limits the time of a replication request.
-const OPENRAFT_TICK_MS: u64 = 600;
+const OPENRAFT_TICK_MS: u64 = 1200;
 
 /// How long things may take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,6 +28,14 @@ pub struct Timeouts {
     pub write: Duration,
     /// One attempt to forward a write to the leader.
     pub forward: Duration,
+    /// A group slows its heartbeats after this long without a write.
+    pub idle_after: Duration,
+}
+
+impl Timeouts {
+    pub(crate) fn heartbeat_interval(&self) -> Duration {
+        self.heartbeat * 3 / 2
+    }
 }
 
 impl Default for Timeouts {
@@ -40,6 +48,7 @@ impl Default for Timeouts {
             spread: ms(150),
             write: ms(5_000),
             forward: ms(2_000),
+            idle_after: ms(10_000),
         }
     }
 }

@@ -54,8 +54,14 @@ async fn stand(shell: &Arc<Shell>, running: &Running) {
     take_over.mark_unchanged();
     let (send, mut answers) = mpsc::channel::<PreVoted>(ANSWERS);
     let (mut heard, mut leads, mut able) = (None, None, None);
-    let mut voters = BTreeSet::new();
+    let (mut voters, mut takes_over) = (BTreeSet::new(), false);
+    let mut idle = shell.asker.idle.watch();
+    let idle_timeout = crate::idle::HEARTBEAT_INTERVAL + timeouts.election_max;
     loop {
+        if leads == Some(false) && shell.role.silence() >= idle_timeout {
+            shell.wake();
+        }
+        let is_idle = *idle.borrow_and_update();
         let mut events = vec![];
         {
             let m = server.borrow_and_update();
@@ -82,13 +88,17 @@ async fn stand(shell: &Arc<Shell>, running: &Running) {
                 });
             }
         }
-        let now_able = shell.is_able();
+        let now_able = !is_idle && shell.is_able();
         if able != Some(now_able) {
             able = Some(now_able);
             events.push(Event::Able(now_able));
         }
+        if std::mem::take(&mut takes_over) {
+            events.push(Event::TakeOver);
+        }
         let mut effects = vec![];
-        let last_heard = shell.role.heard_at().filter(|at| *at >= began);
+        let last_heard = shell.role.heard_at().max(shell.woken_lease_start());
+        let last_heard = last_heard.filter(|at| *at >= began);
         if last_heard != heard
             && let Some(at) = last_heard
         {
@@ -102,9 +112,10 @@ async fn stand(shell: &Arc<Shell>, running: &Running) {
         for effect in effects {
             perform(shell, running, effect, &send).await;
         }
-        let longest = match leads == Some(false) && voters.contains(&shell.me.node) {
-            true => LOOK,
-            false => IDLE_LOOK,
+        let longest = match leads == Some(false) {
+            true if is_idle => idle_timeout.saturating_sub(shell.role.silence()),
+            true if voters.contains(&shell.me.node) => LOOK,
+            _ => IDLE_LOOK,
         };
         let wait = campaign
             .next_due()
@@ -117,11 +128,8 @@ async fn stand(shell: &Arc<Shell>, running: &Running) {
                     perform(shell, running, effect, &send).await;
                 }
             }
-            Ok(()) = take_over.changed() => {
-                for effect in campaign.on(began.elapsed(), Event::TakeOver) {
-                    perform(shell, running, effect, &send).await;
-                }
-            }
+            Ok(()) = take_over.changed() => takes_over = true,
+            Ok(()) = idle.changed() => {}
             () = tokio::time::sleep(wait) => {}
         }
     }
@@ -172,6 +180,8 @@ impl Shell {
         let lease = self.config.timeouts.election_max;
         // A leader that lost its quorum is none any more.
         let leads = self.leads() && self.age().is_some_and(|age| age < lease);
-        !leads && self.role.silence() >= lease && last >= running.log.last()
+        // The successor needs no pre-votes, and no other voter should overtake it.
+        let is_handing_over = self.role.is_in_handover(lease * 2);
+        !leads && !is_handing_over && !self.hears_leader() && last >= running.log.last()
     }
 }

@@ -125,6 +125,7 @@ fn frames() -> Vec<Vec<u8>> {
             wait_ms: 5,
         },
         Request::PreVote(Some(id(9))),
+        Request::Idle(id(9)),
     ];
     let frame = |r: &Request| network::frame_request(CLUSTER, r).unwrap();
     requests.iter().map(frame).collect()

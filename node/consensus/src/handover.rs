@@ -52,6 +52,7 @@ pub(crate) async fn transfer(
     if !shell.leads() {
         return Err(HandoverError::NotLeading);
     }
+    refresh_acks(shell, &running).await;
     if running.group().voters.len() == 1 {
         return give_the_vote(shell, &running, to).await;
     }
@@ -62,7 +63,26 @@ pub(crate) async fn transfer(
     let handed = hand_over(shell, &running, &successor).await;
     shell.role.is_silent.store(false, Ordering::Relaxed);
     shell.role.stepping_down.store(false, Ordering::Relaxed);
-    handed.map(|()| successor.node)
+    match handed? {
+        // Without a named successor, any other leader will do.
+        leader if to.is_none_or(|to| to == leader) => Ok(leader),
+        _ => Err(HandoverError::NotElected(successor.node)),
+    }
+}
+
+/// Wakes an idle group, whose acknowledgements are too old to choose a successor by, and waits
+/// briefly for new ones.
+async fn refresh_acks(shell: &Shell, running: &Running) {
+    let began = Instant::now();
+    let is_refreshed = || {
+        let (group, acks) = (running.group(), locked(&shell.asker.acks));
+        let mut others = group.members().filter(|p| p.node != shell.me.node);
+        others.all(|p| acks.get(&p.node).is_some_and(|at| *at > began))
+    };
+    let was_idle = shell.wake();
+    while was_idle && !is_refreshed() && began.elapsed() < RECENT {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
 }
 
 /// The only voter can't be outvoted: it gives its vote to one that stands by, which then leads.
@@ -122,11 +142,12 @@ fn successor(shell: &Shell, running: &Running, to: Option<NodeId>) -> Result<Pee
     }
 }
 
+/// Returns the new leader. That is the successor, unless another voter won the election.
 async fn hand_over(
     shell: &Shell,
     running: &Running,
     successor: &Peer,
-) -> Result<(), HandoverError> {
+) -> Result<NodeId, HandoverError> {
     let id = successor.node.raft_id();
     let began = Instant::now();
     let caught_up = || {
@@ -141,6 +162,7 @@ async fn hand_over(
     while !caught_up() && began.elapsed() < CATCH_UP {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
+    shell.role.begin_handover();
     shell.role.is_silent.store(true, Ordering::Relaxed);
     let patience = shell.config.timeouts.forward;
     let asked = shell
@@ -153,9 +175,7 @@ async fn hand_over(
     let began = Instant::now();
     while began.elapsed() < ELECTED {
         match running.group().leader {
-            Some(node) if node == successor.node => return Ok(()),
-            // Another voter may have stood first.
-            Some(node) if node != shell.me.node => break,
+            Some(node) if node != shell.me.node => return Ok(node),
             Some(_) | None => tokio::time::sleep(Duration::from_millis(5)).await,
         }
     }
@@ -185,6 +205,7 @@ pub(crate) async fn watch_the_disk(shell: Arc<Shell>) {
                 silent = true;
                 shell.role.stepping_down.store(true, Ordering::Relaxed);
                 shell.role.is_silent.store(true, Ordering::Relaxed);
+                shell.wake();
             }
             None if silent => {
                 tracing::info!("the Raft log's disk accepts writes again");

@@ -26,6 +26,7 @@ pub mod expiry;
 pub mod fuzz;
 mod handover;
 mod heartbeats;
+mod idle;
 pub mod ledger;
 mod membership_hints;
 mod metrics;
@@ -154,6 +155,7 @@ impl Consensus {
             cluster: config.cluster,
             transport,
             acks: Acks::default(),
+            idle: idle::Idle::default(),
         };
         let mirror = Mirror::open(&config.dir)?;
         let shell = Arc::new(Shell::new(config, chain, asker, queue, mirror));
@@ -279,6 +281,11 @@ impl Consensus {
     /// Nothing if no leader was heard since the start.
     pub fn age(&self) -> Option<Duration> {
         self.shell.age()
+    }
+
+    /// Returns whether this node is in a Raft group that sends only idle heartbeats.
+    pub fn is_idle(&self) -> bool {
+        self.shell.asker.idle.is_idle()
     }
 
     /// Who is in the Raft group, as far as this node knows.
@@ -431,14 +438,8 @@ impl Consensus {
         let shell = &self.shell;
         let leader = shell.leader().filter(|l| l.node != shell.me.node)?;
         let patience = shell.config.timeouts.forward;
-        let asked = shell
-            .asker
-            .ask(&leader, Lane::Urgent, &Request::ReadIndex, patience);
-        let answer = tokio::select! {
-            answer = asked => answer,
-            () = shell.leader_is_not(&leader.node) => return None,
-        };
-        match answer {
+        let asked = shell.ask_leader(&leader, &Request::ReadIndex, patience);
+        match asked.await? {
             Ok(Reply::ReadIndex(index)) => Some(index.unwrap_or(0)),
             _ => None,
         }

@@ -517,7 +517,7 @@ async fn keep_in_touch(shell: &Shell) {
         return;
     };
     let own = running.group();
-    let is_led = shell.role.silence() < shell.config.timeouts.election_max;
+    let is_led = shell.hears_leader();
     if is_led || own.leader == Some(shell.me.node) {
         shell.mirror.learn(own.clone());
     }

@@ -3,6 +3,7 @@
 
 use crate::checkpoints::CosignRequest;
 use crate::handover::STUCK;
+use crate::idle::Idle;
 use crate::store::locked;
 use crate::store::syncs::Syncs;
 use crate::types::{Group, LogId, Pack, Peer, Types};
@@ -156,6 +157,10 @@ pub(crate) enum Request {
     Refresh,
     /// Compare these checkpoints, and send yours.
     Compare(Vec<String>),
+    /// A heartbeat of an idle group, whose log ends here.
+    Idle(LogId),
+    /// The group is needed: end its idle period.
+    Wake,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -255,6 +260,7 @@ pub(crate) struct Asker {
     pub(crate) cluster: u64,
     pub(crate) transport: Arc<dyn PeerTransport>,
     pub(crate) acks: Acks,
+    pub(crate) idle: Idle,
 }
 
 impl Asker {
@@ -422,6 +428,7 @@ impl RaftNetwork<Types> for Line {
         rpc: AppendEntriesRequest<Types>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, RpcError> {
+        self.asker.idle.leave();
         // openraft derives its own timeout from its tick, which is much longer than a heartbeat.
         let timeout = self.append_timeout;
         let appended = tokio::time::timeout(timeout, self.append(rpc, RPCOption::new(timeout)));

@@ -1,7 +1,7 @@
 //! How commands reach the log: those that wait are packed into one entry, so that they share one
 //! wait for the disk. That is the group commit. The queue is bounded in commands and in bytes.
 
-use crate::network::{AskError, Lane, Reply, Request, TransportError};
+use crate::network::{AskError, Reply, Request, TransportError};
 use crate::removals;
 use crate::shell::Shell;
 use crate::types::{Pack, Raft};
@@ -320,11 +320,8 @@ async fn forward(shell: &Shell, pack: &Pack, by: Instant) -> Forwarded {
     let timeout = by
         .saturating_duration_since(Instant::now())
         .min(shell.config.timeouts.forward);
-    let asked_one = shell.asker.ask(&leader, Lane::Urgent, &request, timeout);
-    let answer = tokio::select! {
-        answer = asked_one => answer,
-        // Who does not lead any more may never answer.
-        () = shell.leader_is_not(&leader.node) => return Forwarded::Lost,
+    let Some(answer) = shell.ask_leader(&leader, &request, timeout).await else {
+        return Forwarded::Lost;
     };
     match answer {
         Ok(Reply::Proposed(answers)) if answers.len() == asked => {

@@ -23,6 +23,8 @@ const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub(crate) struct RoleState {
     started: Instant,
     last_contact: Mutex<Option<Instant>>,
+    /// When this node last began to hand over or to take over the leadership.
+    handover_at: Mutex<Option<Instant>>,
     /// Incremented when a leader transfers leadership to this node.
     pub(crate) take_over: watch::Sender<u64>,
     /// This node is stepping down: it accepts no writes.
@@ -42,6 +44,7 @@ impl Default for RoleState {
         Self {
             started: Instant::now(),
             last_contact: Mutex::default(),
+            handover_at: Mutex::default(),
             take_over: watch::Sender::new(0),
             stepping_down: AtomicBool::new(false),
             is_silent: AtomicBool::new(false),
@@ -56,6 +59,16 @@ impl RoleState {
     /// Records contact with a valid leader.
     pub(crate) fn record_leader_contact(&self) {
         *locked(&self.last_contact) = Some(Instant::now());
+    }
+
+    /// Records that this node is the leader or the successor in a leadership transfer.
+    pub(crate) fn begin_handover(&self) {
+        *locked(&self.handover_at) = Some(Instant::now());
+    }
+
+    /// Returns whether such a transfer began less than `period` ago.
+    pub(crate) fn is_in_handover(&self, period: Duration) -> bool {
+        locked(&self.handover_at).is_some_and(|at| at.elapsed() < period)
     }
 
     /// Returns the time of the last leader contact.
@@ -159,6 +172,11 @@ impl Shell {
             || votes && running.group().voters.len() == 1
     }
 
+    /// Returns whether a leader's lease holds on this node.
+    pub(crate) fn hears_leader(&self) -> bool {
+        self.has_idle_lease() || self.role.silence() < self.config.timeouts.election_max
+    }
+
     /// Returns the best known membership.
     pub(crate) fn group(&self) -> Group {
         let reported = self.mirror.group();
@@ -199,10 +217,15 @@ impl Shell {
     }
 
     /// Sleeps for `interval`, and then for as long as `is_needed` is false. Raft's metrics must
-    /// change whenever its result does.
+    /// change whenever its result does. In an idle group, sleeps until its next heartbeat instead.
     pub(crate) async fn pause(&self, interval: Duration, is_needed: impl Fn(&Self) -> bool) {
         loop {
-            tokio::time::sleep(interval).await;
+            let mut idle = self.asker.idle.watch();
+            if *idle.borrow_and_update() {
+                let _ = tokio::time::timeout(LEADER_CONTACT_TIMEOUT, idle.changed()).await;
+            } else {
+                tokio::time::sleep(interval).await;
+            }
             let Ok(mut metrics) = self.running().map(|running| running.raft.metrics()) else {
                 return;
             };
@@ -298,6 +321,8 @@ impl Shell {
         let mut applied = self.ledger.watch_applied();
         loop {
             let running = self.running().map_err(std::io::Error::other)?;
+            let mut server = running.raft.server_metrics();
+            server.mark_unchanged();
             let group = running.group();
             if !group.members().any(|p| p.node == self.me.node) {
                 return Ok(None);
@@ -311,9 +336,13 @@ impl Shell {
                 reported.age_ms = age.as_millis() as u64;
                 return Ok(Some(reported));
             }
-            // A leader change is also an update; poll for it.
-            let next_poll = deadline.min(tokio::time::Instant::now() + Duration::from_millis(500));
-            let _ = tokio::time::timeout_at(next_poll, applied.changed()).await;
+            let stale_at = tokio::time::Instant::now() + (LEADER_CONTACT_TIMEOUT - age);
+            tokio::select! {
+                _ = applied.changed() => {}
+                // A change of the leader or the members is also an update.
+                changed = server.changed() => changed.map_err(std::io::Error::other)?,
+                () = tokio::time::sleep_until(deadline.min(stale_at)) => {}
+            }
             if running.group() != group {
                 let mut reported = since(&running, after).await?;
                 reported.group = running.group();

@@ -63,6 +63,7 @@ impl Shell {
                 Ok(reply) => {
                     if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
                         self.role.record_leader_contact();
+                        self.asker.idle.leave();
                     }
                     Reply::Append(reply)
                 }
@@ -82,11 +83,21 @@ impl Shell {
             },
             Request::Follow { after, wait_ms } => self.serve_follow(from, after, wait_ms).await,
             Request::Group => Reply::Group(self.group()),
-            Request::PreVote(last) => Reply::PreVoted(self.would_vote(&running, last)),
+            Request::PreVote(last) => {
+                self.wake();
+                Reply::PreVoted(self.would_vote(&running, last))
+            }
+            Request::Idle(last) => self.serve_idle(&running, &from, last),
+            Request::Wake => {
+                self.wake();
+                Reply::Taken
+            }
             Request::TakeOver if !self.is_able() => {
                 Reply::Unable("this node cannot become leader now".into())
             }
             Request::TakeOver => {
+                self.wake();
+                self.role.begin_handover();
                 self.role.take_over.send_modify(|n| *n += 1);
                 Reply::Taken
             }
@@ -294,6 +305,8 @@ fn vote_of(request: &Request) -> Option<Vote> {
         | Request::LogKey(_)
         | Request::Refresh
         | Request::Compare(_)
+        | Request::Idle(_)
+        | Request::Wake
         | Request::TakeOver => None,
     }
 }

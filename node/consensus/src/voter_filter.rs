@@ -37,8 +37,7 @@ impl Shell {
     /// query.
     pub(crate) fn may_lead(&self, running: &Running, peer: &NodeId) -> bool {
         let is_inside = running.is_voter(&self.me.node).is_some();
-        let is_led = self.role.silence() < self.config.timeouts.election_max;
-        let may = if is_inside && is_led {
+        let may = if is_inside && self.hears_leader() {
             running.is_voter(peer) == Some(true)
         } else {
             let (own, reported) = (running.group(), self.mirror.group());

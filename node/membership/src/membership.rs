@@ -2,6 +2,7 @@
 
 mod acquaint;
 mod claims;
+mod pace;
 #[cfg(test)]
 mod tests;
 
@@ -192,6 +193,7 @@ pub struct Membership {
     /// The latest life of this node that others have on record.
     on_record: u64,
     counts: Counts,
+    pace: pace::Pace,
 }
 
 impl Membership {
@@ -231,6 +233,7 @@ impl Membership {
             is_disowned: false,
             on_record: 0,
             counts: Counts::default(),
+            pace: pace::Pace::default(),
             settings,
         };
         new.sign(profile)?;
@@ -354,6 +357,7 @@ impl Membership {
             self.counts.refused_packets += 1;
         }
         while let Some((to, data)) = self.runtime.to_send() {
+            self.note_sent(to.contact.node, &data);
             self.counts.packets_out += 1;
             self.counts.bytes_out += data.len() as u64;
             out.push(Effect::Send {
@@ -414,7 +418,10 @@ impl Membership {
     fn packet(&mut self, from: NodeId, bytes: &[u8], out: &mut Vec<Effect>) {
         self.counts.packets_in += 1;
         match self.honest(from, bytes) {
-            Some(bytes) => self.drive(out, |f, r| f.handle_data(&bytes, r)),
+            Some(bytes) => {
+                self.drive(out, |f, r| f.handle_data(&bytes, r));
+                self.note_received(from, &bytes);
+            }
             None => self.counts.refused_packets += 1,
         }
     }

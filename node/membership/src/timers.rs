@@ -65,6 +65,15 @@ impl Timers {
         }));
     }
 
+    /// Delays each timer by what `delay` returns for it.
+    pub(crate) fn postpone(&mut self, delay: impl Fn(&Alarm) -> Duration) {
+        let postponed = self.heap.drain().map(|Reverse(due)| {
+            let at = due.at + delay(&due.alarm);
+            Reverse(Due { at, ..due })
+        });
+        self.heap = postponed.collect();
+    }
+
     /// Returns when to wake up. Without news, the gossip timer waits for another wake-up.
     pub(crate) fn next(&self, has_news: bool) -> Option<Duration> {
         let gossip = self.gossip.iter().filter(|_| has_news).map(|(at, _)| *at);

@@ -10,6 +10,10 @@ use std::time::Duration;
 pub struct Tuning {
     /// How often somebody is probed.
     pub probe_period: Duration,
+    /// The time from an acknowledged probe to the next one in an idle cluster.
+    pub idle_probe_period: Duration,
+    /// A cluster is idle after this long without a change of membership.
+    pub idle_after: Duration,
     /// How long a direct answer is waited for; then others are asked to try.
     pub probe_rtt: Duration,
     /// A suspect has this many probe periods, times the decimal logarithm of the cluster's size
@@ -29,6 +33,8 @@ impl Default for Tuning {
     fn default() -> Self {
         Self {
             probe_period: Duration::from_secs(1),
+            idle_probe_period: Duration::from_secs(5),
+            idle_after: Duration::from_secs(60),
             probe_rtt: Duration::from_millis(300),
             suspicion: 3.0,
             forget_after: Duration::from_secs(3600),

@@ -9,9 +9,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 /// A voter is highlighted when the leader has had no contact with it for this long.
-const CONTACT_WARNING_AGE: Duration = Duration::from_secs(2);
+const CONTACT_WARNING_AGE: Duration = Duration::from_secs(3);
 /// The output states its age when it is at least this old.
-const STALE_AGE: Duration = Duration::from_secs(5);
+const STALE_AGE: Duration = Duration::from_secs(8);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\

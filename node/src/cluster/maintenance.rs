@@ -14,6 +14,9 @@ use tokio::task::JoinSet;
 
 /// Interval between attempts to find peers while none is alive.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval between checks while at least [`MANY_PEERS`] are alive. Losing them all takes longer.
+const CONNECTED_INTERVAL: Duration = Duration::from_secs(6);
+const MANY_PEERS: usize = 3;
 /// Maximum number of known nodes contacted in one attempt.
 const MAX_CONTACTS: usize = 8;
 /// Delay before a removed node is disconnected, so that a leaving node receives the response to its
@@ -38,7 +41,8 @@ async fn discover_peers(shared: Weak<Shared>) {
         let has_others = shared
             .consensus
             .read_stale(|l| l.roster().any(|(n, _)| *n != me));
-        if has_others && shared.members.others(&me).is_empty() {
+        let alive = shared.members.others(&me).len();
+        if has_others && alive == 0 {
             let contacts = known_contacts(&shared);
             if !contacts.is_empty() {
                 shared.gossip.send(Event::Join(contacts)).await;
@@ -46,7 +50,12 @@ async fn discover_peers(shared: Weak<Shared>) {
             dial_seeds(&shared).await;
         }
         drop(shared);
-        tokio::time::sleep(DISCOVERY_INTERVAL.mul_f64(0.75 + jitter() / 2.0)).await;
+        let interval = if alive < MANY_PEERS {
+            DISCOVERY_INTERVAL
+        } else {
+            CONNECTED_INTERVAL
+        };
+        tokio::time::sleep(interval.mul_f64(0.75 + jitter() / 2.0)).await;
     }
 }
 

@@ -109,7 +109,7 @@ impl Default for Limits {
             waiting: 1024,
             frame_bytes: wire::MAX_VALUE_BYTES,
             stranger_frame_bytes: 64 << 10,
-            idle: Duration::from_secs(20),
+            idle: Duration::from_secs(45),
             handshake: Duration::from_secs(3),
             first_pause: Duration::from_millis(25),
             longest_pause: Duration::from_secs(1),

@@ -212,6 +212,7 @@ fn outside(dir: &Path, others: &[(u8, Does)]) -> Shell {
         cluster: CLUSTER,
         transport: Arc::new(World(others.collect())),
         acks: Acks::default(),
+        idle: crate::idle::Idle::default(),
     };
     let host = HostName::new("host-10").unwrap();
     let config = Config::new(dir.to_owned(), key(10), CLUSTER, host);

@@ -5,6 +5,7 @@ use hale_consensus::{Lane, Peer, PeerTransport, Timeouts, TransportError};
 use hale_model::NodeId;
 use hale_model::port::Later;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, Weak};
 use tempfile::TempDir;
 
@@ -15,6 +16,7 @@ pub struct Net {
     pub cut: Mutex<BTreeSet<NodeId>>,
     /// Who hears what it is asked, and whose answers are lost.
     pub unheard: Mutex<BTreeSet<NodeId>>,
+    pub requests: AtomicUsize,
 }
 
 pub struct Link(NodeId, Arc<Net>);
@@ -28,6 +30,7 @@ impl PeerTransport for Link {
         _: Duration,
     ) -> Later<Result<Vec<u8>, TransportError>> {
         let (from, net) = (self.0, Arc::clone(&self.1));
+        net.requests.fetch_add(1, Ordering::Relaxed);
         Box::pin(async move {
             let gone = || TransportError::Unreachable {
                 peer: to.node.short(),
@@ -67,19 +70,31 @@ pub struct Cluster {
     pub nodes: Vec<Option<Arc<Consensus>>>,
     snapshot_every: u64,
     cosigns: bool,
+    timeouts: Timeouts,
+}
+
+fn patient() -> Timeouts {
+    Timeouts {
+        write: Duration::from_secs(15),
+        ..Timeouts::default()
+    }
 }
 
 impl Cluster {
     pub async fn of(size: usize, snapshot_every: u64) -> Self {
-        Self::form(size, snapshot_every, false).await
+        Self::form(size, snapshot_every, false, patient()).await
+    }
+
+    pub async fn with_timeouts(size: usize, timeouts: Timeouts) -> Self {
+        Self::form(size, 5_000, false, timeouts).await
     }
 
     /// Returns a cluster whose leader collects checkpoints.
     pub async fn cosigning(size: usize, snapshot_every: u64) -> Self {
-        Self::form(size, snapshot_every, true).await
+        Self::form(size, snapshot_every, true, patient()).await
     }
 
-    async fn form(size: usize, snapshot_every: u64, cosigns: bool) -> Self {
+    async fn form(size: usize, snapshot_every: u64, cosigns: bool, timeouts: Timeouts) -> Self {
         let dirs = (0..size).map(|_| tempfile::tempdir().unwrap()).collect();
         let (net, nodes) = (Arc::default(), vec![None; size]);
         let mut this = Self {
@@ -88,6 +103,7 @@ impl Cluster {
             nodes,
             snapshot_every,
             cosigns,
+            timeouts,
         };
         for n in 0..size {
             this.start(n).await;
@@ -124,10 +140,7 @@ impl Cluster {
     pub async fn start(&mut self, n: usize) {
         let mut config = config(self.dirs[n].path(), n as u8);
         config.snapshot_every = self.snapshot_every;
-        config.timeouts = Timeouts {
-            write: Duration::from_secs(15),
-            ..Timeouts::default()
-        };
+        config.timeouts = self.timeouts;
         let link = Arc::new(Link(key(n as u8).node_id(), Arc::clone(&self.net)));
         let chain = Arc::new(self.chain(n));
         let mut node = Consensus::start(config, chain, link).await.unwrap();

@@ -152,8 +152,9 @@ impl FleetWatch {
                 let is_stopped = false;
                 self.write(Command::PlannedStop { node, is_stopped }).await;
             }
-            // Delays the detection of this node's own faults, which are reported after 15 s or more.
-            let is_idle = view.members.len() <= 1 && !policy.has_timers();
+            // Delays the detection of faults, which are reported after 15 s or more.
+            let is_quiet = view.members.len() <= 1 || self.deps.consensus.is_idle();
+            let is_idle = is_quiet && !policy.has_timers();
             match is_idle {
                 true => crate::support::next_tick_after(change, TICK_INTERVAL).await,
                 false => crate::support::next_tick(TICK_INTERVAL).await,

@@ -91,7 +91,7 @@ pub(super) enum Effect {
 
 /// The evidence about one fault. A fault without an entry is absent.
 #[derive(Debug, Clone, PartialEq)]
-enum Finding {
+pub(super) enum Finding {
     Present(String),
     /// Neither opens nor resolves an incident.
     Undecided,
@@ -305,7 +305,7 @@ fn disk(free_bytes: Option<u64>) -> Option<Finding> {
 }
 
 /// Blames this node's clock only if a majority of the voters disagree with it in one direction.
-fn clock(offsets: &[Option<i64>]) -> Option<Finding> {
+pub(super) fn clock(offsets: &[Option<i64>]) -> Option<Finding> {
     let mut known: Vec<i64> = offsets.iter().flatten().copied().collect();
     known.sort_unstable();
     let is_majority = |matches: fn(i64) -> bool| {

@@ -1,6 +1,6 @@
 //! Collects this node's view of the cluster.
 
-use super::policy::{Archive, Member, View};
+use super::policy::{Archive, Member, View, clock};
 use super::{FleetWatch, lock, undelivered};
 use crate::storage::ballast;
 use crate::support::now;
@@ -16,7 +16,8 @@ use std::time::Duration;
 const MAX_RAFT_SILENCE: Duration = Duration::from_secs(3);
 /// Interval at which voters and learners compare their clock with the voters'.
 const GROUP_CLOCK_INTERVAL: Duration = Duration::from_secs(10);
-/// The same for the other nodes, of which there may be thousands.
+/// The same for the other nodes, of which there may be thousands, and for an idle group whose
+/// clocks agree.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(60);
 /// Limit on the characters quoted from an archive's error.
 const MAX_ERROR_CHARS: usize = 200;
@@ -89,7 +90,8 @@ impl FleetWatch {
             return;
         };
         loop {
-            let interval = match consensus.is_raft_member() {
+            let is_settled = consensus.is_idle() && clock(&lock(&self.clock_offsets)).is_none();
+            let interval = match consensus.is_raft_member() && !is_settled {
                 true => GROUP_CLOCK_INTERVAL,
                 false => CLOCK_INTERVAL,
             };

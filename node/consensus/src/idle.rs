@@ -1,0 +1,161 @@
+//! Slows the heartbeats of a group that has nothing to do.
+//!
+//! The leader then sends [`Request::Idle`] in place of Raft's heartbeats, and a member that accepts
+//! it does not campaign. The group stays idle only while every member accepts, which an older
+//! release never does. Any sign that the leader is needed and missing wakes it: an unanswered
+//! request, a pre-vote, or a missed idle heartbeat. Woken voters give the leader as long to respond
+//! as they wait for a late heartbeat, so a write meets no longer a failover than in a busy group.
+//!
+//! Safety does not depend on this module: no read or write relies on a leader's lease.
+
+use crate::network::{AskError, Lane, Reply, Request};
+use crate::shell::{Running, Shell};
+use crate::store::locked;
+use crate::types::{LogId, Peer};
+use hale_model::NodeId;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+
+/// The interval of idle heartbeats. It must stay below the 3 s after which members, also those of
+/// older releases, consider the leader lost.
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a request to the leader may remain unanswered before the voters are woken.
+const WAKE_DELAY: Duration = Duration::from_millis(50);
+/// The minimum time between two wake-up calls for unanswered requests.
+const CALL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Whether this node takes the group for idle. Clones share the state.
+#[derive(Clone, Default)]
+pub(crate) struct Idle(Arc<State>);
+
+#[derive(Default)]
+struct State {
+    is_idle: watch::Sender<bool>,
+    woken_at: Mutex<Option<Instant>>,
+    called_at: Mutex<Option<Instant>>,
+}
+
+impl Idle {
+    pub(crate) fn is_idle(&self) -> bool {
+        *self.0.is_idle.borrow()
+    }
+
+    /// Returns a receiver that also sees each idle heartbeat as a change, so that periodic tasks
+    /// can share its wake-up.
+    pub(crate) fn watch(&self) -> watch::Receiver<bool> {
+        self.0.is_idle.subscribe()
+    }
+
+    /// Records an idle heartbeat, sent or received.
+    pub(crate) fn enter(&self) {
+        self.0.is_idle.send_replace(true);
+    }
+
+    /// Records Raft traffic. Returns whether the group was idle.
+    pub(crate) fn leave(&self) -> bool {
+        self.0.is_idle.send_if_modified(std::mem::take)
+    }
+
+    /// Returns when [`Shell::wake`] last ended an idle period.
+    pub(crate) fn woken_at(&self) -> Option<Instant> {
+        *locked(&self.0.woken_at)
+    }
+}
+
+impl Shell {
+    /// Ends an idle period on this node and on the other voters. Returns whether there was one.
+    pub(crate) fn wake(&self) -> bool {
+        let idle = &self.asker.idle;
+        if !idle.is_idle() {
+            return false;
+        }
+        // Set first: the election timer reads it as soon as the flag changes.
+        *locked(&idle.0.woken_at) = Some(Instant::now());
+        idle.leave();
+        for voter in self.other_voters() {
+            let (asker, timeout) = (self.asker.clone(), self.config.timeouts.election_max);
+            // A voter that misses this is woken by a heartbeat or a pre-vote.
+            tokio::spawn(async move {
+                let request = Request::Wake;
+                asker.ask(&voter, Lane::Urgent, &request, timeout).await
+            });
+        }
+        true
+    }
+
+    /// Returns when the leader's lease on a woken node began: one heartbeat before the wake-up.
+    pub(crate) fn woken_lease_start(&self) -> Option<Instant> {
+        let woken_at = self.asker.idle.woken_at()?;
+        woken_at.checked_sub(self.config.timeouts.heartbeat_interval())
+    }
+
+    /// Returns whether the leader counts as present although no recent heartbeat shows it.
+    pub(crate) fn has_idle_lease(&self) -> bool {
+        let lease = self.config.timeouts.election_max;
+        self.asker.idle.is_idle()
+            || (self.woken_lease_start()).is_some_and(|at| at.elapsed() < lease)
+    }
+
+    /// Accepts an idle heartbeat from the leader if this node has applied the same entries.
+    pub(crate) fn serve_idle(&self, running: &Running, from: &NodeId, last: LogId) -> Reply {
+        let applied = running.raft.metrics().borrow().last_applied;
+        if !running.leads(from) || applied != Some(last) {
+            return Reply::Unable("this node is not in step with the sender".into());
+        }
+        self.role.record_leader_contact();
+        self.asker.idle.enter();
+        Reply::Taken
+    }
+
+    /// Sends a request to the leader, and wakes the voters if it fails or takes long. Returns
+    /// `None` if the leader changes first, because the former one may never respond.
+    pub(crate) async fn ask_leader(
+        &self,
+        leader: &Peer,
+        request: &Request,
+        timeout: Duration,
+    ) -> Option<Result<Reply, AskError>> {
+        let replaced = async {
+            tokio::time::sleep(WAKE_DELAY).await;
+            self.call_voters(&leader.node);
+            self.leader_is_not(&leader.node).await;
+        };
+        let answer = tokio::select! {
+            answer = self.asker.ask(leader, Lane::Urgent, request, timeout) => answer,
+            () = replaced => return None,
+        };
+        if answer.is_err() {
+            self.call_voters(&leader.node);
+        }
+        Some(answer)
+    }
+
+    /// Wakes the voters. A node outside the Raft group does not know whether they are idle, so it
+    /// calls them in turn until one responds, which wakes the others.
+    fn call_voters(&self, leader: &NodeId) {
+        if self.wake() || self.is_raft_member() {
+            return;
+        }
+        let mut called_at = locked(&self.asker.idle.0.called_at);
+        if called_at.is_some_and(|at| at.elapsed() < CALL_INTERVAL) {
+            return;
+        }
+        *called_at = Some(Instant::now());
+        let voters: Vec<Peer> = self.other_voters().filter(|p| p.node != *leader).collect();
+        let (asker, timeout) = (self.asker.clone(), self.config.timeouts.heartbeat);
+        tokio::spawn(async move {
+            for voter in &voters {
+                let called = asker.ask(voter, Lane::Urgent, &Request::Wake, timeout);
+                if called.await.is_ok() {
+                    break;
+                }
+            }
+        });
+    }
+
+    fn other_voters(&self) -> impl Iterator<Item = Peer> {
+        let voters = self.group().voters.into_iter();
+        voters.filter(|p| p.node != self.me.node)
+    }
+}
