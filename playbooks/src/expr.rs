@@ -10,16 +10,14 @@ mod template;
 
 pub use template::Template;
 
-use cel::extractors::This;
 use cel::objects::{Key, OptionalValue};
 use cel::parser::PrattParser;
 use cel::{Context, IdedExpr, Value as Cel};
-use regex::Regex;
 use serde::{Serialize, Serializer};
 use serde_json::{Number, Value};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock};
 
 /// The longest expression, in bytes.
 pub const MAX_EXPR_BYTES: usize = 4096;
@@ -29,9 +27,6 @@ const MAX_DEPTH: u16 = 64;
 
 /// The most nodes of a tree, macros expanded.
 const MAX_NODES: usize = 4096;
-
-/// The longest regular expression that `matches` compiles, in bytes once compiled.
-const MAX_REGEX_BYTES: usize = 1 << 20;
 
 /// The names that are always there, if only as an empty map, so that `has(service.unit)` is
 /// false rather than an error on a host without services.
@@ -97,7 +92,9 @@ impl Expr {
         }
         if cost::patterns(&tree) > cost::MAX_PATTERNS {
             let most = cost::MAX_PATTERNS;
-            let why = format!("`matches` is called more than {most} times; join patterns with `|`");
+            let why = format!(
+                "`matches`, `capture` and `captures` are called more than {most} times; join patterns with `|`"
+            );
             return Err(syntax(text, &why));
         }
         Ok(Self(text.to_owned()))
@@ -111,6 +108,11 @@ impl Expr {
             normalized if normalized == text => Ok(original),
             normalized => Self::parse(&normalized),
         }
+    }
+
+    /// Like [`Self::from_source`] for a text that has passed it, without parsing that again.
+    pub(crate) fn from_checked(text: &str) -> Self {
+        Self(aliases::normalize(text))
     }
 
     /// Returns the expression's text.
@@ -144,34 +146,33 @@ impl Expr {
     /// [`EvalError::NoValue`] if it reads what is not there, if an operation does not fit its
     /// operands, or if it could take too long.
     pub fn evaluate(&self, env: &Env) -> Result<Value, EvalError> {
+        self.prepare(env)?.evaluate(&[])
+    }
+
+    /// Parses it and binds its variables once, for many evaluations.
+    ///
+    /// # Errors
+    /// If the interpreter cannot be set up.
+    pub fn prepare<'a>(&'a self, env: &'a Env) -> Result<Prepared<'a>, EvalError> {
         let tree = tree(&self.0)?;
-        cost::check(&tree, env).map_err(|why| no_value(&self.0, &why))?;
         let reads = tree.references();
         let mut context = Context::with_env(Arc::clone(&STDLIB));
         for name in ALWAYS_THERE.iter().filter(|n| !env.contains_key(**n)) {
-            bind(&mut context, name, Cel::from(HashMap::<Key, Cel>::new()));
+            context.add_variable_from_value(*name, Cel::from(HashMap::<Key, Cel>::new()));
         }
         if let Some(sigma) = env.get("incident").and_then(|i| i.get("sigma")) {
-            bind(&mut context, "anomaly_sigma", to_cel(sigma));
+            context.add_variable_from_value("anomaly_sigma", to_cel(sigma));
         }
         for (name, value) in env.iter().filter(|(name, _)| reads.has_variable(name)) {
-            bind(&mut context, name, to_cel(value));
+            context.add_variable_from_value(name, to_cel(value));
         }
-        let patterns = Patterns::default();
-        let matches = move |This(text): This<Arc<String>>, pattern: Arc<String>| {
-            patterns.matches(&text, pattern)
-        };
-        let trim = |This(text): This<Arc<String>>| text.trim().to_owned();
-        let lower = |This(text): This<Arc<String>>| text.to_ascii_lowercase();
-        context
-            .add_function("matches", matches)
-            .and_then(|()| context.add_function("trim", trim))
-            .and_then(|()| context.add_function("lowerAscii", lower))
-            .map_err(|e| no_value(&self.0, &e.to_string()))?;
-        catch_unwind(AssertUnwindSafe(|| context.resolve(&tree)))
-            .map_err(|_| no_value(&self.0, "the interpreter panicked"))?
-            .map_err(|e| no_value(&self.0, &explain(&e)))
-            .and_then(|v| to_json(&v).map_err(|why| no_value(&self.0, &why)))
+        functions::define(&mut context).map_err(|e| no_value(&self.0, &e.to_string()))?;
+        Ok(Prepared {
+            text: &self.0,
+            tree,
+            env,
+            context,
+        })
     }
 
     /// Whether it holds.
@@ -187,6 +188,35 @@ impl Expr {
                 found: type_name(&other).into(),
             }),
         }
+    }
+}
+
+/// An expression with its variables bound.
+pub struct Prepared<'a> {
+    text: &'a str,
+    tree: IdedExpr,
+    env: &'a Env,
+    context: Context<'static, 'static>,
+}
+
+impl Prepared<'_> {
+    /// Evaluates the expression with further variables.
+    ///
+    /// # Errors
+    /// As [`Expr::evaluate`].
+    pub fn evaluate(&self, locals: &[(&str, &Value)]) -> Result<Value, EvalError> {
+        let resolve = |tree: &IdedExpr, locals: &[(&str, &Value)]| {
+            let mut scope = self.context.new_inner_scope();
+            for (name, value) in locals {
+                scope.add_variable_from_value(*name, to_cel(value));
+            }
+            let value = catch_unwind(AssertUnwindSafe(|| scope.resolve(tree)));
+            let value = value.map_err(|_| "the interpreter panicked")?;
+            value.map_err(|e| explain(&e))
+        };
+        cost::check(&self.tree, self.env, locals, &resolve)
+            .and_then(|()| to_json(&resolve(&self.tree, locals)?))
+            .map_err(|why| no_value(self.text, &why))
     }
 }
 
@@ -227,31 +257,6 @@ fn explain(error: &cel::ExecutionError) -> String {
         cel::ExecutionError::NoSuchKey(key) => format!("field `{key}` does not exist"),
         cel::ExecutionError::UndeclaredReference(name) => format!("unknown variable `{name}`"),
         other => cut(&other.to_string()),
-    }
-}
-
-fn bind(context: &mut Context<'_, '_>, name: &str, value: Cel) {
-    context.add_variable_from_value(name, value);
-}
-
-/// Linear-time regular expressions, where CEL's own are a feature with a larger dependency. Each is
-/// compiled once for an evaluation: `cost` says how many there can be.
-#[derive(Default)]
-struct Patterns(Mutex<HashMap<Arc<String>, Regex>>);
-
-impl Patterns {
-    fn matches(&self, text: &str, pattern: Arc<String>) -> Result<bool, cel::ExecutionError> {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(found) = known.get(&pattern) {
-            return Ok(found.is_match(text));
-        }
-        let compiled = regex::RegexBuilder::new(&pattern)
-            .size_limit(MAX_REGEX_BYTES)
-            .build()
-            .map_err(|e| cel::ExecutionError::function_error("matches", e))?;
-        let holds = compiled.is_match(text);
-        known.insert(pattern, compiled);
-        Ok(holds)
     }
 }
 

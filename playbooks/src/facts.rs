@@ -16,6 +16,9 @@ pub const FACTS: &str = "facts";
 /// The variable that holds the settings that facts and typed actions use.
 const TARGET: &str = "target";
 
+/// The keys of a serialized action that hold an expression instead of a template.
+const EXPRESSION_KEYS: [&str; 6] = ["condition", "expression", "skip", "where", "sort", "select"];
+
 /// Paths below `facts`, such as `["cause", "kind"]`.
 pub type FactPaths = BTreeSet<Vec<String>>;
 
@@ -32,7 +35,7 @@ fn paths_in_value(key: &str, value: &Value) -> FactPaths {
     let of_source = |text: &str| Expr::parse(text).iter().flat_map(paths_in).collect();
     match value {
         Value::String(text) if !text.contains(FACTS) => FactPaths::new(),
-        Value::String(text) if key == "condition" => of_source(text),
+        Value::String(text) if EXPRESSION_KEYS.contains(&key) => of_source(text),
         Value::String(text) => Template::parse(text)
             .iter()
             .flat_map(Template::expressions)

@@ -2,6 +2,8 @@
 
 pub mod database;
 pub mod host;
+pub mod inspect;
+pub mod mode;
 
 use crate::expr::{Expr, Template};
 use hale_model::{Digest, Direction, PlaybookName, Route};
@@ -515,7 +517,11 @@ pub enum Action {
         /// At most so many files are touched; more is an error before any is.
         limit: u32,
     },
-    /// A change to one path that rolls itself back.
+    /// Named values.
+    Value(inspect::ValueStep),
+    /// A read-only listing.
+    Inspect(inspect::InspectStep),
+    /// A change to paths that rolls itself back.
     #[serde(rename = "file")]
     Path(host::PathStep),
     /// The target service.
@@ -578,6 +584,8 @@ impl Action {
             Self::SystemdUnit { .. } => "systemd_unit",
             Self::Process { .. } => "process",
             Self::File { .. } | Self::Path(_) => "file",
+            Self::Value(_) => "value",
+            Self::Inspect(_) => "inspect",
             Self::Service(_) => "service",
             Self::Journal(_) => "journal",
             Self::Script(_) => "script",

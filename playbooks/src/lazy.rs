@@ -10,27 +10,24 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 static CACHE: Mutex<Cache> = Mutex::new(Cache::EMPTY);
 
 struct Cache {
-    /// The text of each built-in playbook. They are compressed together, so all are unpacked at once.
-    texts: BTreeMap<String, String>,
+    /// Keeps the library unpacked.
+    unpacked: Option<Arc<Vec<u8>>>,
     parsed: BTreeMap<PlaybookName, Arc<Playbook>>,
     is_used: bool,
 }
 
 impl Cache {
     const EMPTY: Self = Self {
-        texts: BTreeMap::new(),
+        unpacked: None,
         parsed: BTreeMap::new(),
         is_used: false,
     };
 
     fn get(&mut self, name: &PlaybookName) -> Option<Arc<Playbook>> {
         self.is_used = true;
-        if self.texts.is_empty() {
-            let named = |(path, text): (String, String)| (library::name_of(&path).to_owned(), text);
-            self.texts = library::library().into_iter().map(named).collect();
-        }
+        self.unpacked.get_or_insert_with(library::unpacked);
         if !self.parsed.contains_key(name) {
-            let playbook = parse_linted(self.texts.get(name.as_str())?)?;
+            let playbook = parse_linted(&library::built_in(name.as_str())?)?;
             self.parsed.insert(name.clone(), Arc::new(playbook));
         }
         self.parsed.get(name).cloned()
@@ -103,7 +100,10 @@ mod tests {
         assert!(!cache.release_unused());
         assert!(Arc::ptr_eq(&first, &cache.get(&name).unwrap()));
         assert!(!cache.release_unused() && cache.release_unused());
-        assert_eq!((Arc::strong_count(&first), cache.texts.len()), (1, 0));
+        assert_eq!(
+            (Arc::strong_count(&first), cache.unpacked.is_none()),
+            (1, true)
+        );
         assert_eq!(cache.get(&name), Some(first));
     }
 

@@ -35,7 +35,7 @@ pub mod testing;
 mod typed;
 
 pub use events::EventPattern;
-pub use expr::{Env, EvalError, Expr, Template};
+pub use expr::{Env, EvalError, Expr, Prepared, Template};
 pub use facts::target_settings;
 pub use finding::{Finding, FindingSeverity, Place};
 pub use language::{
@@ -43,7 +43,7 @@ pub use language::{
     ScopeKind, SeriesPattern, Signature, Step, Weight,
 };
 pub use lazy::{LazyPlaybook, release_unused};
-pub use library::{built_in, built_in_names, library, shared_steps};
+pub use library::{built_in, built_in_names, built_in_playbooks, library, shared_steps};
 pub use lint::{lint, lint_for_library};
 pub use node::MAX_PLAYBOOK_BYTES;
 pub use requirements::Requirement;

@@ -1,8 +1,10 @@
 //! The built-in playbooks and shared steps, which `build.rs` packs into one compressed stream.
 
+use crate::{Playbook, parse_linted};
 use flate2::bufread::DeflateDecoder;
 use std::io::Read;
 use std::ops::Range;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 /// A file's path below its directory, and its position in the unpacked stream.
 struct Packed(&'static str, Range<usize>);
@@ -47,18 +49,39 @@ pub(crate) fn name_of(path: &str) -> &str {
     file.trim_end_matches(".yaml")
 }
 
-/// Unpacks the stream as far as the last of the files.
+/// Returns the unpacked stream. While the result is held, it is not unpacked again, as it otherwise
+/// is for the base of each alias.
+pub(crate) fn unpacked() -> Arc<Vec<u8>> {
+    static HELD: Mutex<Weak<Vec<u8>>> = Mutex::new(Weak::new());
+    let mut held = HELD.lock().unwrap_or_else(PoisonError::into_inner);
+    held.upgrade().unwrap_or_else(|| {
+        let mut bytes = vec![];
+        // The build wrote the stream, and a test reads every file.
+        let _ = DeflateDecoder::new(STREAM).read_to_end(&mut bytes);
+        let bytes = Arc::new(bytes);
+        *held = Arc::downgrade(&bytes);
+        bytes
+    })
+}
+
+/// Parses the built-in playbooks one at a time, in the order of [`library`].
+pub fn built_in_playbooks() -> impl Iterator<Item = Playbook> {
+    let bytes = unpacked();
+    let mut files = Vec::from_iter(LIBRARY);
+    files.sort_by_key(|file| file.0);
+    files
+        .into_iter()
+        .filter_map(move |file| parse_linted(&text(&bytes, file)))
+}
+
+fn text(bytes: &[u8], Packed(_, range): &Packed) -> String {
+    String::from_utf8_lossy(bytes.get(range.clone()).unwrap_or_default()).into_owned()
+}
+
 fn unpack(files: &[Packed]) -> Vec<(String, String)> {
-    let mut bytes = vec![0; files.iter().map(|file| file.1.end).max().unwrap_or(0)];
-    // The build wrote the stream, and a test reads every file.
-    if DeflateDecoder::new(STREAM).read_exact(&mut bytes).is_err() {
-        return vec![];
-    }
-    let text = |Packed(path, range): &Packed| {
-        let text = String::from_utf8_lossy(&bytes[range.clone()]);
-        ((*path).to_owned(), text.into_owned())
-    };
-    let mut texts: Vec<_> = files.iter().map(text).collect();
+    let bytes = unpacked();
+    let named = |file: &Packed| (file.0.to_owned(), text(&bytes, file));
+    let mut texts: Vec<_> = files.iter().map(named).collect();
     texts.sort();
     texts
 }

@@ -479,6 +479,7 @@ fn steps_are_read_after_they_ran(
     findings: &mut Findings,
 ) {
     for reading in readings {
+        unknown_checks(steps, reading, findings);
         // The step that reads is the last one that begins at or before the expression.
         let reader = steps.iter().rposition(|s| s.node.at <= reading.at);
         for name in reading
@@ -523,6 +524,23 @@ fn steps_are_read_after_they_ran(
                 }
                 _ => {}
             }
+        }
+    }
+}
+
+/// Warns about a check that does not exist. It is no error, because 0.5 loads such a playbook.
+fn unknown_checks(steps: &[Placed<'_>], reading: &Reading, findings: &mut Findings) {
+    let checks = || {
+        steps
+            .iter()
+            .filter(|s| s.section == "pre_execution_checks")
+            .map(|s| s.name)
+    };
+    let read = reading.paths.iter().filter(|path| path[0] == "checks");
+    for name in read.filter_map(|path| path.get(1)) {
+        if !checks().any(|check| check == name) {
+            let instead = format!("defined checks: {}", list(&Vec::from_iter(checks())));
+            findings.warning(reading.at, format!("unknown check `{name}`"), instead);
         }
     }
 }

@@ -49,8 +49,16 @@ pub(crate) fn check(text: &str, root: &Node, findings: &mut Findings) {
 fn expressions(node: &Node, findings: &mut Findings) {
     for (key, value) in node.entries() {
         match (key.name.as_str(), value.text()) {
-            ("condition" | "expect" | "when" | "from", Some(text)) => {
+            (
+                "condition" | "expect" | "when" | "from" | "skip" | "where" | "sort" | "select",
+                Some(text),
+            ) => {
                 length(text, value.at, findings);
+            }
+            ("values", None) => {
+                for (_, value) in value.entries() {
+                    length(value.text().unwrap_or_default(), value.at, findings);
+                }
             }
             _ => expressions(value, findings),
         }

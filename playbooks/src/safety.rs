@@ -2,6 +2,7 @@
 
 use crate::expr::Env;
 use crate::finding::Findings;
+use crate::language::inspect::Source;
 use crate::language::{Action, Impact, Playbook, Probe};
 use crate::node::Node;
 use hale_model::{Route, SeriesKey};
@@ -53,19 +54,20 @@ fn rests_on_log_text(playbook: &Playbook) -> bool {
 }
 
 fn examines_the_system(probe: &Probe) -> bool {
+    let reads_logs = |text: &str| LOG_READERS.iter().any(|reader| text.contains(reader));
     match &probe.step.action {
         _ if probe.measures => true,
-        Action::Condition { .. } => probe
+        Action::Inspect(step) if step.source == Source::Lines => {
+            step.tail.is_none() && !step.path.iter().any(|path| reads_logs(path.as_str()))
+        }
+        Action::Condition { .. } | Action::Value(_) => probe
             .step
             .facts()
             .iter()
             .any(|p| p.first().is_some_and(|f| f != "log")),
         Action::Journal(_) => false,
         Action::MetricCheck { series, .. } => !SeriesKey::is_derived_from_logs(series.as_str()),
-        Action::Command { argv, .. } => {
-            let reads_logs = |text: &str| LOG_READERS.iter().any(|reader| text.contains(reader));
-            !argv.iter().any(|argument| reads_logs(argument.as_str()))
-        }
+        Action::Command { argv, .. } => !argv.iter().any(|word| reads_logs(word.as_str())),
         _ => true,
     }
 }

@@ -417,6 +417,8 @@ pub(crate) const TYPES: &[&str] = &[
     "systemd_unit",
     "process",
     "file",
+    "value",
+    "inspect",
     "service",
     "journal",
     "script",

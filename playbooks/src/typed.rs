@@ -4,6 +4,7 @@
 
 mod database;
 mod host;
+mod inspect;
 
 use crate::check::bytes_of;
 use crate::expr::{Expr, Template};
@@ -245,7 +246,7 @@ fn impact(node: &Node) -> Option<Impact> {
 }
 
 pub(crate) fn action(node: &Node) -> Result<Action, String> {
-    if let Some(action) = host::action(node)? {
+    if let Some(action) = host::action(node)?.or(inspect::action(node)?) {
         return Ok(action);
     }
     let kind = text(node, "type").unwrap_or_default();
@@ -445,7 +446,7 @@ fn scope(node: &Node) -> ScopeKind {
 
 fn expr(node: &Node, name: &str) -> Option<Expr> {
     match &node.get(name)?.kind {
-        Kind::Text(text) => Expr::from_source(text).ok(),
+        Kind::Text(text) => Some(Expr::from_checked(text)),
         Kind::Bool(b) => Expr::parse(&b.to_string()).ok(),
         _ => None,
     }
@@ -453,6 +454,11 @@ fn expr(node: &Node, name: &str) -> Option<Expr> {
 
 fn template(node: &Node, name: &str) -> Option<Template> {
     plain_template(node.get(name)?)
+}
+
+fn one_or_more(node: Option<&Node>) -> Vec<Template> {
+    node.and_then(plain_template)
+        .map_or_else(|| templates(node), |one| vec![one])
 }
 
 fn templates(node: Option<&Node>) -> Vec<Template> {
@@ -465,7 +471,7 @@ fn templates(node: Option<&Node>) -> Vec<Template> {
 /// Numbers and booleans as the text they are written as.
 fn plain_template(node: &Node) -> Option<Template> {
     match node.json() {
-        Value::String(text) => Template::from_source(&text).ok(),
+        Value::String(text) => Some(Template::from_checked(&text)),
         value @ (Value::Number(_) | Value::Bool(_)) => Template::parse(&value.to_string()).ok(),
         _ => None,
     }
@@ -474,7 +480,7 @@ fn plain_template(node: &Node) -> Option<Template> {
 /// Numbers and booleans keep their type.
 fn bound(node: &Node) -> Option<Template> {
     match node.json() {
-        Value::String(text) => Template::from_source(&text).ok(),
+        Value::String(text) => Some(Template::from_checked(&text)),
         value @ (Value::Number(_) | Value::Bool(_)) => {
             Template::parse(&format!("${{{value}}}")).ok()
         }

@@ -2,6 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
+#[path = "reversible/content.rs"]
+mod content;
+#[path = "reversible/inspect.rs"]
+mod inspect;
 mod support;
 #[allow(dead_code, reason = "each test file uses its own part")]
 mod world;

@@ -1,6 +1,7 @@
 //! Local accounts, and connecting to a server as the account that runs it.
 
 use rustix::process::{Uid, geteuid};
+use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -40,10 +41,41 @@ pub async fn as_owner<T: Send + 'static>(
 
 /// Returns the name of a local account.
 pub fn name(uid: u32) -> Option<String> {
-    let accounts = std::fs::read_to_string("/etc/passwd").ok()?;
-    accounts.lines().find_map(|line| {
-        let mut fields = line.split(':');
-        let name = fields.next()?;
-        (fields.nth(1)?.parse() == Ok(uid)).then(|| name.to_owned())
-    })
+    Names::of_users().0.remove(&uid)
+}
+
+/// The names of local users or groups.
+pub struct Names(BTreeMap<u32, String>);
+
+impl Names {
+    /// Reads `/etc/passwd`.
+    pub fn of_users() -> Self {
+        Self::read("/etc/passwd")
+    }
+
+    /// Reads `/etc/group`.
+    pub fn of_groups() -> Self {
+        Self::read("/etc/group")
+    }
+
+    /// Returns the first name with this ID, or else the ID.
+    pub fn get(&self, id: u32) -> String {
+        self.0.get(&id).cloned().unwrap_or_else(|| id.to_string())
+    }
+
+    fn read(path: &str) -> Self {
+        let bytes = std::fs::read(path).unwrap_or_default();
+        let entry = |line: &str| {
+            let mut fields = line.split(':');
+            let name = fields.next()?.to_owned();
+            Some((fields.nth(1)?.parse().ok()?, name))
+        };
+        Self(
+            String::from_utf8_lossy(&bytes)
+                .lines()
+                .rev()
+                .filter_map(entry)
+                .collect(),
+        )
+    }
 }

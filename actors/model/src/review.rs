@@ -173,6 +173,10 @@ fn describe(action: &Value) -> String {
             let line = option("script", "script").into_iter();
             line.chain(items("args").map(quoted)).collect()
         }
+        "value" => {
+            let named = |v: &Value| format!("{} = {}", text(&v["name"]), text(&v["expression"]));
+            vec![items("values").map(named).collect::<Vec<_>>().join("; ")]
+        }
         "undo" => vec!["restore".into(), text(&action["restores"])],
         kind => [kind.to_owned()]
             .into_iter()

@@ -184,12 +184,8 @@ impl Library {
     /// prevent remediation with the others.
     pub(crate) fn load(config: &PlaybooksConfig) -> (Self, LoadReport) {
         // A test lints every built-in playbook.
-        let read = |(_, text): (String, String)| {
-            hale_playbooks::parse_linted(&text).map(|p| LoadedPlaybook::built_in(&p))
-        };
-        let built_in = hale_playbooks::library()
-            .into_iter()
-            .filter_map(read)
+        let built_in = hale_playbooks::built_in_playbooks()
+            .map(|p| LoadedPlaybook::built_in(&p))
             .collect();
         Self {
             built_in,

@@ -11,6 +11,10 @@ use crate::language::host::{
 pub(super) fn of_action(action: &Action, env: &Env) -> Vec<Effect> {
     let word = |template: &Template| words(template, env).concat();
     let like = |line: &[&str]| commands::effects(&Vec::from_iter(line.iter().map(|w| (*w).into())));
+    let on_paths = |command: &[&str], paths: &Template| -> Vec<Effect> {
+        let on_one = |path: &String| like(&[command, &[path.as_str()]].concat());
+        words(paths, env).iter().flat_map(on_one).collect()
+    };
     let mut effects = match action {
         Action::Service(step) => return of_service(step, env),
         Action::Script(step) => {
@@ -20,8 +24,8 @@ pub(super) fn of_action(action: &Action, env: &Env) -> Vec<Effect> {
         }
         _ if action.restores().is_none() => return vec![],
         Action::Path(step) => match &step.operation {
-            PathOperation::Mode { mode } => like(&["chmod", &word(mode), &word(&step.path)]),
-            PathOperation::MoveAside => like(&["mv", &word(&step.path)]),
+            PathOperation::Mode { mode, .. } => on_paths(&["chmod", &word(mode)], &step.path),
+            PathOperation::MoveAside { .. } => on_paths(&["mv"], &step.path),
             _ => vec![],
         },
         Action::Link(step) if step.operation == LinkOperation::Up => {

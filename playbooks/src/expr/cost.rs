@@ -2,18 +2,21 @@
 //!
 //! CEL always ends, but `[x].map(y, y + y).map(y, y + y)…` grows without bound. So each part gets
 //! an upper bound of its work and its size; members of what is known are looked up, not guessed.
+//! If that bound is too high, the lists of its loops are evaluated and each turn is weighed alone.
 
-use super::Env;
+use super::functions::WITH_PATTERN;
 use super::names::{children, path, paths};
+use super::{Env, to_json};
 use cel::IdedExpr;
 use cel::common::ast::{ComprehensionExpr, Expr, LiteralValue};
 use serde_json::Value;
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 /// The most work, in values and bytes touched: some tens of milliseconds.
 const MAX_WORK: f64 = 5e6;
 
-/// The most calls of `matches` in an expression. Each compiles a pattern at least once, which is not
+/// The most regular expressions in an expression. Each compiles a pattern at least once, which is not
 /// counted as work: it would leave the longer expression less for the texts that it looks at.
 pub(super) const MAX_PATTERNS: usize = 32;
 /// What a regular expression costs to compile, milliseconds at most, where each turn of a loop may have
@@ -36,27 +39,50 @@ struct Bound<'a> {
     extent: Extent<'a>,
 }
 
+type Locals<'a> = [(&'a str, &'a Value)];
+/// Evaluates a part of the expression.
+type Resolve<'a> = &'a dyn Fn(&IdedExpr, &Locals<'_>) -> Result<cel::Value, String>;
+
 struct Scope<'a> {
     env: &'a Env,
-    /// What macros bound, by name.
+    /// Further variables with known values, innermost last.
+    locals: Vec<(&'a str, &'a Value)>,
+    /// The number of `locals` that no loop binds.
+    given: usize,
+    /// The sizes of what macros bound, by name, where the value is not known.
     bound: BTreeMap<String, f64>,
+    /// While loops are measured: how to evaluate their lists, and the work spent on measuring.
+    measure: Option<(Resolve<'a>, &'a Cell<f64>)>,
 }
 
 /// Whether evaluating `tree` keeps within its bound.
-pub(super) fn check(tree: &IdedExpr, env: &Env) -> Result<(), String> {
-    let bound = BTreeMap::new();
-    let bounded = weigh(tree, &mut Scope { env, bound });
-    if bounded.work + bounded.extent.size() > MAX_WORK {
-        return Err(
-            "evaluation could take too long; iterate over less data or avoid nested loops".into(),
-        );
+pub(super) fn check(
+    tree: &IdedExpr,
+    env: &Env,
+    locals: &Locals<'_>,
+    resolve: Resolve<'_>,
+) -> Result<(), String> {
+    let spent = Cell::new(0.0);
+    let fits = |measure| {
+        let mut scope = Scope {
+            env,
+            locals: locals.to_vec(),
+            given: locals.len(),
+            bound: BTreeMap::new(),
+            measure,
+        };
+        let bounded = weigh(tree, &mut scope);
+        bounded.work + bounded.extent.size() <= MAX_WORK
+    };
+    if fits(None) || fits(Some((resolve, &spent))) {
+        return Ok(());
     }
-    Ok(())
+    Err("evaluation could take too long; iterate over less data or avoid nested loops".into())
 }
 
-/// How many calls of `matches` there are in it.
+/// Returns the number of calls that take a regular expression.
 pub(super) fn patterns(tree: &IdedExpr) -> usize {
-    let is_one = matches!(&tree.expr, Expr::Call(call) if call.func_name == "matches");
+    let is_one = matches!(&tree.expr, Expr::Call(call) if WITH_PATTERN.contains(&&*call.func_name));
     usize::from(is_one) + children(tree).into_iter().map(patterns).sum::<usize>()
 }
 
@@ -108,42 +134,105 @@ fn weigh<'a>(tree: &IdedExpr, scope: &mut Scope<'a>) -> Bound<'a> {
             work: 1.0,
             extent: Extent::AtMost(literal_size(literal)),
         },
-        Expr::Comprehension(c) => weigh_loop(c, scope),
+        Expr::Comprehension(c) => weigh_turns(c, scope).unwrap_or_else(|| weigh_loop(c, scope)),
         // A member of something computed is no larger than that.
         Expr::Select(select) => weigh(&select.operand, scope),
-        Expr::Call(call) if call.func_name == "matches" => weigh_match(tree, scope),
+        Expr::Call(call) if WITH_PATTERN.contains(&&*call.func_name) => {
+            weigh_match(tree, call.func_name != "matches", scope)
+        }
         _ => {
-            let mut all = Bound {
-                work: 1.0,
-                extent: Extent::AtMost(32.0),
-            };
+            let (mut work, mut size, mut last) = (1.0, 32.0, 1.0);
             for part in children(tree) {
                 let part = weigh(part, scope);
-                let size = part.extent.size();
-                all.work += part.work + size;
-                all.extent = Extent::AtMost(all.extent.size() + size);
+                last = part.extent.size();
+                work += part.work + last;
+                size += last;
             }
-            all
+            let growth = match &tree.expr {
+                Expr::Call(call) => match call.func_name.as_str() {
+                    "replace" | "join" => last + 1.0,
+                    "split" | "quoteRegex" => 2.0,
+                    _ => 1.0,
+                },
+                _ => 1.0,
+            };
+            let extent = Extent::AtMost(size * growth);
+            Bound { work, extent }
         }
     }
 }
 
-fn weigh_match<'a>(tree: &IdedExpr, scope: &mut Scope<'a>) -> Bound<'a> {
+fn weigh_match<'a>(tree: &IdedExpr, returns_text: bool, scope: &mut Scope<'a>) -> Bound<'a> {
     let parts = children(tree);
-    let mut work = 1.0;
+    let (mut work, mut size) = (1.0, 0.0);
     for part in &parts {
         let part = weigh(part, scope);
+        size += part.extent.size();
         work += part.work + MATCH_WORK * part.extent.size();
     }
-    let is_of_a_turn = |read: &Vec<String>| scope.bound.contains_key(&read[0]);
+    let is_of_a_turn = |read: &Vec<String>| {
+        let mut of_loops = scope.locals.iter().skip(scope.given);
+        scope.bound.contains_key(&read[0]) || of_loops.any(|(name, _)| *name == read[0])
+    };
     if parts
         .last()
         .is_some_and(|pattern| paths(pattern).iter().any(is_of_a_turn))
     {
         work += PATTERN_WORK;
     }
-    let extent = Extent::AtMost(1.0);
+    let extent = Extent::AtMost(if returns_text { 2.0 * size } else { 1.0 });
     Bound { work, extent }
+}
+
+/// Weighs a loop with the actual items of its list. Returns `None` if they cannot be had cheaply.
+fn weigh_turns<'a>(c: &ComprehensionExpr, scope: &mut Scope<'a>) -> Option<Bound<'a>> {
+    let (resolve, spent) = scope.measure?;
+    let is_unknown = |read: &Vec<String>| scope.bound.contains_key(&read[0]);
+    if spent.get() > MAX_WORK
+        || c.iter_var2.is_some()
+        || paths(&c.iter_range).iter().any(is_unknown)
+    {
+        return None;
+    }
+    let range = weigh(&c.iter_range, scope);
+    let (mut work, mut size) = (range.work + range.extent.size(), 1.0);
+    let is_affordable = |more: f64| {
+        spent.set(spent.get() + more);
+        spent.get() <= MAX_WORK
+    };
+    let too_much = Bound {
+        work: f64::INFINITY,
+        extent: Extent::AtMost(1.0),
+    };
+    if !is_affordable(work) {
+        return Some(too_much);
+    }
+    // A list without a value is an error, and the loop then has no turns.
+    let items = match resolve(&c.iter_range, &scope.locals).map(|list| to_json(&list)) {
+        Ok(Ok(Value::Array(items))) => items,
+        Ok(Ok(Value::Object(fields))) => fields.into_iter().map(|(key, _)| key.into()).collect(),
+        Ok(Err(_)) => return Some(too_much),
+        Ok(Ok(_)) | Err(_) => vec![],
+    };
+    for item in &items {
+        let mut turn = Scope {
+            locals: [&scope.locals[..], &[(c.iter_var.as_str(), item)]].concat(),
+            bound: scope.bound.clone(),
+            ..*scope
+        };
+        turn.bound.remove(&c.iter_var);
+        turn.bound.insert(c.accu_var.clone(), 1.0);
+        let step = weigh(&c.loop_step, &mut turn);
+        let more = weigh(&c.loop_cond, &mut turn).work + step.work;
+        // Inner loops have paid for themselves, and weighing is cheaper than evaluating.
+        if !is_affordable(more / 8.0) {
+            return Some(too_much);
+        }
+        (work, size) = (work + more, size + step.extent.size());
+    }
+    let is_list = matches!(c.accu_init.expr, Expr::List(_));
+    let extent = Extent::AtMost(if is_list { size } else { 1.0 });
+    Some(Bound { work, extent })
 }
 
 fn weigh_loop<'a>(c: &ComprehensionExpr, scope: &mut Scope<'a>) -> Bound<'a> {
@@ -184,7 +273,8 @@ impl<'a> Scope<'a> {
         if let Some(size) = self.bound.get(&path[0]) {
             return Extent::AtMost(*size);
         }
-        let mut found = self.env.get(&path[0]);
+        let local = self.locals.iter().rfind(|(name, _)| *name == path[0]);
+        let mut found = local.map(|(_, value)| *value).or(self.env.get(&path[0]));
         for name in &path[1..] {
             found = found.and_then(|v| v.get(name));
         }

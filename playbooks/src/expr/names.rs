@@ -74,12 +74,12 @@ pub(super) fn path(tree: &IdedExpr) -> Option<Vec<String>> {
     }
 }
 
-/// What `matches` is given as a text.
+/// Returns the regular expressions that are written as literals.
 pub(super) fn patterns(tree: &IdedExpr) -> Vec<String> {
     let parts = children(tree);
     let mut found: Vec<String> = parts.iter().flat_map(|part| patterns(part)).collect();
     if let Expr::Call(call) = &tree.expr
-        && call.func_name == "matches"
+        && super::functions::WITH_PATTERN.contains(&&*call.func_name)
         && let Some(Expr::Literal(LiteralValue::String(text))) = parts.last().map(|p| &p.expr)
     {
         found.push(text.inner().to_owned());

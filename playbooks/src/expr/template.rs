@@ -53,17 +53,23 @@ impl Template {
     /// Parses a template of a playbook and replaces the aliases in its expressions.
     pub(crate) fn from_source(text: &str) -> Result<Self, EvalError> {
         let original = Self::parse(text)?;
+        match Self::from_checked(text) {
+            normalized if normalized == original => Ok(original),
+            normalized => Self::parse(&normalized.0),
+        }
+    }
+
+    /// Like [`Self::from_source`] for a text that has passed it, without parsing that again.
+    pub(crate) fn from_checked(text: &str) -> Self {
         let mut normalized = text.to_owned();
-        for expression in original.expressions().into_iter().rev() {
+        let pieces = pieces(text).unwrap_or_default();
+        for expression in pieces.iter().rev().filter_map(Piece::expression) {
             // Each expression is a slice of the template's text.
-            let start = expression.as_ptr().addr() - original.0.as_ptr().addr();
+            let start = expression.as_ptr().addr() - text.as_ptr().addr();
             let span = start..start + expression.len();
             normalized.replace_range(span, &aliases::normalize(expression));
         }
-        if normalized == text {
-            return Ok(original);
-        }
-        Self::parse(&normalized)
+        Self(normalized)
     }
 
     /// Returns the template's text.

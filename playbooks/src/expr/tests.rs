@@ -193,6 +193,70 @@ fn the_deepest_text_allowed_needs_little_stack() {
 }
 
 #[test]
+fn text_and_list_functions_work() {
+    for (text, expected) in [
+        (r"'a=1 b=22'.capture('b=(\\d+)')", json!("22")),
+        ("'a'.capture('b')", json!("")),
+        (r"'a=1 b=22'.captures('\\d+')", json!(["1", "22"])),
+        (
+            r"'a b\n\nc\n'.lines().map(l, l.words())",
+            json!([["a", "b"], ["c"]]),
+        ),
+        (
+            "'a,,b'.split(',').join('+').replace('++', '.').quoteRegex()",
+            json!(r"a\.b"),
+        ),
+        (
+            "['/a/b/', '/a', 'a'].map(p, p.dirname() + ' ' + p.basename())",
+            json!(["/a b", "/ a", ". a"]),
+        ),
+        (r#"'[{"a": 1}]'.json()[0].a"#, json!(1)),
+        ("[[1, 2], [2], []].flatten().distinct()", json!([1, 2])),
+        (
+            "[sum([]), sum([1, 2.5]), min([2, 1.5]), max(['a', 'b'])]",
+            json!([0, 3.5, 1.5, "b"]),
+        ),
+    ] {
+        assert_eq!(value(text), expected, "{text}");
+    }
+    for text in [
+        "min([])",
+        "max([1, 'a'])",
+        "sum(['a'])",
+        "'{'.json()",
+        "[[]].join('')",
+    ] {
+        assert!(
+            Expr::parse(text).unwrap().evaluate(&env()).is_err(),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn a_loop_over_computed_items_is_weighed_by_what_they_are() {
+    let mut env = env();
+    env.insert(
+        "out".into(),
+        "eth0 up 1500 and more words\n".repeat(300).into(),
+    );
+    let evaluate = |text: &str| Expr::parse(text).unwrap().evaluate(&env);
+    let cheap = "out.lines().filter(l, l.words().exists(w, w.matches('^up$'))).size()";
+    assert_eq!(evaluate(cheap), Ok(json!(300)));
+    let growing = format!("out{}", ".replace('e', 'eeeeeeeeee')".repeat(8));
+    for text in [
+        "out.words().all(a, out.words().all(b, a != ''))",
+        "out.replace('e', out).size()",
+        &growing,
+    ] {
+        assert!(
+            evaluate(text).unwrap_err().to_string().contains("too long"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn what_could_take_too_long_is_refused() {
     let many: Vec<_> = (0..2000).collect();
     let mut env = env();
@@ -261,10 +325,10 @@ fn every_function_that_is_said_to_be_there_is_and_no_other() {
         assert_eq!(value.as_ref(), Ok(&wanted), "{call}");
     }
     for call in [
-        "'a b'.split(' ')",
+        "'a b'.reverse()",
         "trimmed('a')",
         "now()",
-        "max([1, 2])",
+        "mean([1, 2])",
         "size(foo(1))",
         "[1].map(x, f(x))",
     ] {

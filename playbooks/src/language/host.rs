@@ -133,7 +133,7 @@ pub struct ScriptStep {
 /// A `file` step that rolls itself back.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct PathStep {
-    /// One absolute path.
+    /// An absolute path, or a list of them.
     pub path: Template,
     /// The change.
     #[serde(flatten)]
@@ -155,8 +155,14 @@ pub enum PathOperation {
     },
     /// Sets the permissions.
     Mode {
-        /// An octal mode.
+        /// An octal or symbolic mode.
         mode: Template,
+        /// Whether to include everything below a directory.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        recursive: bool,
+        /// The maximum number of changes.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        limit: Option<u32>,
     },
     /// Ensures that a directory exists.
     Directory {
@@ -165,18 +171,58 @@ pub enum PathOperation {
         /// Its mode.
         mode: Option<Template>,
     },
-    /// Renames a file or directory within its directory.
-    MoveAside,
+    /// Renames a file or directory.
+    MoveAside {
+        /// The directory to move it to, instead of its own.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        to: Option<Template>,
+    },
     /// Replaces lines.
     Edit {
         /// A regular expression that selects the lines.
-        pattern: String,
+        pattern: Template,
         /// Their replacement.
         line: Template,
         /// Whether to append the line if none matches.
         append: bool,
         /// A command that must succeed afterwards.
         validate: Vec<Template>,
+    },
+    /// Replaces the matches of a regular expression in the whole text.
+    Replace {
+        /// The regular expression.
+        pattern: Template,
+        /// The replacement, in which `\1` is the first group.
+        replacement: Template,
+        /// A command that must succeed afterwards.
+        validate: Vec<Template>,
+    },
+    /// Creates a file or replaces its content.
+    Write {
+        /// The content.
+        content: Template,
+        /// Its owner.
+        owner: Option<Template>,
+        /// Its mode.
+        mode: Option<Template>,
+        /// A command that must succeed afterwards.
+        validate: Vec<Template>,
+    },
+    /// Creates a file from others.
+    Copy {
+        /// The files to join.
+        source: Vec<Template>,
+        /// Its owner.
+        owner: Option<Template>,
+        /// Its mode.
+        mode: Option<Template>,
+        /// A command that must succeed afterwards.
+        validate: Vec<Template>,
+    },
+    /// Creates or replaces a symbolic link.
+    Symlink {
+        /// What it points to.
+        target: Template,
     },
 }
 
@@ -238,19 +284,52 @@ pub enum MountOperation {
 }
 
 impl PathStep {
+    /// Returns the command that must succeed after the change. It may be empty.
+    pub fn validator(&self) -> &[Template] {
+        match &self.operation {
+            PathOperation::Edit { validate, .. }
+            | PathOperation::Replace { validate, .. }
+            | PathOperation::Write { validate, .. }
+            | PathOperation::Copy { validate, .. } => validate,
+            _ => &[],
+        }
+    }
+
     /// Returns the step's templates.
     pub fn templates(&self) -> Vec<&Template> {
         let mut all = vec![&self.path];
         match &self.operation {
-            PathOperation::Owner { owner: one, .. } | PathOperation::Mode { mode: one } => {
-                all.push(one);
-            }
+            PathOperation::Owner { owner: one, .. }
+            | PathOperation::Mode { mode: one, .. }
+            | PathOperation::Symlink { target: one } => all.push(one),
             PathOperation::Directory { owner, mode } => all.extend(owner.iter().chain(mode)),
-            PathOperation::MoveAside => {}
-            PathOperation::Edit { line, validate, .. } => {
-                all.extend([line].into_iter().chain(validate));
+            PathOperation::MoveAside { to } => all.extend(to),
+            PathOperation::Edit {
+                pattern, line: new, ..
+            }
+            | PathOperation::Replace {
+                pattern,
+                replacement: new,
+                ..
+            } => all.extend([pattern, new]),
+            PathOperation::Write {
+                content,
+                owner,
+                mode,
+                ..
+            } => {
+                all.extend([content].into_iter().chain(owner).chain(mode));
+            }
+            PathOperation::Copy {
+                source,
+                owner,
+                mode,
+                ..
+            } => {
+                all.extend(source.iter().chain(owner).chain(mode));
             }
         }
+        all.extend(self.validator());
         all
     }
 }
@@ -275,9 +354,11 @@ impl Action {
             Self::Path(step) => match step.operation {
                 PathOperation::Owner { .. } => ("owner", &step.path),
                 PathOperation::Mode { .. } => ("mode", &step.path),
-                PathOperation::Directory { .. } => ("state", &step.path),
-                PathOperation::MoveAside => ("name", &step.path),
-                PathOperation::Edit { .. } => ("content", &step.path),
+                PathOperation::MoveAside { .. } => ("name", &step.path),
+                PathOperation::Edit { .. } | PathOperation::Replace { .. } => {
+                    ("content", &step.path)
+                }
+                _ => ("state", &step.path),
             },
             Self::Sysctl(step) if step.value.is_some() => ("value", &step.key),
             Self::Link(step) if step.operation != LinkOperation::Check => {

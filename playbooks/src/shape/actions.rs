@@ -2,6 +2,7 @@
 
 mod database;
 mod host;
+mod inspect;
 
 use super::{Field, MAX_STEP_SECONDS, NAME, Want, may, must};
 
@@ -230,8 +231,8 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
     ActionShape {
         kind: "file",
         about: "Inspects or changes files on this host. Result: `{exists, size_bytes, age_seconds, \
-         count, free_bytes, used_percent}`. `owner`, `mode`, `directory`, `move_aside` and `edit` take \
-         one path and roll themselves back. Their result: `{changed}`.",
+         count, free_bytes, used_percent}`. The operations from `owner` on roll themselves \
+         back. Their result: `{changed, count}`.",
         fields: &[
             must(
                 "path",
@@ -252,28 +253,57 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
                     "directory",
                     "move_aside",
                     "edit",
+                    "replace",
+                    "write",
+                    "copy",
+                    "symlink",
                 ]),
                 "The operation. Default `stat`.",
             ),
             may(
                 "owner",
                 Want::Template,
-                "With `owner` or `directory`: `USER`, `USER:GROUP`, `USER:` or `:GROUP`.",
+                "With `owner`, `directory`, `write` or `copy`: `USER`, `USER:GROUP`, `USER:` or `:GROUP`.",
             ),
             may(
                 "recursive",
                 Want::Bool,
-                "With `owner`: whether to include everything below a directory. Default false.",
+                "With `owner` or `mode`: whether to include everything below a directory. Default false.",
             ),
             may(
                 "mode",
                 Want::Template,
-                "With `mode` or `directory`: an octal mode in quotes.",
+                "With `mode`, `directory`, `write` or `copy`: a symbolic mode, or an octal one in quotes.",
             ),
             may(
                 "pattern",
-                Want::Regex,
-                "With `edit`: a regular expression that selects the lines to replace.",
+                Want::Template,
+                "With `edit` or `replace`: a regular expression that selects what to replace.",
+            ),
+            may(
+                "replacement",
+                Want::Template,
+                "With `replace`: the new text, in which `\\1` is the first group.",
+            ),
+            may(
+                "content",
+                Want::Template,
+                "With `write`: the file's content.",
+            ),
+            may(
+                "source",
+                Want::OneOrMore(&Want::Template),
+                "With `copy`: the files to join.",
+            ),
+            may(
+                "target",
+                Want::Template,
+                "With `symlink`: what the link points to.",
+            ),
+            may(
+                "to",
+                Want::Template,
+                "With `move_aside`: another directory to move it to.",
             ),
             may("line", Want::Template, "With `edit`: the new line."),
             may(
@@ -284,7 +314,8 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
             may(
                 "validate",
                 Want::List(&Want::Template),
-                "With `edit`: a command that must succeed afterwards, or the file is restored.",
+                "With `edit`, `replace`, `write` or `copy`: a command that must succeed afterwards, or \
+                 the file is restored.",
             ),
             may(
                 "keep_bytes",
@@ -314,6 +345,8 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
             ),
         ],
     },
+    inspect::VALUE,
+    inspect::INSPECT,
     host::SERVICE,
     host::JOURNAL,
     host::SCRIPT,

@@ -236,6 +236,14 @@ impl<'a> Run<'a> {
                     Err(e) => return error(e.to_string()),
                 }
             }
+            (_, Action::Value(step))
+                if !step.values.iter().any(|v| self.needs_host(&v.expression)) =>
+            {
+                match step.evaluate(&self.env) {
+                    Ok(result) => (true, result),
+                    Err(e) => return error(e.to_string()),
+                }
+            }
             (_, Action::TagCheck { tag, expect_value }) => {
                 let value = self.env["tags"][tag].as_str().unwrap_or("false");
                 let wanted =

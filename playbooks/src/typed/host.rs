@@ -1,8 +1,6 @@
 //! Parses the step types of [`crate::language::host`], and derives their rollback steps.
 
-use super::{
-    DEFAULT_TIMEOUT, flag, needed, plain_template, span, template, templates, text, whole,
-};
+use super::{DEFAULT_TIMEOUT, flag, needed, one_or_more, span, template, templates, text, whole};
 use crate::expr::Template;
 use crate::language::host::{
     JournalStep, LinkOperation, LinkStep, MountOperation, MountStep, PathOperation, PathStep,
@@ -75,7 +73,6 @@ pub(super) fn action(node: &Node) -> Result<Option<Action>, String> {
 }
 
 fn service(node: &Node, operation: &str) -> ServiceStep {
-    let argv = node.get("argv");
     ServiceStep {
         operation: match operation {
             "start" => ServiceOperation::Start,
@@ -85,14 +82,14 @@ fn service(node: &Node, operation: &str) -> ServiceStep {
             _ => ServiceOperation::TestConfig,
         },
         unit: template(node, "unit"),
-        argv: argv
-            .and_then(plain_template)
-            .map_or_else(|| templates(argv), |one| vec![one]),
+        argv: one_or_more(node.get("argv")),
     }
 }
 
 fn path_operation(node: &Node, operation: &str) -> Result<Option<PathOperation>, String> {
     let required = |name| needed(template(node, name), name);
+    let (owner, mode) = (template(node, "owner"), template(node, "mode"));
+    let validate = templates(node.get("validate"));
     Ok(Some(match operation {
         "owner" => PathOperation::Owner {
             owner: required("owner")?,
@@ -101,17 +98,38 @@ fn path_operation(node: &Node, operation: &str) -> Result<Option<PathOperation>,
         },
         "mode" => PathOperation::Mode {
             mode: required("mode")?,
+            recursive: flag(node, "recursive").unwrap_or(false),
+            limit: whole(node, "limit"),
         },
-        "directory" => PathOperation::Directory {
-            owner: template(node, "owner"),
-            mode: template(node, "mode"),
+        "directory" => PathOperation::Directory { owner, mode },
+        "move_aside" => PathOperation::MoveAside {
+            to: template(node, "to"),
         },
-        "move_aside" => PathOperation::MoveAside,
         "edit" => PathOperation::Edit {
-            pattern: needed(text(node, "pattern"), "pattern")?,
+            pattern: required("pattern")?,
             line: required("line")?,
             append: flag(node, "append").unwrap_or(false),
-            validate: templates(node.get("validate")),
+            validate,
+        },
+        "replace" => PathOperation::Replace {
+            pattern: required("pattern")?,
+            replacement: required("replacement")?,
+            validate,
+        },
+        "write" => PathOperation::Write {
+            content: required("content")?,
+            owner,
+            mode,
+            validate,
+        },
+        "copy" => PathOperation::Copy {
+            source: one_or_more(node.get("source")),
+            owner,
+            mode,
+            validate,
+        },
+        "symlink" => PathOperation::Symlink {
+            target: required("target")?,
         },
         _ => return Ok(None),
     }))

@@ -2,8 +2,8 @@
 
 use super::command::{self, Invocation};
 use super::{
-    Context, Stop, Tools, Tried, journal, link, mount, mysql_query, path, redis_command, script,
-    service, sysctl, undo,
+    Context, Stop, Tools, Tried, inspect, journal, link, mount, mysql_query, path, redis_command,
+    script, service, sysctl, undo,
 };
 use crate::run::{ActionResult, Perform};
 use hale_host::Output;
@@ -25,6 +25,7 @@ impl Attempt<'_> {
     pub(super) async fn run(&self) -> Option<Tried> {
         Some(match &self.perform.step.action {
             Action::Service(step) => service::run(self, step).await,
+            Action::Inspect(step) => inspect::run(self, step).await,
             Action::Journal(step) => journal::run(self, step).await,
             Action::Script(step) => script::run(self, step).await,
             Action::Path(step) => path::run(self, step).await,

@@ -9,6 +9,7 @@ mod file;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
 mod http_check;
+mod inspect;
 mod journal;
 mod link;
 mod log_check;
@@ -315,6 +316,10 @@ impl Tools {
     async fn act_cancellable(&self, context: &Context, perform: &Perform, env: &Env) -> Tried {
         match &perform.step.action {
             Action::Condition { condition } => condition::run(condition, env),
+            Action::Value(step) => {
+                let values = step.evaluate(env).map_err(|e| e.to_string())?;
+                Ok(ActionResult::success(values, "evaluated"))
+            }
             Action::Facts => {
                 let names = perform.facts.iter().flatten().map(String::as_str);
                 let message = format!("read {}", Vec::from_iter(names).join(", "));
@@ -417,6 +422,7 @@ pub(crate) fn templates(action: &Action) -> Vec<&Template> {
         Action::MysqlQuery(step) => step.templates(),
         Action::RedisCommand(step) => step.argv.iter().collect(),
         Action::Path(step) => step.templates(),
+        Action::Inspect(step) => step.templates(),
         Action::Service(step) => step.unit.iter().chain(&step.argv).collect(),
         Action::Journal(step) => step.unit.iter().collect(),
         Action::Script(step) => step.args.iter().collect(),
@@ -427,6 +433,7 @@ pub(crate) fn templates(action: &Action) -> Vec<&Template> {
         Action::LogCheck { path, .. } => path.iter().collect(),
         Action::MetricCheck { series, .. } => vec![series],
         Action::Condition { .. }
+        | Action::Value(_)
         | Action::Facts
         | Action::TagCheck { .. }
         | Action::ConcurrencyCheck { .. }

@@ -73,6 +73,13 @@ impl Attempt<'_> {
         if previous == wanted {
             return Ok(false);
         }
+        self.remember(previous).await?;
+        self.set(wanted).await?;
+        Ok(true)
+    }
+
+    /// Journals the state that a change is about to replace.
+    pub(super) async fn remember(&self, previous: State) -> Result<(), String> {
         let entry = Previous {
             step: self.perform.step.name.clone(),
             state: previous,
@@ -82,8 +89,7 @@ impl Attempt<'_> {
         if self.stop.is_requested() {
             return Err("interrupted before the change".into());
         }
-        self.set(wanted).await?;
-        Ok(true)
+        Ok(())
     }
 
     /// Restores the states before all attempts at a step, latest first. A failure does not keep the

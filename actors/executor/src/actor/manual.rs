@@ -351,6 +351,8 @@ fn would(phase: Phase, step: &Step, env: &hale_playbooks::Env) -> DryStep {
             // Their templates alone would not show the operation.
             Action::Service(_)
             | Action::Path(_)
+            | Action::Inspect(_)
+            | Action::Value(_)
             | Action::Script(_)
             | Action::Link(_)
             | Action::Mount(_) => {

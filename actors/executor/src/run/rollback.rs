@@ -45,6 +45,8 @@ pub(crate) fn touches(step: &Step) -> bool {
         Action::Process { operation, .. } => *operation != ProcessOperation::Count,
         Action::File { operation, .. } => *operation != FileOperation::Stat,
         Action::Condition { .. }
+        | Action::Value(_)
+        | Action::Inspect(_)
         | Action::Facts
         | Action::TagCheck { .. }
         | Action::ConcurrencyCheck { .. }

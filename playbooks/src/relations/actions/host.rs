@@ -3,22 +3,41 @@
 use super::{belongs_to, command_line, only_looks};
 use crate::expr::{Expr, Template};
 use crate::finding::{Findings, nearest};
+use crate::language::Action;
+use crate::language::inspect::Source;
+use crate::language::mode::FileMode;
 use crate::node::Node;
 use crate::relations::DIAGNOSE;
 use crate::scripts::{self, SCRIPTS};
 
-/// Each key of a `file` step, the operations that take it, and those that require it.
-const FILE_KEYS: [(&str, &str, &str); 10] = [
-    ("owner", "owner directory", "owner"),
-    ("recursive", "owner", ""),
-    ("mode", "mode directory", "mode"),
-    ("pattern", "edit", "edit"),
+/// A key, the variants of a step that take it, and those that require it.
+type Key = (&'static str, &'static str, &'static str);
+
+const FILE_KEYS: &[Key] = &[
+    ("owner", "owner directory write copy", "owner"),
+    ("recursive", "owner mode", ""),
+    ("mode", "mode directory write copy", "mode"),
+    ("pattern", "edit replace", "edit replace"),
     ("line", "edit", "edit"),
     ("append", "edit", ""),
-    ("validate", "edit", ""),
+    ("replacement", "replace", "replace"),
+    ("content", "write", "write"),
+    ("source", "copy", "copy"),
+    ("target", "symlink", "symlink"),
+    ("to", "move_aside", ""),
+    ("validate", "edit replace write copy", ""),
     ("older_than", "stat truncate delete compress", ""),
     ("min_bytes", "stat truncate delete compress", ""),
-    ("limit", "stat truncate delete compress owner", ""),
+    ("limit", "stat truncate delete compress owner mode", ""),
+];
+
+const INSPECT_KEYS: &[Key] = &[
+    ("path", "files lines", "files lines"),
+    ("depth", "files lines", ""),
+    ("skip", "files lines", ""),
+    ("follow", "files lines", ""),
+    ("tail", "lines", ""),
+    ("items", "list", "list"),
 ];
 
 fn word<'a>(node: &'a Node, key: &str) -> &'a str {
@@ -30,10 +49,11 @@ pub(super) fn check(section: &str, node: &Node, root: &Node, findings: &mut Find
         "service" => service(section, node, root, findings),
         "script" => script(section, node, root, findings),
         "file" => file(node, root, findings),
+        "inspect" => inspect(node, findings),
         "link" => {
             belongs_to(node, "operation", "check", &[("mtu", "set_mtu")], findings);
             if word(node, "operation") == "set_mtu" {
-                require(node, "mtu", findings);
+                require(node, "operation", "mtu", findings);
             }
         }
         "journal" => {
@@ -49,7 +69,10 @@ pub(super) fn check(section: &str, node: &Node, root: &Node, findings: &mut Find
         let instead = "move it to `steps`; Hale then adds its rollback";
         findings.error(node.at, message, instead);
     }
-    let is_query = matches!(word(node, "type"), "journal" | "sysctl" | "link" | "mount");
+    let is_query = matches!(
+        word(node, "type"),
+        "journal" | "sysctl" | "link" | "mount" | "inspect" | "value"
+    );
     if is_query && section == DIAGNOSE && node.get("expect").is_none() {
         let instead = "add `expect:` with a condition on `result`";
         findings.error(node.at, "the probe has no expected result", instead);
@@ -74,9 +97,9 @@ pub(crate) fn needs_no_rollback(root: &Node) -> bool {
     steps.iter().any(rolls_itself_back) && !steps.iter().any(is_irreversible)
 }
 
-fn require(node: &Node, key: &str, findings: &mut Findings) {
+fn require(node: &Node, selector: &str, key: &str, findings: &mut Findings) {
     if node.get(key).is_none() {
-        let message = format!("`operation: {}` requires `{key}`", word(node, "operation"));
+        let message = format!("`{selector}: {}` requires `{key}`", word(node, selector));
         findings.error(node.at, message, format!("add `{key}:`"));
     }
 }
@@ -149,25 +172,78 @@ fn script(section: &str, node: &Node, root: &Node, findings: &mut Findings) {
     }
 }
 
-fn file(node: &Node, root: &Node, findings: &mut Findings) {
-    let operation = node.get("operation").and_then(Node::text).unwrap_or("stat");
-    let is_in = |list: &str| list.split(' ').any(|known| known == operation);
-    for (key, taken_by, required_by) in FILE_KEYS {
+/// Checks the keys that depend on the value of `selector`, and a literal `pattern`.
+fn keys(node: &Node, selector: &str, default: &str, all: &[Key], findings: &mut Findings) {
+    let variant = node.get(selector).and_then(Node::text).unwrap_or(default);
+    let is_in = |list: &str| list.split(' ').any(|known| known == variant);
+    for (key, taken_by, required_by) in all {
         let given = node
             .get(key)
             .or_else(|| node.get(&format!("{key}_seconds")));
         if let Some(given) = given.filter(|_| !is_in(taken_by)) {
-            let message = format!("`{key}` has no effect with `operation: {operation}`");
+            let message = format!("`{key}` has no effect with `{selector}: {variant}`");
             findings.error(given.at, message, "remove it");
         } else if is_in(required_by) {
-            require(node, key, findings);
+            require(node, selector, key, findings);
         }
     }
+    if let Some(pattern) = node.get("pattern")
+        && let Some(text) = pattern.text().and_then(crate::expr::rewrite::literal_text)
+        && let Err(error) = regex::Regex::new(&text)
+    {
+        let error = error.to_string();
+        let cause = error
+            .lines()
+            .last()
+            .unwrap_or_default()
+            .trim_start_matches("error: ");
+        let message = format!("`pattern` is not a valid regular expression: {cause}");
+        findings.error(
+            pattern.at,
+            message,
+            "use RE2 syntax, without lookaround or backreferences",
+        );
+    }
+}
+
+fn inspect(node: &Node, findings: &mut Findings) {
+    keys(node, "source", "files", INSPECT_KEYS, findings);
+    let Ok(Action::Inspect(step)) = crate::typed::action(node) else {
+        return;
+    };
+    for (key, source, expression) in [
+        ("skip", Source::Files, &step.skip),
+        ("where", step.source, &step.filter),
+        ("sort", step.source, &step.sort),
+        ("select", step.source, &step.select),
+    ] {
+        let (Some(known), Some(node)) = (source.fields(), node.get(key)) else {
+            continue;
+        };
+        for path in expression.iter().flat_map(Expr::paths) {
+            if let [item, field, ..] = path.as_slice()
+                && item == "item"
+                && !known.split(' ').any(|name| name == field)
+            {
+                let instead = format!("available fields: {}", known.replace(' ', ", "));
+                findings.error(node.at, format!("unknown field `item.{field}`"), instead);
+            }
+        }
+    }
+}
+
+fn file(node: &Node, root: &Node, findings: &mut Findings) {
+    keys(node, "operation", "stat", FILE_KEYS, findings);
     if let Some(mode) = node.get("mode") {
-        let is_octal = |text: &str| u32::from_str_radix(text, 8).is_ok_and(|bits| bits <= 0o7777);
-        if !mode.text().is_some_and(|t| t.contains("${") || is_octal(t)) {
-            let instead = "use octal digits in quotes: \"0640\"";
-            findings.error(mode.at, "`mode` is not an octal mode", instead);
+        let is_valid = |text: &str| text.contains("${") || FileMode::parse(text).is_some();
+        if !mode.text().is_some_and(is_valid) {
+            let instead =
+                "use octal digits in quotes, such as \"0640\", or a form such as u+rw,go-w";
+            findings.error(
+                mode.at,
+                "`mode` is not an octal mode or a symbolic one",
+                instead,
+            );
         }
     }
     if let Some(validate) = node.get("validate") {

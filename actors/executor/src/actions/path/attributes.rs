@@ -3,6 +3,7 @@
 use super::entry::{Entry, Last, kind, objection};
 use crate::actions::Attempt;
 use hale_playbooks::Template;
+use hale_playbooks::language::mode::FileMode;
 use rustix::fs::{AtFlags, Dir, FileType, Gid, Mode, OFlags, Stat, Uid, chmod, chownat, openat};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsStr;
@@ -51,11 +52,11 @@ impl Change {
 }
 
 /// The attributes that a step sets.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Wanted {
     uid: Option<u32>,
     gid: Option<u32>,
-    mode: Option<u32>,
+    mode: Option<FileMode>,
 }
 
 impl Wanted {
@@ -67,10 +68,10 @@ impl Wanted {
         let mut wanted = Self::default();
         if let Some(mode) = mode {
             let mode = attempt.text(mode)?;
-            let bits = u32::from_str_radix(&mode, 8)
-                .ok()
-                .filter(|bits| *bits <= MODE_BITS);
-            wanted.mode = Some(bits.ok_or_else(|| format!("`{mode}` is not an octal mode"))?);
+            let parsed = FileMode::parse(&mode);
+            wanted.mode = Some(
+                parsed.ok_or_else(|| format!("`{mode}` is not an octal mode or a symbolic one"))?,
+            );
         }
         if let Some(owner) = owner {
             let owner = attempt.text(owner)?;
@@ -90,16 +91,30 @@ impl Wanted {
     }
 
     pub(super) fn or_mode(self, mode: u32) -> Self {
-        let mode = self.mode.or(Some(mode));
+        let mode = self.mode.or_else(|| Some(FileMode::octal(mode)));
         Self { mode, ..self }
     }
 
-    fn change(self, entry: &Entry, stat: &Stat) -> Option<Change> {
-        let from = Attributes::of(stat);
+    /// Returns the user, group and mode of a new regular file, given their defaults.
+    pub(super) fn of_new_file(&self, (uid, gid, mode): (u32, u32, u32)) -> (u32, u32, u32) {
+        let mode = self
+            .mode
+            .as_ref()
+            .map_or(mode, |wanted| wanted.apply(mode, false));
+        (
+            self.uid.unwrap_or(uid),
+            self.gid.unwrap_or(gid),
+            mode & 0o777,
+        )
+    }
+
+    fn change(&self, entry: &Entry, stat: &Stat) -> Option<Change> {
+        let (from, is_directory) = (Attributes::of(stat), kind(stat) == FileType::Directory);
         let to = Attributes {
             uid: self.uid.unwrap_or(from.uid),
             gid: self.gid.unwrap_or(from.gid),
-            mode: self.mode.unwrap_or(from.mode),
+            mode: (self.mode.as_ref())
+                .map_or(from.mode, |mode| mode.apply(from.mode, is_directory)),
         };
         let path = entry.path.clone();
         (from != to).then_some(Change { path, from, to })
@@ -111,7 +126,9 @@ impl std::fmt::Display for Wanted {
         let parts = [
             self.uid.map(|uid| format!("user {uid}")),
             self.gid.map(|gid| format!("group {gid}")),
-            self.mode.map(|mode| format!("mode {mode:04o}")),
+            self.mode
+                .as_ref()
+                .map(|mode| format!("mode {}", mode.as_str())),
         ];
         f.write_str(&Vec::from_iter(parts.into_iter().flatten()).join(", "))
     }
@@ -140,27 +157,38 @@ async fn id(
     id.ok_or_else(|| format!("unknown {noun} `{name}`"))
 }
 
-/// Returns the changes for an entry, or with a limit for its whole tree, and the number of files in
-/// the tree that were skipped.
+/// Returns the changes for the paths or their whole trees, and the number of files in the trees
+/// that were skipped.
 pub(super) fn plan(
-    entry: &Entry,
-    wanted: Wanted,
-    recursion_limit: Option<usize>,
+    paths: &[PathBuf],
+    wanted: &Wanted,
+    is_recursive: bool,
+    limit: usize,
+    protected: &[PathBuf],
 ) -> Result<(Vec<Change>, usize), String> {
-    let (fd, stat) = entry.pin()?;
-    let is_directory = kind(&stat) == FileType::Directory;
-    if !is_directory && wanted.mode.is_some_and(|mode| mode & 0o6000 != 0) {
-        return Err(entry.error("change", "the mode is set-user-ID or set-group-ID"));
-    }
     let mut tree = Tree {
         wanted,
-        top: stat,
-        changes: Vec::from_iter(wanted.change(entry, &stat)),
+        device: 0,
+        changes: vec![],
         skipped: 0,
         visited: 0,
     };
-    if let Some(limit) = recursion_limit.filter(|_| is_directory) {
-        tree.visit(entry, &fd, 0)?;
+    let is_set_id = wanted
+        .mode
+        .as_ref()
+        .is_some_and(|mode| mode.apply(0, false) & 0o6000 != 0);
+    for path in paths {
+        let entry = Entry::open(path, Last::Follow, protected)?;
+        let (fd, stat) = entry.pin()?;
+        let is_directory = kind(&stat) == FileType::Directory;
+        if is_set_id && (is_recursive || !is_directory) {
+            return Err(entry.error("change", "the mode is set-user-ID or set-group-ID"));
+        }
+        tree.changes.extend(wanted.change(&entry, &stat));
+        if is_recursive && is_directory {
+            tree.device = stat.st_dev;
+            tree.visit(&entry, &fd, 0)?;
+        }
         let count = tree.changes.len();
         if count > limit {
             let why = format!("{count} files need a change, but `limit` is {limit}");
@@ -170,15 +198,15 @@ pub(super) fn plan(
     Ok((tree.changes, tree.skipped))
 }
 
-struct Tree {
-    wanted: Wanted,
-    top: Stat,
+struct Tree<'a> {
+    wanted: &'a Wanted,
+    device: u64,
     changes: Vec<Change>,
     skipped: usize,
     visited: usize,
 }
 
-impl Tree {
+impl Tree<'_> {
     fn visit(&mut self, parent: &Entry, fd: &OwnedFd, depth: usize) -> Result<(), String> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let listing = openat(fd, ".", flags, Mode::empty()).and_then(Dir::new);
@@ -198,7 +226,7 @@ impl Tree {
                 path: parent.path.join(name),
             };
             let Some(stat) = entry.stat()? else { continue };
-            let is_elsewhere = kind(&stat) == FileType::Directory && stat.st_dev != self.top.st_dev;
+            let is_elsewhere = kind(&stat) == FileType::Directory && stat.st_dev != self.device;
             if is_elsewhere || objection(&stat).is_some() || name.to_str().is_none() {
                 self.skipped += 1;
                 continue;

@@ -1,12 +1,12 @@
-//! Line edits. The journal holds only the replaced lines, because the rest of a configuration file
+//! Edits of text files. The journal holds only the replaced lines, because the rest of a configuration file
 //! may contain secrets.
 
 use super::entry::{Entry, Last, kind};
 use hale_model::Digest;
-use regex::Regex;
+use regex::{Regex, RegexBuilder};
 use rustix::fs::{
-    AtFlags, FileType, Mode, OFlags, XattrFlags, fgetxattr, flistxattr, fsetxattr, fsync, openat,
-    renameat, unlinkat,
+    AtFlags, FileType, Mode, OFlags, RenameFlags, XattrFlags, fgetxattr, flistxattr, fsetxattr,
+    fsync, openat, renameat_with, unlinkat,
 };
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
@@ -16,14 +16,22 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::PathBuf;
 
-const MAX_FILE_BYTES: u64 = 4 << 20;
+pub(super) const MAX_FILE_BYTES: u64 = 4 << 20;
 /// The kernel's limit for the list of extended attributes, and for each value.
 const MAX_XATTR_BYTES: usize = 64 << 10;
 
-pub(super) struct Edit {
-    pattern: Regex,
-    line: String,
-    append: bool,
+pub(super) enum Edit {
+    Lines {
+        pattern: Regex,
+        line: String,
+        append: bool,
+    },
+    /// The replacement has the syntax of [`regex::Captures::expand`].
+    Matches {
+        pattern: Regex,
+        replacement: String,
+    },
+    Whole(String),
 }
 
 /// The difference between two versions of a file.
@@ -34,18 +42,49 @@ pub(crate) struct Patch {
     to: Digest,
     /// The new text of lines by index, with their endings. An empty text removes the line.
     lines: Vec<(usize, String)>,
+    /// The number of last lines that stay, and that the indices do not count.
+    #[serde(default)]
+    kept: usize,
 }
 
 impl Edit {
-    pub(super) fn new(pattern: &str, line: String, append: bool) -> Result<Self, String> {
+    pub(super) fn lines(pattern: &str, line: String, append: bool) -> Result<Self, String> {
         if line.contains(['\n', '\r', '\0']) {
             return Err("`line` contains a line break or a NUL byte".into());
         }
-        let pattern = Regex::new(pattern).map_err(|e| format!("invalid `pattern`: {e}"))?;
-        Ok(Self {
+        let pattern = compile(pattern)?;
+        Ok(Self::Lines {
             pattern,
             line,
             append,
+        })
+    }
+
+    pub(super) fn matches(pattern: &str, written: &str) -> Result<Self, String> {
+        let (pattern, mut replacement) = (compile(pattern)?, String::new());
+        let mut letters = written.chars();
+        while let Some(letter) = letters.next() {
+            match (letter, (letter == '\\').then(|| letters.next()).flatten()) {
+                ('$', _) => replacement.push_str("$$"),
+                (_, Some(digit @ '0'..='9'))
+                    if usize::from(digit as u8 - b'0') >= pattern.captures_len() =>
+                {
+                    return Err(format!(
+                        "`replacement` names group {digit}, which `pattern` lacks"
+                    ));
+                }
+                (_, Some(digit @ '0'..='9')) => replacement.extend(['$', '{', digit, '}']),
+                (_, Some('n')) => replacement.push('\n'),
+                (_, Some('t')) => replacement.push('\t'),
+                (_, Some('\\')) | (_, None) => replacement.push(letter),
+                (_, Some(other)) => {
+                    return Err(format!("`replacement` has the unknown escape `\\{other}`"));
+                }
+            }
+        }
+        Ok(Self::Matches {
+            pattern,
+            replacement,
         })
     }
 
@@ -54,30 +93,63 @@ impl Edit {
         let (_, old) = read(entry)?;
         let new = self
             .applied_to(&old)
-            .ok_or_else(|| entry.error("edit", format!("no line matches `{}`", self.pattern)))?;
+            .map_err(|why| entry.error("edit", why))?;
+        if new.len() as u64 > MAX_FILE_BYTES {
+            return Err(entry.error("edit", "the result is larger than 4 MiB"));
+        }
         let patch = |from, to| Patch::between(entry.path.clone(), from, to);
         Ok((patch(&new, &old), patch(&old, &new)))
     }
 
-    fn applied_to(&self, old: &str) -> Option<String> {
-        let (mut new, mut is_found) = (String::new(), false);
-        for line in old.split_inclusive('\n') {
-            let (text, ending) = line.split_at(line.trim_end_matches(['\n', '\r']).len());
-            let is_match = text == self.line || self.pattern.is_match(text);
-            new.extend([if is_match { &self.line } else { text }, ending]);
-            is_found |= is_match;
+    fn applied_to(&self, old: &str) -> Result<String, String> {
+        match self {
+            Self::Whole(new) => Ok(new.clone()),
+            Self::Lines {
+                pattern,
+                line,
+                append,
+            } => replace_lines(old, pattern, line, *append)
+                .ok_or_else(|| format!("no line matches `{pattern}`")),
+            Self::Matches {
+                pattern,
+                replacement,
+            } => match pattern.find_iter(old).count() {
+                0 => Err(format!("nothing matches `{pattern}`")),
+                count if count.saturating_mul(replacement.len()) as u64 > MAX_FILE_BYTES => {
+                    Err("the result is larger than 4 MiB".into())
+                }
+                _ => Ok(pattern.replace_all(old, replacement).into_owned()),
+            },
         }
-        if !is_found && self.append {
-            let is_terminated = new.is_empty() || new.ends_with('\n');
-            new.extend([if is_terminated { "" } else { "\n" }, &self.line, "\n"]);
-        }
-        (is_found || self.append).then_some(new)
     }
+}
+
+fn compile(pattern: &str) -> Result<Regex, String> {
+    let compiled = RegexBuilder::new(pattern).multi_line(true).build();
+    compiled.map_err(|e| format!("invalid `pattern`: {e}"))
+}
+
+fn replace_lines(old: &str, pattern: &Regex, new_line: &str, append: bool) -> Option<String> {
+    let (mut new, mut is_found) = (String::new(), false);
+    for line in old.split_inclusive('\n') {
+        let (text, ending) = line.split_at(line.trim_end_matches(['\n', '\r']).len());
+        let is_match = text == new_line || pattern.is_match(text);
+        new.extend([if is_match { new_line } else { text }, ending]);
+        is_found |= is_match;
+    }
+    if !is_found && append {
+        let is_terminated = new.is_empty() || new.ends_with('\n');
+        new.extend([if is_terminated { "" } else { "\n" }, new_line, "\n"]);
+    }
+    (is_found || append).then_some(new)
 }
 
 impl Patch {
     fn between(path: PathBuf, from: &str, to: &str) -> Self {
         let [old, new] = [from, to].map(|text| Vec::from_iter(text.split_inclusive('\n')));
+        let ends = old.iter().rev().zip(new.iter().rev());
+        let kept = ends.take_while(|(a, b)| a == b).count();
+        let (old, new) = (&old[..old.len() - kept], &new[..new.len() - kept]);
         let differing = (0..old.len().max(new.len())).filter(|at| old.get(*at) != new.get(*at));
         let line = |at: usize| (at, new.get(at).copied().unwrap_or_default().to_owned());
         Self {
@@ -85,7 +157,14 @@ impl Patch {
             from: Digest::of(from.as_bytes()),
             to: Digest::of(to.as_bytes()),
             lines: differing.map(line).collect(),
+            kept,
         }
+    }
+
+    /// Returns whether the entry is this patch's file, with the content that it starts from.
+    pub(super) fn applies_to(&self, entry: &Entry) -> bool {
+        entry.path == self.path
+            && read(entry).is_ok_and(|(_, text)| Digest::of(text.as_bytes()) == self.from)
     }
 
     pub(super) fn line_count(&self) -> usize {
@@ -94,13 +173,14 @@ impl Patch {
 
     fn applied_to(&self, old: &str) -> String {
         let mut lines = Vec::from_iter(old.split_inclusive('\n'));
+        let kept = lines.split_off(lines.len().saturating_sub(self.kept));
         for (at, text) in &self.lines {
             match lines.get_mut(*at) {
                 Some(line) => *line = text,
                 None => lines.push(text),
             }
         }
-        lines.concat()
+        lines.concat() + &kept.concat()
     }
 
     pub(super) fn apply(&self, protected: &[PathBuf]) -> Result<bool, String> {
@@ -117,30 +197,57 @@ impl Patch {
 }
 
 fn read(entry: &Entry) -> Result<(File, String), String> {
+    let (file, bytes) = read_bytes(entry)?;
+    let text =
+        String::from_utf8(bytes).map_err(|_| entry.error("read", "it is not valid UTF-8"))?;
+    Ok((file, text))
+}
+
+pub(super) fn read_bytes(entry: &Entry) -> Result<(File, Vec<u8>), String> {
     let (fd, stat) = entry.pin()?;
     if kind(&stat) != FileType::RegularFile {
-        return Err(entry.error("edit", "it is not a regular file"));
+        return Err(entry.error("read", "it is not a regular file"));
     }
     let file = File::open(format!("/proc/self/fd/{}", fd.as_raw_fd()));
     let file = file.map_err(|e| entry.error("open", e))?;
-    let mut text = String::new();
-    match (&file).take(MAX_FILE_BYTES + 1).read_to_string(&mut text) {
-        Ok(bytes) if bytes as u64 > MAX_FILE_BYTES => {
-            Err(entry.error("edit", "it is larger than 4 MiB"))
+    let mut bytes = vec![];
+    match (&file).take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes) {
+        Ok(count) if count as u64 > MAX_FILE_BYTES => {
+            Err(entry.error("read", "it is larger than 4 MiB"))
         }
-        Ok(_) => Ok((file, text)),
+        Ok(_) => Ok((file, bytes)),
         Err(e) => Err(entry.error("read", e)),
     }
 }
 
 /// Replaces the file atomically by one with the same owner, mode and extended attributes.
 fn replace(entry: &Entry, old: &File, text: &str) -> io::Result<()> {
-    let directory = &entry.directory;
-    let mut temporary = OsString::from(".");
-    temporary.push(&entry.name);
-    temporary.push(".hale-tmp");
+    install(entry, text.as_bytes(), RenameFlags::empty(), |new| {
+        let metadata = old.metadata()?;
+        fchown(new, Some(metadata.uid()), Some(metadata.gid()))?;
+        copy_extended_attributes(old, new)?;
+        new.set_permissions(metadata.permissions())
+    })
+}
+
+/// Returns a free name beside an entry.
+pub(super) fn temporary(entry: &Entry) -> OsString {
+    let mut name = OsString::from(".");
+    name.push(&entry.name);
+    name.push(".hale-tmp");
     // A crash may have left one behind.
-    let _ = unlinkat(directory, &temporary, AtFlags::empty());
+    let _ = unlinkat(&entry.directory, &name, AtFlags::empty());
+    name
+}
+
+/// Writes a temporary file, lets `finish` set its attributes, and renames it to the entry.
+pub(super) fn install(
+    entry: &Entry,
+    bytes: &[u8],
+    rename: RenameFlags,
+    finish: impl FnOnce(&File) -> io::Result<()>,
+) -> io::Result<()> {
+    let (directory, temporary) = (&entry.directory, temporary(entry));
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
     let mut new = File::from(openat(
         directory,
@@ -148,14 +255,17 @@ fn replace(entry: &Entry, old: &File, text: &str) -> io::Result<()> {
         flags,
         Mode::RUSR | Mode::WUSR,
     )?);
-    let mut write = || {
-        new.write_all(text.as_bytes())?;
-        let metadata = old.metadata()?;
-        fchown(&new, Some(metadata.uid()), Some(metadata.gid()))?;
-        copy_extended_attributes(old, &new)?;
-        new.set_permissions(metadata.permissions())?;
+    let write = || {
+        new.write_all(bytes)?;
+        finish(&new)?;
         new.sync_all()?;
-        Ok(renameat(directory, &temporary, directory, &entry.name)?)
+        Ok(renameat_with(
+            directory,
+            &temporary,
+            directory,
+            &entry.name,
+            rename,
+        )?)
     };
     let written: io::Result<()> = write();
     if written.is_err() {
@@ -188,8 +298,13 @@ mod tests {
 
     proptest! {
         #[test]
+        fn a_patch_leads_from_any_text_to_any_other(old in "[ab\n]{0,12}", new in "[ab\n]{0,12}") {
+            prop_assert_eq!(&Patch::between(PathBuf::new(), &old, &new).applied_to(&old), &new);
+        }
+
+        #[test]
         fn an_edit_can_be_repeated_and_reverted(old in "[ab\r\n]{0,12}", line in "[ac]{1,2}") {
-            let edit = Edit::new("^b", line, true).unwrap();
+            let edit = Edit::lines("^b", line, true).unwrap();
             let new = edit.applied_to(&old).unwrap();
             prop_assert_eq!(&edit.applied_to(&new).unwrap(), &new);
             prop_assert_eq!(&Patch::between(PathBuf::new(), &old, &new).applied_to(&old), &new);

@@ -62,6 +62,14 @@ impl Entry {
         Ok(Some(entry))
     }
 
+    /// Resolves a file that may be copied: one that may be changed, or one in `/usr`.
+    pub(super) fn source(path: &Path, protected: &[PathBuf]) -> Result<Self, String> {
+        match resolve(path, Last::Follow)? {
+            (entry, rest) if rest.is_empty() && entry.path.starts_with("/usr") => Ok(entry),
+            _ => Self::open(path, Last::Follow, protected),
+        }
+    }
+
     pub(super) fn with_suffix(&self, suffix: &str) -> Result<Self, String> {
         let mut name = self.name.clone();
         name.push(suffix);
@@ -157,6 +165,8 @@ fn check(path: &Path, protected: &[PathBuf]) -> Result<(), String> {
             let rest = rest.to_string_lossy();
             PROTECTED_IN_ETC.iter().any(|name| rest.starts_with(name))
         }
+        // Packages install nothing there.
+        Err(_) if path.starts_with("/usr/local") => path.components().count() < 5,
         Err(_) => SYSTEM_DIRS.iter().any(|top| path.starts_with(top)),
     };
     let overlaps = |own: &PathBuf| {

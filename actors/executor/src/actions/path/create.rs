@@ -1,0 +1,188 @@
+//! Creates files and symbolic links. The journal holds only the hash of a new file's content.
+
+use super::attributes::Wanted;
+use super::content::{self, Edit, MAX_FILE_BYTES};
+use super::entry::{Entry, Last};
+use super::{State, change, counted, set_attributes, with_protected};
+use crate::actions::{Attempt, Tried, undo};
+use hale_model::Digest;
+use rustix::fs::{AtFlags, RenameFlags, readlinkat, renameat, symlinkat, unlinkat};
+use rustix::io::Errno;
+use rustix::process::{getegid, geteuid};
+use std::ffi::OsString;
+use std::fs::Permissions;
+use std::os::unix::ffi::OsStringExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::path::{Path, PathBuf};
+
+const DEFAULT_MODE: u32 = 0o644;
+
+pub(super) async fn write(
+    attempt: &Attempt<'_>,
+    path: PathBuf,
+    text: String,
+    wanted: Wanted,
+) -> Tried {
+    let (path, old) = existing(attempt, path).await?;
+    if old.is_none() {
+        let defaults = (geteuid().as_raw(), getegid().as_raw(), DEFAULT_MODE);
+        return create(
+            attempt,
+            path,
+            text.into_bytes(),
+            wanted.of_new_file(defaults),
+        )
+        .await;
+    }
+    // Restrict access before the new content is there.
+    let attributes = set_attributes(attempt, vec![path.clone()], wanted, false, 1).await?;
+    let content = super::edit(attempt, path, Edit::Whole(text)).await?;
+    Ok(if content.result["changed"] == true {
+        content
+    } else {
+        attributes
+    })
+}
+
+pub(super) async fn copy(
+    attempt: &Attempt<'_>,
+    path: PathBuf,
+    sources: Vec<PathBuf>,
+    wanted: Wanted,
+) -> Tried {
+    let (bytes, defaults) =
+        with_protected(attempt, move |protected| join(&sources, protected)).await?;
+    match existing(attempt, path).await? {
+        (path, None) => create(attempt, path, bytes, wanted.of_new_file(defaults)).await,
+        (path, Some(old)) if old == Digest::of(&bytes) => {
+            set_attributes(attempt, vec![path], wanted, false, 1).await
+        }
+        (path, Some(_)) => Err(format!(
+            "failed to create {}: it exists with other content",
+            path.display()
+        )),
+    }
+}
+
+/// Returns the content of the files, and the user, group and mode of the first.
+fn join(sources: &[PathBuf], protected: &[PathBuf]) -> Result<(Vec<u8>, (u32, u32, u32)), String> {
+    let (mut joined, mut first) = (vec![], None);
+    for source in sources {
+        let entry = Entry::source(source, protected)?;
+        let (file, bytes) = content::read_bytes(&entry)?;
+        let metadata = file.metadata().map_err(|e| entry.error("read", e))?;
+        first.get_or_insert((metadata.uid(), metadata.gid(), metadata.mode()));
+        if joined.last().is_some_and(|last| *last != b'\n') {
+            joined.push(b'\n');
+        }
+        joined.extend(bytes);
+        if joined.len() as u64 > MAX_FILE_BYTES {
+            return Err(entry.error("copy", "the result is larger than 4 MiB"));
+        }
+    }
+    Ok((joined, first.ok_or("`source` is empty")?))
+}
+
+/// Returns the resolved path, and the hash of the file if there is one.
+async fn existing(
+    attempt: &Attempt<'_>,
+    path: PathBuf,
+) -> Result<(PathBuf, Option<Digest>), String> {
+    with_protected(attempt, move |protected| {
+        let entry = Entry::open(&path, Last::Follow, protected)?;
+        Ok((entry.path.clone(), digest(&entry)?))
+    })
+    .await
+}
+
+fn digest(entry: &Entry) -> Result<Option<Digest>, String> {
+    let read = |_| Ok(Digest::of(&content::read_bytes(entry)?.1));
+    entry.stat()?.map(read).transpose()
+}
+
+async fn create(
+    attempt: &Attempt<'_>,
+    path: PathBuf,
+    bytes: Vec<u8>,
+    (uid, gid, mode): (u32, u32, u32),
+) -> Tried {
+    let previous = State::Absent {
+        path: path.clone(),
+        content: Digest::of(&bytes),
+    };
+    attempt.remember(undo::State::Path(previous)).await?;
+    with_protected(attempt, move |protected| {
+        let entry = Entry::open(&path, Last::Keep, protected)?;
+        let created = content::install(&entry, &bytes, RenameFlags::NOREPLACE, |file| {
+            fchown(file, Some(uid), Some(gid))?;
+            file.set_permissions(Permissions::from_mode(mode))
+        });
+        created.map_err(|e| entry.error("create", e))?;
+        Ok(counted(1, format!("created {}", path.display())))
+    })
+    .await
+}
+
+/// Removes a file that a step created, unless it has changed since.
+pub(super) fn remove(path: &Path, content: Digest, protected: &[PathBuf]) -> Result<bool, String> {
+    let Some(entry) = Entry::find(path, Last::Keep, protected)? else {
+        return Ok(false);
+    };
+    match digest(&entry)? {
+        None => Ok(false),
+        Some(now) if now != content => Err(entry.error("remove", "another program has changed it")),
+        Some(_) => {
+            let removed = unlinkat(&entry.directory, &entry.name, AtFlags::empty());
+            removed.map(|()| true).map_err(|e| entry.error("remove", e))
+        }
+    }
+}
+
+pub(super) async fn symlink(attempt: &Attempt<'_>, path: PathBuf, target: PathBuf) -> Tried {
+    let (path, old) = with_protected(attempt, move |protected| {
+        let entry = Entry::open(&path, Last::Keep, protected)?;
+        Ok((entry.path.clone(), target_of(&entry)?))
+    })
+    .await?;
+    let message = format!("{} points to {}", path.display(), target.display());
+    let new = Some(target);
+    let state = |from: &Option<PathBuf>, to: &Option<PathBuf>| State::Link {
+        path: path.clone(),
+        from: from.clone(),
+        to: to.clone(),
+    };
+    let changed = change(attempt, state(&new, &old), state(&old, &new)).await?;
+    Ok(counted(changed.into(), message))
+}
+
+fn target_of(entry: &Entry) -> Result<Option<PathBuf>, String> {
+    match readlinkat(&entry.directory, &entry.name, vec![]) {
+        Ok(target) => Ok(Some(OsString::from_vec(target.into_bytes()).into())),
+        Err(Errno::NOENT) => Ok(None),
+        Err(Errno::INVAL) => Err(entry.error("replace", "it is not a symbolic link")),
+        Err(e) => Err(entry.error("read", e)),
+    }
+}
+
+pub(super) fn set_link(
+    path: &Path,
+    from: Option<PathBuf>,
+    to: Option<PathBuf>,
+    protected: &[PathBuf],
+) -> Result<bool, String> {
+    let entry = Entry::open(path, Last::Keep, protected)?;
+    let directory = &entry.directory;
+    let done = match (target_of(&entry)?, to) {
+        (now, to) if now == to => return Ok(false),
+        (now, _) if now != from => {
+            return Err(entry.error("link", "another program has changed it"));
+        }
+        (_, None) => unlinkat(directory, &entry.name, AtFlags::empty()),
+        (_, Some(target)) => {
+            let temporary = content::temporary(&entry);
+            symlinkat(target, directory, &temporary)
+                .and_then(|()| renameat(directory, &temporary, directory, &entry.name))
+        }
+    };
+    done.map(|()| true).map_err(|e| entry.error("link", e))
+}
