@@ -4,6 +4,7 @@
 mod crash;
 mod faults;
 mod guards;
+mod library;
 mod world;
 
 use super::{Effect, Event, Run};
