@@ -15,6 +15,9 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
+/// A user, a group and a mode.
+type Ownership = (u32, u32, u32);
+
 const DEFAULT_MODE: u32 = 0o644;
 
 pub(super) async fn write(
@@ -65,7 +68,7 @@ pub(super) async fn copy(
 }
 
 /// Returns the content of the files, and the user, group and mode of the first.
-fn join(sources: &[PathBuf], protected: &[PathBuf]) -> Result<(Vec<u8>, (u32, u32, u32)), String> {
+fn join(sources: &[PathBuf], protected: &[PathBuf]) -> Result<(Vec<u8>, Ownership), String> {
     let (mut joined, mut first) = (vec![], None);
     for source in sources {
         let entry = Entry::source(source, protected)?;
@@ -104,7 +107,7 @@ async fn create(
     attempt: &Attempt<'_>,
     path: PathBuf,
     bytes: Vec<u8>,
-    (uid, gid, mode): (u32, u32, u32),
+    (uid, gid, mode): Ownership,
 ) -> Tried {
     let previous = State::Absent {
         path: path.clone(),
