@@ -571,6 +571,18 @@ fn secrets_stay_hidden(steps: &[Placed<'_>], findings: &mut Findings) {
                     | "value"
                     | "interface"
                     | "mtu"
+                    | "values"
+                    | "items"
+                    | "pattern"
+                    | "skip"
+                    | "where"
+                    | "sort"
+                    | "select"
+                    | "replacement"
+                    | "content"
+                    | "source"
+                    | "target"
+                    | "to"
             );
             if open && let Some(at) = names_a_secret(value) {
                 let instead = "pass it in a command's `env:` or a query's `bind:`";

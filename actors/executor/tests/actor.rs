@@ -333,6 +333,9 @@ async fn probes_look_at_the_host_all_at_once_and_change_nothing() {
         probe("says_neither", &["sh", "-c", &neither], Some("null")),
         probe("takes_too_long", &["sleep", "30"], None),
     ];
+    let mut rejected = probe("rejected", &[], Some("!result.valid"));
+    rejected.step.action = support::config_test("false");
+    known.diagnose.insert(1, rejected);
     known.pre_execution_checks.extend([
         step(
             "it_can_be_restarted",
@@ -363,6 +366,7 @@ async fn probes_look_at_the_host_all_at_once_and_change_nothing() {
         [
             ("it_can_be_restarted", Some(false)),
             ("there", Some(true)),
+            ("rejected", Some(true)),
             ("not_there", Some(false)),
             ("fails", Some(false)),
             ("can_not_tell", None),

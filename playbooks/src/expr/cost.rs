@@ -207,12 +207,10 @@ fn weigh_turns<'a>(c: &ComprehensionExpr, scope: &mut Scope<'a>) -> Option<Bound
     if !is_affordable(work) {
         return Some(too_much);
     }
-    // A list without a value is an error, and the loop then has no turns.
     let items = match resolve(&c.iter_range, &scope.locals).map(|list| to_json(&list)) {
         Ok(Ok(Value::Array(items))) => items,
         Ok(Ok(Value::Object(fields))) => fields.into_iter().map(|(key, _)| key.into()).collect(),
-        Ok(Err(_)) => return Some(too_much),
-        Ok(Ok(_)) | Err(_) => vec![],
+        _ => return None,
     };
     for item in &items {
         let mut turn = Scope {

@@ -16,6 +16,8 @@ type Outcome = Result<Cel, ExecutionError>;
 
 /// The size limit of a compiled regular expression, in bytes.
 const MAX_REGEX_BYTES: usize = 1 << 20;
+/// The limit for one call of `captures`, in which each match may take a search of the whole text.
+const MAX_SEARCHED_BYTES: usize = 200 << 20;
 /// The number of compiled regular expressions that are kept.
 const MAX_CACHED_PATTERNS: usize = 64;
 
@@ -133,10 +135,10 @@ pub(super) fn define(context: &mut Context<'_, '_>) -> Result<(), DeclarationErr
 
 /// CEL's own `matches` is a feature with a larger dependency.
 fn define_patterns(context: &mut Context<'_, '_>) -> Result<(), DeclarationError> {
-    let searches: [fn(&Regex, &str) -> Cel; 3] = [
-        |regex, text| Cel::Bool(regex.is_match(text)),
-        |regex, text| string(regex.captures(text).map_or("", captured)),
-        |regex, text| strings(regex.captures_iter(text).map(captured)),
+    let searches: [fn(&Regex, &str) -> Outcome; 3] = [
+        |regex, text| Ok(Cel::Bool(regex.is_match(text))),
+        |regex, text| Ok(string(regex.captures(text).map_or("", captured))),
+        captures,
     ];
     for (name, search) in WITH_PATTERN.into_iter().zip(searches) {
         let cache = Mutex::new(HashMap::<Text, Regex>::new());
@@ -145,7 +147,7 @@ fn define_patterns(context: &mut Context<'_, '_>) -> Result<(), DeclarationError
             move |This(text): This<Text>, pattern: Text| -> Outcome {
                 let mut cache = cache.lock().unwrap_or_else(PoisonError::into_inner);
                 if let Some(regex) = cache.get(&pattern) {
-                    return Ok(search(regex, &text));
+                    return search(regex, &text);
                 }
                 let regex = regex::RegexBuilder::new(&pattern)
                     .size_limit(MAX_REGEX_BYTES)
@@ -155,11 +157,23 @@ fn define_patterns(context: &mut Context<'_, '_>) -> Result<(), DeclarationError
                 if cache.len() < MAX_CACHED_PATTERNS {
                     cache.insert(pattern, regex);
                 }
-                Ok(found)
+                found
             },
         )?;
     }
     Ok(())
+}
+
+fn captures(regex: &Regex, text: &str) -> Outcome {
+    let most = MAX_SEARCHED_BYTES / text.len().max(1);
+    let found = Vec::from_iter(regex.captures_iter(text).take(most + 1).map(captured));
+    match found.len() > most {
+        true => Err(error(
+            "captures",
+            "there are too many matches in too long a text",
+        )),
+        false => Ok(strings(found.into_iter())),
+    }
 }
 
 /// Returns the first group that took part in a match, or the match if the pattern has no groups.

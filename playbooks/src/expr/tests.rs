@@ -248,6 +248,7 @@ fn a_loop_over_computed_items_is_weighed_by_what_they_are() {
         "out.words().all(a, out.words().all(b, a != ''))",
         "out.replace('e', out).size()",
         &growing,
+        "(out + out + out).captures('.')",
     ] {
         assert!(
             evaluate(text).unwrap_err().to_string().contains("too long"),

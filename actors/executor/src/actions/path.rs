@@ -276,6 +276,10 @@ async fn move_aside(attempt: &Attempt<'_>, path: PathBuf, directory: Option<Stri
         let from = Entry::open(&path, Last::Keep, protected)?;
         let beside = directory.map_or(from.path.clone(), |to| Path::new(&to).join(&from.name));
         let to = Entry::open(&beside, Last::Keep, protected)?.with_suffix(&suffix)?;
+        // The rollback would put back whatever another user had left there.
+        if to.path.parent() != from.path.parent() && !to.is_in_own_directory() {
+            return Err(from.error("move", "another user can write to the directory `to`"));
+        }
         let (exists, was_moved) = (from.stat()?.is_some(), to.stat()?.is_some());
         Ok((from.path, to.path, exists, was_moved))
     })

@@ -19,7 +19,7 @@ use hale_model::{
 };
 use hale_playbooks::facts::names;
 use hale_playbooks::language::{Action, FailAction, Probe, Step, Weight};
-use hale_playbooks::{Env, EvalError, Playbook, SettleError};
+use hale_playbooks::{Env, EvalError, Expr, Playbook, SettleError};
 use ractor::RpcReplyPort;
 use schedule::{ProbeId, ProbeResult, Schedule};
 use serde_json::Value;
@@ -329,8 +329,9 @@ async fn find(
             return (ProbeResult::Final, Some(finding));
         }
     }
+    // `expect` is evaluated below, but an action may need to know that there is one.
     let looks = Step {
-        expect: None,
+        expect: step.expect.as_ref().and(Expr::parse("true").ok()),
         ..step.clone()
     };
     let perform = Perform {

@@ -53,10 +53,11 @@ async fn files_and_links_are_created_and_removed_again() {
     let step = "path: DIR/shop.conf, operation: write, content: text";
     round_trip(&site, step, || assert_eq!(site.read("shop.conf"), "text")).await;
     let site = Site::new();
+    site.chmod("cache", 0o604);
     let step = "path: DIR/both, operation: copy, source: [DIR/shop.conf, DIR/cache]";
     round_trip(&site, step, || {
         assert_eq!(site.read("both"), format!("{CONFIG}\nold"));
-        assert_eq!(site.attributes("both").2, 0o640);
+        assert_eq!(site.attributes("both").2, 0o600);
     })
     .await;
     let site = Site::new();
@@ -123,6 +124,10 @@ async fn an_operation_applies_to_each_path_of_a_list() {
     site.refuses(&step, "`limit` is 1").await;
     let site = Site::new();
     fs::create_dir(site.path("aside")).unwrap();
+    site.chmod("aside", 0o777);
+    let step = format!("type: file, {both}, operation: move_aside, to: DIR/aside");
+    site.refuses(&step, "another user can write").await;
+    site.chmod("aside", 0o755);
     round_trip(
         &site,
         &format!("{both}, operation: move_aside, to: DIR/aside"),

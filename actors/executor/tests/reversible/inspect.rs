@@ -133,6 +133,7 @@ async fn a_partial_list_is_a_failure() {
             "source: files, path: DIR/*, where: item.name",
             "true or false",
         ),
+        ("source: files, path: 'DIR/a{,b}'", "empty alternative"),
         ("source: files, path: relative", "not an absolute path"),
         ("source: lines, path: DIR/large", "use `tail`"),
         ("source: lines, path: DIR/long", "larger than 256 KiB"),
@@ -153,4 +154,20 @@ async fn values_are_evaluated_in_order() {
     assert!(done.message.contains("`z` does not exist"), "{done:?}");
     let keys = r#"source: list, items: "${['b1', 'a2', 'c']}", pattern: '\d', sort: item"#;
     assert_eq!(items(&site, keys).await, json!(["a2", "b1"]));
+}
+
+#[tokio::test]
+async fn a_link_that_others_can_replace_does_not_lead_to_a_private_file_of_root() {
+    let site = Site::new();
+    fs::create_dir(site.path("open")).unwrap();
+    symlink(site.path(""), site.path("open/logs")).unwrap();
+    let step = "type: inspect, source: lines, path: DIR/open/logs/shop.conf";
+    site.chmod("open", 0o755);
+    assert_eq!(run(&site, step).await.result["count"], 3);
+    site.chmod("open", 0o777);
+    let is_refused = run(&site, step)
+        .await
+        .message
+        .contains("another user controls");
+    assert_eq!(is_refused, site.attributes("shop.conf").0 == 0);
 }

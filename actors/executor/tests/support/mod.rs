@@ -143,3 +143,13 @@ pub(crate) fn number(result: &ActionResult, name: &str) -> u64 {
         .and_then(Value::as_u64)
         .unwrap_or(u64::MAX)
 }
+
+/// Returns an action that tests the configuration with a program.
+pub(crate) fn config_test(program: &str) -> Action {
+    use hale_playbooks::language::host::{ServiceOperation, ServiceStep};
+    Action::Service(ServiceStep {
+        operation: ServiceOperation::TestConfig,
+        unit: None,
+        argv: vec![hale_playbooks::Template::parse(program).unwrap()],
+    })
+}

@@ -2,6 +2,7 @@
 
 use super::{Collector, End, holds, prepare};
 use crate::actions::file::Selection;
+use crate::actions::path::mount_point;
 use crate::actions::{MAX_TEXT_BYTES, now};
 use hale_host::account::Names;
 use hale_host::files::open::{self, Handle};
@@ -18,6 +19,7 @@ use std::path::{Path, PathBuf};
 
 const MAX_ENTRIES: usize = 200_000;
 const MAX_FILE_BYTES: u64 = 16 << 20;
+const OWN_CONFIG: &str = "/etc/hale";
 const MAX_NAMES: usize = 1000;
 
 pub(super) fn list(
@@ -64,6 +66,12 @@ pub(super) fn list(
 
 /// Returns the paths that a glob may match, in order. Not all of them need to exist.
 fn expand(pattern: &str) -> Result<Vec<PathBuf>, String> {
+    let is_split = |part: &str| part.contains('{') != part.contains('}');
+    if pattern.contains("{,") || pattern.contains(",}") || pattern.split('/').any(is_split) {
+        return Err(format!(
+            "{pattern} has an empty alternative or one with `/`; list both paths"
+        ));
+    }
     let mut paths = vec![PathBuf::new()];
     for part in Path::new(pattern) {
         let glob = part.to_string_lossy();
@@ -260,7 +268,13 @@ impl Walk<'_> {
             // The inode numbers of /proc are not stable, and its files have no length.
             let is_same = opened.dev() == metadata.dev()
                 && (opened.ino() == metadata.ino() || opened.len() == 0);
-            if is_same && !self.protected.iter().any(is_own) {
+            let is_private = opened.uid() == 0 && opened.mode() & 0o004 == 0;
+            if is_private && real != path && !is_reached_safely(path, &real) {
+                return Err(io::Error::other(
+                    "it is root's, and another user controls a link to it",
+                ));
+            }
+            if is_same && !real.starts_with(OWN_CONFIG) && !self.protected.iter().any(is_own) {
                 if offset > 0 {
                     file.seek(SeekFrom::Start(offset))?;
                 }
@@ -312,6 +326,11 @@ impl Walk<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns whether a path leads to `real` only through links that no other user can have placed.
+fn is_reached_safely(path: &Path, real: &Path) -> bool {
+    mount_point(&path.to_string_lossy()).is_ok_and(|resolved| Path::new(&resolved) == real)
 }
 
 fn kind(metadata: &Metadata) -> &'static str {

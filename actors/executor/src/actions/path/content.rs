@@ -26,10 +26,11 @@ pub(super) enum Edit {
         line: String,
         append: bool,
     },
-    /// The replacement has the syntax of [`regex::Captures::expand`].
+    /// Each part of the replacement has at most one group, in the syntax of
+    /// [`regex::Captures::expand`].
     Matches {
         pattern: Regex,
-        replacement: String,
+        replacement: Vec<String>,
     },
     Whole(String),
 }
@@ -82,6 +83,10 @@ impl Edit {
                 }
             }
         }
+        let replacement = replacement
+            .split_inclusive('}')
+            .map(str::to_owned)
+            .collect();
         Ok(Self::Matches {
             pattern,
             replacement,
@@ -113,13 +118,8 @@ impl Edit {
             Self::Matches {
                 pattern,
                 replacement,
-            } => match pattern.find_iter(old).count() {
-                0 => Err(format!("nothing matches `{pattern}`")),
-                count if count.saturating_mul(replacement.len()) as u64 > MAX_FILE_BYTES => {
-                    Err("the result is larger than 4 MiB".into())
-                }
-                _ => Ok(pattern.replace_all(old, replacement).into_owned()),
-            },
+            } => replace_matches(old, pattern, replacement)
+                .ok_or_else(|| format!("nothing matches `{pattern}`")),
         }
     }
 }
@@ -129,6 +129,21 @@ fn compile(pattern: &str) -> Result<Regex, String> {
     compiled.map_err(|e| format!("invalid `pattern`: {e}"))
 }
 
+/// Like [`replace_lines`], it stops adding text once the result is too large.
+fn replace_matches(old: &str, pattern: &Regex, replacement: &[String]) -> Option<String> {
+    let (mut new, mut end) = (String::new(), None);
+    for found in pattern.captures_iter(old) {
+        new.push_str(&old[end.unwrap_or(0)..found.get(0)?.start()]);
+        end = Some(found.get(0)?.end());
+        for part in replacement {
+            if new.len() as u64 <= MAX_FILE_BYTES {
+                found.expand(part, &mut new);
+            }
+        }
+    }
+    Some(new + &old[end?..])
+}
+
 fn replace_lines(old: &str, pattern: &Regex, new_line: &str, append: bool) -> Option<String> {
     let (mut new, mut is_found) = (String::new(), false);
     for line in old.split_inclusive('\n') {
@@ -136,6 +151,9 @@ fn replace_lines(old: &str, pattern: &Regex, new_line: &str, append: bool) -> Op
         let is_match = text == new_line || pattern.is_match(text);
         new.extend([if is_match { new_line } else { text }, ending]);
         is_found |= is_match;
+        if new.len() as u64 > MAX_FILE_BYTES {
+            break;
+        }
     }
     if !is_found && append {
         let is_terminated = new.is_empty() || new.ends_with('\n');

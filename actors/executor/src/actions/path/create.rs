@@ -67,14 +67,16 @@ pub(super) async fn copy(
     }
 }
 
-/// Returns the content of the files, and the user, group and mode of the first.
+/// Returns the content of the files, the owner of the first, and their common permissions.
 fn join(sources: &[PathBuf], protected: &[PathBuf]) -> Result<(Vec<u8>, Ownership), String> {
     let (mut joined, mut first) = (vec![], None);
     for source in sources {
         let entry = Entry::source(source, protected)?;
         let (file, bytes) = content::read_bytes(&entry)?;
         let metadata = file.metadata().map_err(|e| entry.error("read", e))?;
-        first.get_or_insert((metadata.uid(), metadata.gid(), metadata.mode()));
+        let (_, _, mode) = first.get_or_insert((metadata.uid(), metadata.gid(), metadata.mode()));
+        // A private key must not become as readable as its certificate.
+        *mode &= metadata.mode();
         if joined.last().is_some_and(|last| *last != b'\n') {
             joined.push(b'\n');
         }

@@ -70,6 +70,11 @@ impl Entry {
         }
     }
 
+    /// Returns whether no other user can replace the entry.
+    pub(super) fn is_in_own_directory(&self) -> bool {
+        fstat(&self.directory).is_ok_and(|stat| is_ours(&stat) && stat.st_mode & 0o022 == 0)
+    }
+
     pub(super) fn with_suffix(&self, suffix: &str) -> Result<Self, String> {
         let mut name = self.name.clone();
         name.push(suffix);
@@ -173,7 +178,12 @@ fn check(path: &Path, protected: &[PathBuf]) -> Result<(), String> {
         let own = own.canonicalize().unwrap_or_else(|_| own.clone());
         path.starts_with(&own) || own.starts_with(path)
     };
-    if is_system || path.parent() == Some(Path::new("/")) || protected.iter().any(overlaps) {
+    let is_program = std::env::current_exe().is_ok_and(|own| own.starts_with(path));
+    if is_system
+        || is_program
+        || path.parent() == Some(Path::new("/"))
+        || protected.iter().any(overlaps)
+    {
         let path = path.display();
         return Err(format!(
             "{path} is protected: it belongs to the system or to Hale"
