@@ -1,17 +1,17 @@
 metadata:
   name: borg_stale_lock_break
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Break the lock of a Borg repository after approval, and run the backup again.
   description: >
-    Borg backups fail because the repository or the cache stays locked by a client that is gone:
-    "Failed to create/acquire the lock", "lock.exclusive (timeout)", after a crash, a reboot with
-    another host name or a container made anew. Once a person agrees that no other host backs up
-    there now, makes sure that no borg runs here, breaks the lock, runs the job again and verifies it.
+    Borg backups fail because the repository or the cache stays locked by a client that is gone: "Failed to
+    create/acquire the lock", "lock.exclusive (timeout)", after a crash, a reboot with another host name or a
+    container made anew. Once a person agrees that no other host backs up there now, makes sure that no borg runs
+    here, breaks the lock, runs the job again and verifies it.
   tags: [backup, borg, lock, stale]
   impact: change
   idempotent: true
   services: [borg]
-  not_when:
-    - a borg process is running and making progress
+  not_when: [a borg process is running and making progress]
   signature:
     series:
       - { metric: check.state, direction: above }
@@ -30,74 +30,55 @@ metadata:
 parameters:
   repository:
     type: text
-    description: The repository.
+    description: The repository. If empty, the local one that the job's log names.
     from: service.repository
-    pattern: "[A-Za-z0-9_.@:/~-]+"
+    pattern: "([A-Za-z0-9_.@:/~][A-Za-z0-9_.@:/~-]*)?"
   unit:
     type: text
-    description: The unit of the job that is run again, unless there is a `backup_command`.
+    description: The backup's unit. It is not started if the service has a `backup_command`.
     from: service.unit
     default: ""
-    pattern: "([A-Za-z0-9_.@:-]+\\.service)?"
+    pattern: '([A-Za-z0-9_.@:-]+\.service)?'
+
+target: { unit: "${params.unit != '' ? params.unit : null}" }
 
 diagnose:
-  - name: no_borg_runs_here
-    type: process
-    match: { cmdline: "(^|/)borg( .*)? (create|prune|compact|check|delete|recreate)( |$)" }
-    operation: count
-    expect: result.count == 0
-  - name: a_lock_is_there
+  - { use: no_borg_is_running, name: borg_is_idle }
+  - name: repository_is_locked
     type: file
     when: params.repository.startsWith('/')
     path: ${params.repository}/lock.exclusive/*
     expect: result.exists
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: nobody_here_works_on_it
-    type: process
-    match: { cmdline: "(^|/)borg( .*)? (create|prune|compact|check|delete|recreate)( |$)" }
-    operation: count
-    expect: result.count == 0
+  - use: no_borg_is_running
+  - name: repository
+    type: value
+    values:
+      logged: facts.log.lines.join(' ').capture('create/acquire the lock ((?:/[\\w@-][\\w.@-]*)+)/lock[.]exclusive')
+      path: "params.repository != '' ? params.repository : result.logged"
+      user: facts.?unit.?user.orValue('root')
+    expect: result.path != ''
     fail_action: escalate
-    reason: A run that is alive holds its lock rightly.
 
 steps:
-  - name: break_the_lock
+  - name: break_lock
     type: command
-    argv: [borg, break-lock, "${params.repository}"]
+    argv: [runuser, -u, "${checks.repository.user}", --, borg, break-lock, "${checks.repository.path}"]
     timeout: 2m
-    fail_action: escalate
-  - name: run_the_job_again
-    type: command
-    when: has(service.backup_command)
-    argv: ["${service.backup_command}"]
-    timeout: 1h
-    fail_action: escalate
-  - name: start_its_unit_again
-    type: systemd_unit
-    when: "!has(service.backup_command) && params.unit != ''"
-    unit: ${params.unit}
-    operation: start
-    timeout: 1h
-    fail_action: escalate
+    reason: The cache of the job's user is locked too.
+  - { use: rerun_job, with: { command: "${service.?backup_command.orValue([])}" } }
 
 verification:
+  - name: backup_succeeded
+    type: condition
+    when: has(facts.unit) && !has(service.backup_command)
+    condition: "!facts.unit.is_failed && facts.unit.result == 'success'"
   - name: archives_can_be_listed
     type: command
-    argv: [borg, list, --last, "1", --short, --lock-wait, "30", "${params.repository}"]
+    when: "!has(facts.unit) || has(service.backup_command) && params.repository != ''"
+    argv: [borg, list, --last, "1", --short, --lock-wait, "30", "${checks.repository.path}"]
     expect: result.stdout != ''
     timeout: 5m
 
-no_rollback_reason: A lock that was broken can't be put back; each run makes its own.
+no_rollback_reason: Borg cannot restore a broken lock. Each run takes its own.
