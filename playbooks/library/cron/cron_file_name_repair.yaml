@@ -1,19 +1,18 @@
 metadata:
   name: cron_file_name_repair
-  version: "1.2.0"
+  version: "2.0.0"
+  summary: Remove the extension from a file that Debian's cron ignores because of it.
   description: >
-    A job of cron does nothing any more, and cron says nothing of it, since its file was renamed or deployed with an ending: cron passes over
-    every file of /etc/cron.d, /etc/cron.hourly or /etc/cron.daily that has a dot in its name, like report.cron or backup.sh.
-    What the job writes is too old: "the export is 900 s old". Takes the ending away from the name, runs a script once whose time has passed, and leaves a
-    table to cron.
+    A job of cron does nothing any more, and cron says nothing of it, since its file was renamed or deployed with an
+    ending: cron passes over every file of /etc/cron.d, /etc/cron.hourly or /etc/cron.daily that has a dot in its
+    name, like report.cron or backup.sh. What the job writes is too old: "the export is 900 s old". Takes the ending
+    away from the name, runs a script once whose time has passed, and leaves a table to cron.
   tags: [cron, crontab, run-parts, file name, extension, deploy]
   impact: change
   idempotent: true
   proof: proven
   services: [cron, crond]
-  not_when:
-    - the cron daemon is down
-    - the job exits with an error
+  not_when: [the cron daemon is down, the job exits with an error]
   signature:
     series:
       - { metric: check.state, direction: above }
@@ -33,141 +32,73 @@ metadata:
 parameters:
   missed:
     type: text
-    description: What told that a job's work is missing.
+    description: The report that a job's output is missing or too old. It must name that file.
     from: >-
-      incident.events.exists(e, e.kind == 'check_failed' && e.fields.output.matches('(?i)(old|since|stale|missing|every)')) ?
-      incident.events.filter(e, e.kind == 'check_failed' && e.fields.output.matches('(?i)(old|since|stale|missing|every)'))[0].message : ''
+      incident.events.filter(e, e.kind == 'check_failed' && e.message.matches('(?i)old|since|stale|missing|every'))[0]
+      .message
     default: ""
-  passed_over:
-    type: text_list
-    description: What find is told to find tables and scripts of root that cron passes over for their names, and that were put there of late.
-      Endings that put a file out of use are not meant.
-    default: [/etc/cron.d, /etc/cron.hourly, /etc/cron.daily, /etc/cron.weekly, /etc/cron.monthly, -mindepth, "1", -maxdepth, "1", -type, f,
-      -regextype, posix-extended, -regex, "/etc/cron[.]d/[A-Za-z0-9_-]+[.](cron|crontab|conf|txt|job)|/etc/cron[.][a-z]+y/[A-Za-z0-9_-]+[.](sh|bash|py|pl|rb|php|cron)",
-      -user, root, -links, "1", -size, "+0", "!", -perm, /022, "(", -path, "/etc/cron.d/*", -o, -perm, "-100", ")", -ctime, "-30"]
-  makes_it:
-    type: text
-    description: >-
-      An awk program that is told what was said of missing work, and reads a table or a script: it ends with 0 if that, or a program that it
-      names, knows the file that is too old. It reads no directory, of which mawk dies.
-    default: >-
-      function look(l, f) { for (f in missed) if (index(l, f)) found = 1 }
-      BEGIN { said = ARGV[1]; ARGV[1] = ""; while (match(said, /\/[A-Za-z0-9_.\/-]*[A-Za-z0-9_]/)) { path = substr(said, RSTART, RLENGTH); said = substr(said, RSTART + RLENGTH);
-      n = split(path, p, "/"); if (path !~ /bin\// && length(p[n]) > 4) missed[p[n]] } }
-      !/^[ \t]*#/ { look($0); if (found) exit; for (i = 1; i <= NF; i++) if ($i ~ /^\/(usr\/local|opt|srv|root)\/[A-Za-z0-9_.\/-]+[A-Za-z0-9_]$/ &&
-      ($i ~ /(bin\/[^\/]+|[.](sh|bash|py|pl|rb|php|js))$/ || i == 1 || (i == 7 && $1 ~ /^[0-9*]/) || $(i - 1) ~ /^(exec|env|nice|&&|[|][|]?|;)$/) && !($i in seen) && count++ < 9) {
-      seen[$i]; lines = 0; while (lines++ < 5000 && (getline line < $i) > 0) look(line); if (found) exit } }
-      END { exit !found }
+  passed_over: { obsolete: true }
+  makes_it: { obsolete: true }
 
 diagnose:
-  - name: cron_passes_over_a_file
-    measures: true
-    type: command
-    argv: [find, "${params.passed_over}", -exec, awk, "${params.makes_it}", "${params.missed}", "{}", ";", -print]
-    expect_exit: [0, 1]
-    expect: result.stdout != ''
-    timeout: 3500ms
-  - name: cron_itself_runs
-    type: command
-    argv: [systemctl, is-active, cron.service, crond.service]
-    expect_exit: [0, 1, 3, 4]
-    expect: result.stdout.matches('(?m)^active$')
-  - name: cron_here_wants_names_without_a_dot
-    type: command
-    argv: [run-parts, --version]
-    expect_exit: [0, 1]
-    expect: "result.stdout.contains('Debian') ? null : false"
+  - { use: misnamed_cron_files, name: file_has_extension }
+  - { name: report_names_a_file, type: condition, condition: "params.missed.matches('/[\\\\w.-]{5,}')" }
+  - { name: cron_is_running, type: process, match: { name: cron }, expect: result.count > 0 }
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: somebody_misses_its_work
-    type: condition
-    condition: params.missed != ''
-    fail_action: escalate
-    reason: A job whose work nobody misses may have been put out of use.
-  - name: cron_passes_over_names_with_a_dot
+  - name: cron_ignores_extensions
     type: command
     argv: [run-parts, --version]
     expect: result.stdout.contains('Debian')
-    timeout_seconds: 5
     fail_action: escalate
-    reason: Cronie, as on Red Hat and SUSE, runs them, and something else is wrong.
-  - name: the_file
-    type: command
-    argv: [find, "${params.passed_over}", -exec, awk, "${params.makes_it}", "${params.missed}", "{}", ";", -print]
-    expect_exit: [0, 1]
-    expect: result.stdout.trim().matches('^/etc/cron[.][a-z]+/[A-Za-z0-9_-]+[.][a-z]+$')
-    timeout_seconds: 5
+    reason: Cronie runs such files.
+  - { use: misnamed_cron_files, name: misnamed }
+  - name: file
+    type: value
+    values:
+      path: checks.misnamed.items[0]
+      new_path: result.path.capture('^(.*)[.]')
+      missed_names: params.missed.captures('/[\\w./-]*\\w').map(path, path.basename()).filter(name, size(name) > 4)
+    expect: checks.misnamed.count == 1
     fail_action: escalate
-    reason: Of several, one may have been put out of use on purpose.
-  - name: its_name_for_cron
-    type: command
-    argv: [expr, "${checks.the_file.stdout.trim()}", ":", '\(/etc/cron[.][a-z]*/[A-Za-z0-9_-]*\)[.][a-z]*$']
-    timeout_seconds: 5
+    reason: Of several files, one may have been disabled on purpose.
+  - name: is_not_a_copy
+    type: inspect
+    source: files
+    path: ${checks.file.new_path}
+    expect: result.count == 0
     fail_action: escalate
-  - name: nobody_else_has_that_name
-    type: command
-    argv: [find, "${checks.its_name_for_cron.stdout.trim()}", -maxdepth, "0"]
-    expect_exit: 1
-    timeout_seconds: 5
+  - name: programs
+    type: inspect
+    source: lines
+    path: ${checks.file.path}
+    pattern: '^\s*[^#\s]'
+    select: item.text.captures('/(?:usr/local|opt|srv|root)/[\\w./-]*\\w')
+  - name: job_writes_missed_file
+    type: inspect
+    source: files
+    path: ["${checks.file.path}", "${checks.programs.items.flatten()}"]
+    where: item.type == 'file' && checks.file.missed_names.exists(name, item.text.contains(name))
+    select: item.path
+    expect: result.count > 0
     fail_action: escalate
-    reason: Then this is a copy of it.
-  - name: it_makes_what_is_missed
-    type: command
-    argv: [awk, "${params.makes_it}", "${params.missed}", "${checks.the_file.stdout.trim()}"]
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Another check may fail while this job was put out of use on purpose.
+    reason: The job may have been disabled on purpose, and the report may concern another.
 
 steps:
-  - name: give_it_a_name_that_cron_takes
+  - name: copy_to_new_name
+    type: file
+    operation: copy
+    source: "${checks.file.path}"
+    path: "${checks.file.new_path}"
+  - { name: move_old_name_aside, type: file, operation: move_aside, path: "${checks.file.path}" }
+  - name: run_script
     type: command
-    argv: [mv, --no-clobber, --no-target-directory, --, "${checks.the_file.stdout.trim()}", "${checks.its_name_for_cron.stdout.trim()}"]
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: directory_and_name
-    type: command
-    when: "!checks.the_file.stdout.startsWith('/etc/cron.d/')"
-    argv: [awk, 'BEGIN { n = split(ARGV[1], p, "/"); printf "%s", p[n] }', "${checks.its_name_for_cron.stdout.trim()}"]
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: run_it_once
-    type: command
-    when: "!checks.the_file.stdout.startsWith('/etc/cron.d/')"
-    argv: [run-parts, "--regex=^${steps.directory_and_name.stdout}$", "${checks.the_file.stdout.startsWith('/etc/cron.hourly/') ? '/etc/cron.hourly' :
-      checks.the_file.stdout.startsWith('/etc/cron.daily/') ? '/etc/cron.daily' : checks.the_file.stdout.startsWith('/etc/cron.weekly/') ? '/etc/cron.weekly' : '/etc/cron.monthly'}"]
+    when: checks.file.path.dirname() != '/etc/cron.d'
+    argv: [run-parts, "--regex=^${checks.file.new_path.basename()}$", "${checks.file.path.dirname()}"]
     timeout: 1h
-    fail_action: escalate
-    reason: Its time has passed, and anacron would run it now as well.
+    reason: Its time has passed, so anacron would run it now too.
 
 verification:
-  - name: cron_passes_over_none
-    type: command
-    argv: [find, "${params.passed_over}", -exec, awk, "${params.makes_it}", "${params.missed}", "{}", ";", -print]
-    expect_exit: [0, 1]
-    expect: result.stdout == ''
-    timeout_seconds: 5
-  - name: the_check_is_content
-    type: metric_check
-    when: "incident.events.exists(e, e.kind == 'check_failed')"
-    series: >-
-      check.state{check="${incident.events.filter(e, e.kind == 'check_failed')[0].origin}"}
-    condition: value == 0.0
-    max_age: 10m
-    retries: 60
-    retry_delay: 2500ms
-    fail_action: escalate
-    reason: While the work of the job is not done, a person decides whether it can wait until it is due.
+  - use: cron_check_passes
 
-no_rollback_reason: A file of cron that cron passes over is of no use.
+no_rollback_reason: Hale undoes the renaming, but a run of the job cannot be undone.
