@@ -1,10 +1,11 @@
 metadata:
   name: log_socket_restore
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Restore the link from /dev/log to the journal's socket.
   description: >
-    No program can log any more, because /dev/log was deleted: "socket /dev/log: No such file or
-    directory", "Unix syslog delivery error", log messages do not arrive although the log daemon runs.
-    Puts the link to the journal's socket back.
+    No program can log any more, because /dev/log was deleted: "socket /dev/log: No such file or directory", "Unix
+    syslog delivery error", log messages do not arrive although the log daemon runs. Puts the link to the journal's
+    socket back.
   tags: [log, syslog, socket, logger]
   impact: change
   idempotent: true
@@ -23,51 +24,37 @@ metadata:
   references:
     - https://www.freedesktop.org/software/systemd/man/latest/systemd-journald.service.html
 
-parameters: {}
-
 diagnose:
-  - name: nobody_finds_where_to_log
+  - name: link_is_missing
+    type: inspect
+    source: files
+    path: [/dev/log, /run/systemd/journal/dev-log]
+    select: item.name
+    expect: result.items == ['dev-log']
     measures: true
-    type: command
-    argv: [nsenter, --target, "1", --mount, --, find, /dev/log, /run/systemd/journal/dev-log, -maxdepth, "0"]
-    expect_exit: [0, 1]
-    expect: "result.stdout.trim() == '/run/systemd/journal/dev-log'"
-    timeout: 3500ms
-    reason: The socket is there, and the link to it is not.
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: the_link_is_gone
-    type: command
-    argv: [nsenter, --target, "1", --mount, --, find, /dev/log, /run/systemd/journal/dev-log, -maxdepth, "0"]
-    expect_exit: [0, 1]
-    expect: "result.stdout.trim() == '/run/systemd/journal/dev-log'"
-    timeout_seconds: 5
+  - name: still_missing
+    type: inspect
+    source: files
+    path: [/dev/log, /run/systemd/journal/dev-log]
+    select: item.name
+    expect: result.items == ['dev-log']
 
 steps:
-  - name: put_it_back
+  - name: create_link
     type: command
-    argv: [nsenter, --target, "1", --mount, --, ln, --symbolic, --no-target-directory, /run/systemd/journal/dev-log, /dev/log]
-    timeout_seconds: 5
-    fail_action: escalate
+    argv: [ln, --symbolic, --no-target-directory, /run/systemd/journal/dev-log, /dev/log]
 
 verification:
-  - name: it_takes_a_message
+  - name: socket_accepts_message
     type: command
-    argv: [nsenter, --target, "1", --mount, --, logger, --socket, /dev/log, --tag, hale, /dev/log is back]
-    timeout_seconds: 5
+    argv: [logger, --socket, /dev/log, --tag, hale, /dev/log was restored]
     retries: 2
-    hold: 1s
 
-no_rollback_reason: It is as systemd makes it at each boot.
+rollback:
+  - name: remove_link
+    type: command
+    when: steps.?create_link.?exit.orValue(1) == 0
+    undoes: create_link
+    argv: [rm, /dev/log]
