@@ -1,19 +1,18 @@
 metadata:
   name: dns_upstream_forwarder_switch
-  version: "1.0.2"
+  version: "2.0.0"
+  summary: Point unbound at the spare forwarders until its next reload.
   description: >
-    The name server that the local resolver forwards to does not answer: lookups end in SERVFAIL,
-    "Temporary failure in name resolution" or time out while unbound itself runs and reacts to its
-    control tool. Points unbound's forwarding at the configured spare name servers until its next
-    reload, and drops the failures it remembers; points it back if that does not help.
+    The name server that the local resolver forwards to does not answer: lookups end in SERVFAIL, "Temporary failure in
+    name resolution" or time out while unbound itself runs and reacts to its control tool. Points unbound's forwarding
+    at the configured spare name servers until its next reload, and drops the failures it remembers; points it back if
+    that does not help.
   tags: [dns, forwarder, upstream, servfail, timeout, unbound]
   impact: change
   idempotent: true
   proof: proven
   services: [unbound]
-  not_when:
-    - resolver itself refuses connections
-    - dnssec validation failure
+  not_when: [resolver itself refuses connections, dnssec validation failure]
   signature:
     series:
       - { metric: check.state, direction: above }
@@ -34,130 +33,92 @@ metadata:
 parameters:
   zone:
     type: text
-    description: The zone that is forwarded.
+    description: The forwarded zone.
     from: service.dns_forward_zone
     default: "."
     pattern: "[A-Za-z0-9_.-]+"
   forwarders:
     type: text_list
-    description: The usual name servers by address.
+    description: The addresses of the usual forwarders.
     from: service.dns_forwarders
     default: [none]
     pattern: "none|[0-9A-Fa-f.:]+"
   spare_forwarders:
     type: text_list
-    description: Name servers that may be used instead, by address.
+    description: The addresses of the forwarders to use instead.
     from: service.dns_spare_forwarders
     default: [none]
     pattern: "none|[0-9A-Fa-f.:]+"
   probe_name:
     type: text
-    description: A name that has to resolve.
+    description: A name that must resolve.
     from: service.dns_probe_name
     default: none
     pattern: "[A-Za-z0-9_.-]+"
 
 diagnose:
-  - name: probe_the_resolver_reacts
-    type: command
-    weight: weak
-    argv: [unbound-control, status]
-    timeout: 3s
-  - name: probe_it_forwards_to_the_usual_servers
+  - { name: unbound_responds, type: command, argv: [unbound-control, status], timeout: 3s, weight: weak }
+  - name: uses_usual_forwarders
     type: command
     argv: [unbound-control, list_forwards]
     expect: params.forwarders[0] != 'none' && result.stdout.contains(params.forwarders[0])
     timeout: 3s
-  - name: the_name_can_not_be_asked_for
-    measures: true
+  - name: lookup_fails
     type: command
     when: params.probe_name != 'none'
     argv: [timeout, "1.5", getent, hosts, "${params.probe_name}"]
     expect_exit: [2, 124]
     timeout: 3500ms
+    measures: true
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: there_are_spare_servers
+  - use: severity_warrants_action
+  - name: has_spare_forwarders
     type: condition
     condition: params.spare_forwarders[0] != 'none' && params.forwarders[0] != 'none'
     fail_action: escalate
-    reason: Configure `dns_forwarders` and `dns_spare_forwarders` of this service.
-  - name: the_resolver_reacts
-    type: command
-    argv: [unbound-control, status]
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A resolver that is down needs to be restarted.
-  - name: it_forwards_to_the_usual_servers
+    reason: Configure the service's `dns_forwarders` and `dns_spare_forwarders`.
+  - name: still_uses_usual_forwarders
     type: command
     argv: [unbound-control, list_forwards]
     expect: result.stdout.contains(params.forwarders[0])
-    timeout_seconds: 5
+    timeout: 5s
     fail_action: escalate
-    reason: If the spare ones are in use already, they do not help either.
-  - name: the_name_still_does_not_resolve
+    reason: Unbound is down, or already uses other forwarders.
+  - name: lookup_still_fails
     type: command
     when: params.probe_name != 'none'
     argv: [timeout, "4", getent, hosts, "${params.probe_name}"]
     expect_exit: [2, 124]
-    timeout_seconds: 10
-    reason: If it resolves again, the name server is back.
 
 steps:
-  - name: switch_to_the_spare_servers
+  - name: switch_forwarders
     type: command
     argv: [unbound-control, forward_add, "${params.zone}", "${params.spare_forwarders}"]
     expect: result.stdout.startsWith('ok')
-    timeout_seconds: 10
-  - name: give_up_what_waits_for_the_old_ones
-    type: command
-    argv: [unbound-control, flush_requestlist]
-    timeout_seconds: 10
-    fail_action: warn
-    reason: A lookup under way goes on with the servers it began with, and new ones for the name join it.
-  - name: forget_dead_servers
-    type: command
-    argv: [unbound-control, flush_infra, all]
-    timeout_seconds: 30
-    fail_action: warn
-  - name: forget_that_it_failed
+  # The flushes only speed up recovery, so they may fail.
+  - { name: drop_pending_queries, type: command, argv: [unbound-control, flush_requestlist], fail_action: warn }
+  - { name: flush_server_cache, type: command, argv: [unbound-control, flush_infra, all], fail_action: warn }
+  - name: flush_cached_failure
     type: command
     when: params.probe_name != 'none'
     argv: [unbound-control, flush, "${params.probe_name}"]
-    timeout_seconds: 10
     fail_action: warn
 
 verification:
-  - name: the_name_resolves
+  - name: name_resolves
     type: command
     when: params.probe_name != 'none'
     argv: [timeout, "4", getent, hosts, "${params.probe_name}"]
-    timeout_seconds: 6
     retries: 12
-    retry_delay: 1s
     hold: 2s
-    reason: Other failures are remembered for five seconds.
-  - name: the_spare_servers_are_in_use
+  - name: uses_spare_forwarders
     type: command
     argv: [unbound-control, list_forwards]
     expect: result.stdout.contains(params.spare_forwarders[0])
-    timeout_seconds: 5
 
 rollback:
-  - name: switch_back
+  - name: restore_forwarders
     type: command
     argv: [unbound-control, forward_add, "${params.zone}", "${params.forwarders}"]
-    undoes: switch_to_the_spare_servers
-    timeout_seconds: 10
+    undoes: switch_forwarders
