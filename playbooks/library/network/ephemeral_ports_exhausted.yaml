@@ -1,11 +1,12 @@
 metadata:
   name: ephemeral_ports_exhausted
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Widen the range of local ports and allow the reuse of sockets in TIME_WAIT.
   description: >
-    Outgoing connections fail because no local port is left: "Cannot assign requested address",
-    EADDRNOTAVAIL, "connect() to 10.0.0.5:8080 failed (99: Cannot assign requested address)",
-    thousands of sockets in TIME_WAIT to one backend, ip_local_port_range is narrow. Widens the range
-    of local ports and lets TIME_WAIT sockets be reused for outgoing connections.
+    Outgoing connections fail because no local port is left: "Cannot assign requested address", EADDRNOTAVAIL,
+    "connect() to 10.0.0.5:8080 failed (99: Cannot assign requested address)", thousands of sockets in TIME_WAIT to one
+    backend, ip_local_port_range is narrow. Widens the range of local ports and lets TIME_WAIT sockets be reused for
+    outgoing connections.
   tags: [network, tcp, ports, time-wait]
   impact: change
   idempotent: true
@@ -34,121 +35,69 @@ metadata:
 parameters:
   range:
     type: text
-    description: The range of local ports. Ports that services listen on within it belong into
-      net.ipv4.ip_local_reserved_ports.
+    description: The new range. Add the ports within it on which services listen to `net.ipv4.ip_local_reserved_ports`.
     default: "10240 65535"
     pattern: "[0-9]{4,5} [0-9]{5}"
 
 diagnose:
-  - name: a_port_was_asked_for_in_vain
+  - name: ports_are_reported_missing
     type: condition
+    when: "!incident.anomalies.exists(a, a.metric.contains('sockstat'))"
     condition: >-
-      incident.events.exists(e, e.message.matches('(?i)(cannot assign requested address|EADDRNOTAVAIL|errno
-      99|[(]99:|local port|ephemeral port|(no|out of) (free )?ports?)')) || incident.anomalies.exists(a,
-      a.metric.contains('sockstat'))
-    reason: The usual range is narrow too, and most hosts never need more.
-  - name: most_local_ports_are_taken
+      incident.events.exists(e, e.message.matches('(?i)cannot assign requested address|EADDRNOTAVAIL|errno 99|[(]99:')
+      || e.message.matches('(?i)(local|ephemeral|no|out of) (free )?port'))
+  # The items are the sockets in use and in TIME_WAIT, and then the first and last port of the range.
+  - name: sockets_fill_half_the_range
+    type: inspect
+    source: lines
+    path: [/proc/net/sockstat, /proc/sys/net/ipv4/ip_local_port_range]
+    pattern: '^(?:TCP: inuse )?(\d+)\s+(?:orphan \d+ tw )?(\d+)'
+    select: item.groups.map(number, int(number))
+    expect: 2 * sum(result.items[0]) > result.items[1][1] - result.items[1][0]
     measures: true
-    type: command
-    argv:
-      - awk
-      - >-
-        FILENAME ~ /range$/ { low = sprintf(":%04X", $1); high = sprintf(":%04X", $2); size = $2 - $1 + 1; next }
-        $4 ~ /^0[1-9B]$/ { port = substr($2, length($2) - 4); if (port >= low && port <= high) n++ }
-        END { exit n * 2 < size }
-      - /proc/sys/net/ipv4/ip_local_port_range
-      - /proc/net/tcp
-      - /proc/net/tcp6
-    expect_exit: [0, 1]
-    expect: result.exit == 0
-    reason: The same words come where the address itself is gone, and there no wider range helps.
-  - name: the_range_is_narrow
+    reason: A missing local address causes the same error, and a wider range does not help then.
+  - name: range_is_narrow
+    type: sysctl
+    key: net.ipv4.ip_local_port_range
+    expect: int(result.value.words()[1]) - int(result.value.words()[0]) < 45000
     weight: weak
+  - name: many_sockets_in_time_wait
     type: command
-    argv: [sysctl, -n, net.ipv4.ip_local_port_range]
-    expect: "!result.stdout.matches('^([0-9]{1,4}|1[0-5][0-9]{3})\\\\s+6[0-9]{4}$')"
-  - name: many_sockets_hold_ports
-    type: command
-    argv: [ss, -H, -t, -a, -n, state, time-wait]
-    expect: result.stdout.size() > 1000
+    argv: [ss, --no-header, --tcp, --numeric, state, time-wait]
+    expect: size(result.stdout) > 1000
     weight: weak
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: most_ports_are_taken_now
-    type: command
-    argv:
-      - awk
-      - >-
-        FILENAME ~ /range$/ { low = sprintf(":%04X", $1); high = sprintf(":%04X", $2); size = $2 - $1 + 1; next }
-        $4 ~ /^0[1-9B]$/ { port = substr($2, length($2) - 4); if (port >= low && port <= high) n++ }
-        END { exit n * 2 < size }
-      - /proc/sys/net/ipv4/ip_local_port_range
-      - /proc/net/tcp
-      - /proc/net/tcp6
-    expect_exit: [0, 1]
-    expect: result.exit == 0
-    timeout_seconds: 5
+  - use: severity_warrants_action
+  - name: range
+    type: sysctl
+    key: net.ipv4.ip_local_port_range
+    expect: result.value != params.range
     fail_action: escalate
-    reason: There are local ports left, so what can't be assigned is the address.
-  - name: range_before
+    reason: The range is already wide, so the client must reuse its connections.
+  - name: sockets
     type: command
-    argv: [sysctl, -n, net.ipv4.ip_local_port_range]
-    expect: "!result.stdout.matches('^10240\\\\s+65535$')"
-    timeout_seconds: 5
+    argv: [ss, --no-header, --tcp, --numeric, state, connected,
+      "sport ge :${checks.range.value.words()[0]} and sport le :${checks.range.value.words()[1]}"]
+  # The lines of ss have equal length, which gives their number even if the output was truncated.
+  - name: half_the_ports_are_taken
+    type: value
+    values:
+      ports: int(checks.range.value.words()[1]) - int(checks.range.value.words()[0]) + 1
+      line_bytes: size(checks.sockets.stdout.capture('.*')) + 1
+      taken: (size(checks.sockets.stdout) + checks.sockets.?dropped_bytes.orValue(0)) / result.line_bytes
+    expect: 2 * result.taken >= result.ports
     fail_action: escalate
-    reason: With the widest range in use the client has to keep its connections.
-  - name: reuse_before
-    type: command
-    argv: [sysctl, -n, net.ipv4.tcp_tw_reuse]
-    timeout_seconds: 5
+    reason: Local ports are available, so the error is about the address.
 
 steps:
-  - name: widen_the_range
-    type: command
-    argv: [sysctl, -q, -w, "net.ipv4.ip_local_port_range=${params.range}"]
-    timeout_seconds: 10
-  - name: reuse_time_wait
-    type: command
-    argv: [sysctl, -q, -w, net.ipv4.tcp_tw_reuse=1]
-    timeout_seconds: 10
-    fail_action: warn
+  - { name: widen_range, type: sysctl, key: net.ipv4.ip_local_port_range, value: "${params.range}" }
+  - { name: reuse_time_wait, type: sysctl, key: net.ipv4.tcp_tw_reuse, value: "1" }
 
 verification:
-  - name: the_range_is_wide
-    type: command
-    argv: [sysctl, -n, net.ipv4.ip_local_port_range]
-    expect: result.stdout.matches('65535$')
-    timeout_seconds: 5
+  - name: range_stays_wide
+    type: sysctl
+    key: net.ipv4.ip_local_port_range
+    expect: result.value == params.range
     hold: 2s
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 20
-    retry_delay: 500ms
-    hold: 2s
-
-rollback:
-  - name: the_range_as_before
-    type: command
-    argv: [sysctl, -q, -w, "net.ipv4.ip_local_port_range=${checks.range_before.stdout}"]
-    undoes: widen_the_range
-    timeout_seconds: 10
-  - name: reuse_as_before
-    type: command
-    argv: [sysctl, -q, -w, "net.ipv4.tcp_tw_reuse=${checks.reuse_before.stdout}"]
-    undoes: reuse_time_wait
-    timeout_seconds: 10
+  - use: health_check_recovers

@@ -1,11 +1,12 @@
 metadata:
   name: network_carrier_lost
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Escalate an interface without a carrier, so that an operator checks the cable and the switch.
   description: >
-    A network interface has no carrier: "NIC Link is Down", NO-CARRIER, "Lost carrier", "link is not
-    ready", the cable was pulled, the switch port or the other end is off, or the link flaps between
-    up and down. Services can't reach other machines any more: "No route to host", "timed out". Software
-    can't plug it in; a person checks cable, transceiver and switch.
+    A network interface has no carrier: "NIC Link is Down", NO-CARRIER, "Lost carrier", "link is not ready", the cable
+    was pulled, the switch port or the other end is off, or the link flaps between up and down. Services can't reach
+    other machines any more: "No route to host", "timed out". Software can't plug it in; a person checks cable,
+    transceiver and switch.
   tags: [network, link, carrier, hardware]
   impact: change
   idempotent: true
@@ -30,21 +31,20 @@ metadata:
 parameters:
   interface:
     type: text
-    description: The interface.
+    description: The interface. If empty, those of the default routes.
     from: "has(service.interface) ? service.interface : incident.labels.interface"
     default: ""
     pattern: "[A-Za-z0-9_.:@-]{0,15}"
 
 diagnose:
-  - name: it_is_up_without_a_link
+  - name: interface_has_no_carrier
     type: command
     when: params.interface != ''
     argv: [ip, -o, link, show, dev, "${params.interface}"]
     expect: result.stdout.contains('NO-CARRIER')
-  - name: the_way_to_everybody_else_has_no_link
+  - name: no_default_route_has_carrier
     type: command
     when: params.interface == ''
     argv: [ip, -4, route, show, default]
     expect: result.stdout.matches('(?m) linkdown *$') && !result.stdout.matches('(?m)([^n ]|[^w ]n) *$')
-    reason: Many a bridge without a container has no carrier either, and nobody misses it; but no default route
-      leads through one.
+    reason: An unused bridge has no carrier either, but no default route leads through it.

@@ -1,20 +1,18 @@
 metadata:
   name: network_configuration_reapply
-  version: "1.3.1"
+  version: "2.0.0"
+  summary: Have the network manager restore the addresses and routes of an interface.
   description: >
-    An interface lost what was configured on it: the default route is missing, "Network is
-    unreachable", "connect: Network is unreachable", an address was removed, `ip route` shows no
-    default, or a route set by hand leads to a gateway that is gone ("No route to host"), while the link
-    itself is up. Lets the network manager (systemd-networkd,
+    An interface lost what was configured on it: the default route is missing, "Network is unreachable", "connect:
+    Network is unreachable", an address was removed, `ip route` shows no default, or a route set by hand leads to a
+    gateway that is gone ("No route to host"), while the link itself is up. Lets the network manager (systemd-networkd,
     NetworkManager or ifupdown) apply its configuration to the interface again.
   tags: [network, route, address, networkd]
   impact: change
   idempotent: true
   proof: proven
   services: []
-  not_when:
-    - the interface is down or has no carrier
-    - the gateway does not answer
+  not_when: [the interface is down or has no carrier, the gateway does not answer]
   signature:
     series:
       - { metric: check.state, direction: above }
@@ -36,168 +34,105 @@ metadata:
 parameters:
   interface:
     type: text
-    description: The interface whose configuration is applied again. Where none is named it is the one that has
-      lost a route of its configuration.
+    description: The interface. If empty, the only one that lacks a route through a gateway configured in networkd.
     from: "has(service.interface) ? service.interface : incident.labels.interface"
     default: ""
     pattern: "[A-Za-z0-9_.:@-]{0,15}"
   manager:
     type: text
-    description: Who configures it.
+    description: The program that configures it.
     default: networkd
     one_of: [networkd, networkmanager, ifupdown]
-  missing:
-    type: text
-    description: An awk program over the kernel's routes and systemd-networkd's files that names what is configured
-      for `dev`, or for any interface with a link where that is empty, and not there, or there by another gateway, and `default`
-      where there is no default route. An address counts only where the interface has none at all, since one of several may
-      have moved to another host. With `only` it names the interface instead.
-    default: >-
-      function hex(ip, a) { split(ip, a, "."); return sprintf("%02X%02X%02X%02X", a[4], a[3], a[2], a[1]) }
-      function say(text) { if (!only) print text; else if (!(name in said)) { said[name]; print name } }
-      function tell() { if (to != "") { k = name hex(to); if (!(k in up)) say(to "/" bits);
-      else if (gateway != "" && !((k hex(gateway)) in up)) say(to "/" bits " elsewhere") } to = gateway = "" }
-      FNR == 1 { tell(); table = /^Iface/; mine = 0; section = "" }
-      FILENAME ~ /operstate$/ { split(FILENAME, f, "/"); if ($1 != "down") link[f[5]]; next }
-      table { busy[$1]; if ($2 == "00000000" && $8 == "00000000") { general = 1; first[$1 $3] = 1 } else up[$1 $2] = up[$1 $2 $3] = 1; next }
-      /^\[/ { tell(); section = $1 }
-      section == "[Match]" && /^Name=[A-Za-z0-9_.:@-]+$/ { name = substr($0, 6); mine = dev == "" ? name in link : name == dev }
-      section == "[Network]" && mine && /^Gateway=[0-9.]+$/ { leads = name;
-      if (general && !((name hex(substr($0, 9))) in first)) say("default elsewhere") }
-      (section == "[Network]" || section == "[Address]") && mine && !(name in busy) &&
-      /^Address=[0-9.]+\/([0-9]|[12][0-9]|3[01])$/ { say(substr($0, 9)) }
-      section == "[Route]" && mine && /^Destination=[0-9.]+\/[0-9]+$/ {
-      split(substr($0, 13), d, "/"); if (d[2] > 0) { to = d[1]; bits = d[2] } }
-      section == "[Route]" && mine && /^Gateway=[0-9.]+$/ { gateway = substr($0, 9) }
-      END { tell(); if (!general && dev leads != "") { name = dev != "" ? dev : leads; say("default") } }
+  missing: { obsolete: true }
 
 diagnose:
-  - name: a_route_is_missing
+  - name: default_route_is_missing
+    type: inspect
+    source: lines
+    path: [/proc/net/route, "/{etc,run}/systemd/network/*.network"]
+    pattern: '^(Gateway=[0-9.]+$|\S+\t00000000\t)'
+    select: item.path
+    expect: "!('/proc/net/route' in result.items) && (params.interface != '' || result.count > 0)"
     measures: true
-    type: command
-    argv: [find, -L, /sys/class/net, /proc/net/route, /etc/systemd/network, /run/systemd/network, -maxdepth, "2",
-      "(", -name, operstate, -o, -name, route, -o, -name, "*.network", ")",
-      -exec, awk, -v, "dev=${params.interface}", "${params.missing}", "{}", +]
-    expect_exit: [0, 1]
-    expect: result.stdout != ''
-    reason: The default route, or an address or route that systemd-networkd's configuration has for this interface.
-  - name: the_link_is_there
+    reason: Some hosts are meant to have none, so the interface must be named or have a configured gateway.
+  - name: link_is_up
     type: command
     when: params.interface != ''
-    argv: [ip, -o, link, show, dev, "${params.interface}"]
-    expect: result.stdout.matches('<([^>]*,)?LOWER_UP[,>]')
-  - name: networkd_manages_it
-    type: command
-    when: params.manager == 'networkd' && params.interface != ''
-    argv: [networkctl, status, --no-pager, "${params.interface}"]
-    expect: result.stdout.contains('Network File') && !result.stdout.contains('unmanaged')
-    weight: weak
+    argv: [ip, -oneline, link, show, dev, "${params.interface}"]
+    expect_exit: [0, 1]
+    expect: result.stdout.contains('LOWER_UP')
   - name: networkd_runs
-    type: command
-    when: params.manager == 'networkd' && params.interface == ''
-    argv: [systemctl, is-active, systemd-networkd.service]
-    expect_exit: [0, 3]
-    expect: "result.stdout.trim() == 'active' ? true : null"
+    type: systemd_unit
+    when: params.manager == 'networkd'
+    unit: systemd-networkd.service
+    expect: result.active_state == 'active'
     weight: weak
-    reason: Who configured the interfaces is there to do it again.
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: which_lost_a_route
-    type: command
-    when: params.interface == '' && params.manager == 'networkd'
-    argv: [find, -L, /sys/class/net, /proc/net/route, /etc/systemd/network, /run/systemd/network, -maxdepth, "2",
-      "(", -name, operstate, -o, -name, route, -o, -name, "*.network", ")",
-      -exec, awk, -v, "only=1", "${params.missing}", "{}", +]
-    expect_exit: [0, 1]
-    expect: result.stdout.trim().matches('^[A-Za-z0-9_.:@-]{1,15}$')
-    timeout_seconds: 5
+  - use: severity_warrants_action
+  - { name: routes, type: command, argv: [ip, -4, route, show], expect: size(result.stdout) < 65000 }
+  - name: configured
+    type: inspect
+    source: files
+    path: /{etc,run}/systemd/network/*.network
+    where: params.manager == 'networkd' && item.type == 'file'
+    select: >-
+      {'name': item.text.capture(r'(?m)^Name=([\w.:@-]+)$'), 'gateways': item.text.captures('(?m)^Gateway=([0-9.]+)$')}
+  - name: incomplete
+    type: inspect
+    source: list
+    items: ${checks.configured.items}
+    where: item.gateways.exists(g, !checks.routes.stdout.contains('via ' + g + ' dev ' + item.name + ' '))
+    select: item.name
+  - name: interface
+    type: value
+    values:
+      name: "params.interface != '' ? params.interface : checks.incomplete.items.distinct().join(' ')"
+      lacks_route: result.name in checks.incomplete.items || !checks.routes.stdout.matches('(?m)^default ')
+      gateways: checks.configured.items.filter(c, c.name == result.name).map(c, c.gateways).flatten()
+    expect: result.name.matches(r'^\S+$') && result.lacks_route
     fail_action: escalate
-    reason: Where it is not one alone, name the `interface` of the service, or the parameter.
-  - name: the_interface_is_known
-    type: condition
-    condition: params.interface != '' || has(checks.which_lost_a_route.stdout)
+    reason: No route is missing, or the interface is ambiguous. In that case, configure the service's `interface`.
+  - name: has_carrier
+    type: link
+    interface: ${checks.interface.name}
+    expect: result.carrier
     fail_action: escalate
-    reason: Configure `interface` of the service, or the parameter.
-  - name: the_link_is_up
-    type: command
-    argv: [ip, -o, link, show, dev, "${params.interface != '' ? params.interface : checks.which_lost_a_route.stdout.trim()}"]
-    expect: result.stdout.matches('<([^>]*,)?LOWER_UP[,>]')
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Without a link there is nothing to configure.
-  - name: a_route_is_gone
-    type: command
-    argv: [find, -L, /sys/class/net, /proc/net/route, /etc/systemd/network, /run/systemd/network, -maxdepth, "2",
-      "(", -name, operstate, -o, -name, route, -o, -name, "*.network", ")",
-      -exec, awk, -v, "dev=${params.interface}", "${params.missing}", "{}", +]
-    expect_exit: [0, 1]
-    expect: result.stdout != ''
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Where the routes are there, the trouble is behind the gateway.
-
-  - name: the_other_gateway_is_gone
-    type: command
-    when: checks.a_route_is_gone.stdout.contains('elsewhere')
-    argv: [ip, -4, neighbour, show, dev, "${params.interface != '' ? params.interface : checks.which_lost_a_route.stdout.trim()}", nud, failed, nud, incomplete]
-    expect: result.stdout != ''
-    timeout_seconds: 5
-    retries: 3
-    retry_delay: 500ms
-    fail_action: escalate
-    reason: A route that was led by hand over a gateway that answers may be there to stay.
-
-steps:
-  - name: ask_networkd
+  - name: manual_routes
     type: command
     when: params.manager == 'networkd'
-    argv: [networkctl, reconfigure, "${params.interface != '' ? params.interface : checks.which_lost_a_route.stdout.trim()}"]
-    timeout_seconds: 30
+    argv: [ip, -4, route, show, dev, "${checks.interface.name}", proto, boot]
+  - name: manual_gateways_are_dead
+    type: command
+    when: params.manager == 'networkd'
+    argv: [ip, -4, neighbour, show, dev, "${checks.interface.name}", nud, failed, nud, incomplete]
+    expect: checks.manual_routes.stdout.captures(r'via (\S+)').all(gateway, gateway in result.stdout.words())
+    retries: 3
     fail_action: escalate
-  - name: ask_networkmanager
+    reason: networkd would remove a manual route, which may be deliberate if its gateway responds.
+
+steps:
+  - name: reconfigure_with_networkd
+    type: command
+    when: params.manager == 'networkd'
+    argv: [networkctl, reconfigure, "${checks.interface.name}"]
+  - name: reapply_with_networkmanager
     type: command
     when: params.manager == 'networkmanager'
-    argv: [nmcli, device, reapply, "${params.interface}"]
-    timeout_seconds: 30
-    fail_action: escalate
-  - name: ask_ifupdown
+    argv: [nmcli, device, reapply, "${checks.interface.name}"]
+  - name: reapply_with_ifupdown
     type: command
     when: params.manager == 'ifupdown'
-    argv: [ifup, --force, "${params.interface}"]
-    timeout_seconds: 60
-    fail_action: escalate
+    argv: [ifup, --force, "${checks.interface.name}"]
+    timeout: 60s
 
 verification:
-  - name: no_route_is_missing
+  - name: routes_are_back
     type: command
-    argv: [find, -L, /sys/class/net, /proc/net/route, /etc/systemd/network, /run/systemd/network, -maxdepth, "2",
-      "(", -name, operstate, -o, -name, route, -o, -name, "*.network", ")",
-      -exec, awk, -v, "dev=${params.interface}", "${params.missing}", "{}", +]
-    expect_exit: [0, 1]
-    expect: result.stdout == '' || result.stdout.trim() == 'default' && checks.a_route_is_gone.stdout.trim() != 'default'
-    timeout_seconds: 5
+    argv: [ip, -4, route, show, dev, "${checks.interface.name}"]
+    expect: result.stdout.contains('via ') && checks.interface.gateways.all(g, result.stdout.contains('via ' + g + ' '))
     retries: 20
-    retry_delay: 1s
     hold: 2s
-    reason: Some hosts have no default route, and are meant to have none.
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 10
-    retry_delay: 1s
+  - use: health_check_recovers
 
-no_rollback_reason: The configuration on disk is what is meant; nobody wants the missing route back.
+no_rollback_reason: The network manager applies the host's own configuration, and cannot return to a partial state.

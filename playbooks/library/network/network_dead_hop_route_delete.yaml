@@ -1,21 +1,20 @@
 metadata:
   name: network_dead_hop_route_delete
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Delete a manual route whose gateway is gone, if a wider route covers its destination.
   description: >
-    A service can't reach one host or one network any more, "No route to host", "connect timed out", while others answer and the link is up:
-    a route that somebody typed, or that a VPN left behind, leads there over a next hop that is gone and answers no ARP. Without that route the
-    packets would take the usual way. Deletes it, if no file of the network's configuration names it.
+    A service can't reach one host or one network any more, "No route to host", "connect timed out", while others answer
+    and the link is up: a route that somebody typed, or that a VPN left behind, leads there over a next hop that is gone
+    and answers no ARP. Without that route the packets would take the usual way. Deletes it, if no file of the network's
+    configuration names it.
   tags: [network, route, gateway, next hop, vpn, leftover]
   impact: change
   idempotent: true
   proof: proven
   services: []
-  not_when:
-    - the route is configured
+  not_when: [the route is configured]
   signature:
-    series:
-      - { metric: health.up, direction: below }
-      - { metric: check.state, direction: above }
+    series: [{ metric: health.up, direction: below }, { metric: check.state, direction: above }]
     logs:
       - "no route to host|EHOSTUNREACH|host (is )?unreachable"
       - "timed? ?out|ETIMEDOUT"
@@ -27,115 +26,75 @@ metadata:
     - https://man7.org/linux/man-pages/man8/ip-neighbour.8.html
 
 parameters:
-  dead:
-    type: text
-    description: >-
-      An awk program that reads the kernel's neighbours and routes, and prints routes whose next hop answers no ARP while a
-      wider route over another way has the same hosts.
-    default: >-
-      function digit(s, i) { return index("0123456789ABCDEF", substr(s, i, 1)) - 1 }
-      function byte(s, i) { return digit(s, i) * 16 + digit(s, i + 1) }
-      function number(s) { return ((byte(s, 7) * 256 + byte(s, 5)) * 256 + byte(s, 3)) * 256 + byte(s, 1) }
-      function name(s) { return byte(s, 7) "." byte(s, 5) "." byte(s, 3) "." byte(s, 1) }
-      FILENAME ~ /arp$/ { if ($3 == "0x0") silent[$1 " " $6]; next }
-      $1 == "Iface" || $1 == "*" { next }
-      { n++; at[n] = number($2); size[n] = 4294967296 - number($8); lost[n] = $3 != "00000000" && ((name($3) " " $1) in silent); called[n] = name($2) }
-      END { for (i = 1; i <= n; i++) if (lost[i] && size[i] < 4294967296) for (k = 1; k <= n; k++)
-      if (!lost[k] && size[k] > size[i] && int(at[i] / size[k]) == int(at[k] / size[k])) {
-      bits = 32; for (s = size[i]; s > 1; s /= 2) bits--; print called[i] "/" bits; break } }
+  dead: { obsolete: true }
 
 diagnose:
-  - name: a_route_leads_over_a_hop_that_is_gone
-    measures: true
+  - name: route_has_dead_gateway
     type: command
-    argv: [awk, "${params.dead}", /proc/net/arp, /proc/net/route]
-    expect: result.stdout != ''
+    argv: [ip, -4, -batch, "-"]
+    stdin: "neighbour show nud failed nud incomplete\nroute show\n"
+    expect: >-
+      result.stdout.matches('(?m)^[0-9./]+ via (' +
+      result.stdout.captures('(?m)^([0-9.]+) dev .*(?:FAILED|INCOMPLETE)').join('|') + ') ')
+    measures: true
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
+  - use: severity_warrants_action
+  - name: has_health_check
     type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_will_be_seen_whether_it_helped
-    type: condition
-    condition: has(service.health_url)
+    condition: has(facts.health)
     fail_action: escalate
-    reason: What goes the usual way may leave a VPN; without a check nothing tells that the route was the trouble.
-  - name: the_service_still_fails
+    reason: The traffic may leave a VPN, and only a health check can show that the route was the fault.
+  - { name: still_failing, type: condition, condition: "!facts.health.is_up" }
+  - name: dead_neighbors
     type: command
-    argv: [curl, --silent, --fail, --output, /dev/null, --max-time, "4", "${service.health_url}"]
-    expect_exit: [7, 18, 22, 28, 35, 52, 55, 56]
-    timeout_seconds: 6
-    reason: One that answers does not need this route to go.
-  - name: which_route
-    type: command
-    argv: [awk, "${params.dead}", /proc/net/arp, /proc/net/route]
-    expect: "result.stdout.trim().matches('^[0-9.]+/[0-9]+$')"
-    timeout_seconds: 5
+    argv: [ip, -4, neighbour, show, nud, failed, nud, incomplete]
+    expect: result.stdout != ''
     retries: 3
     fail_action: escalate
-    reason: Of several a person says which.
-  - name: route_before
-    type: command
-    argv: [ip, -4, route, show, exact, "${checks.which_route.stdout.trim()}"]
-    expect: "result.stdout.trim().matches('^[0-9./]+ via [0-9.]+ dev [^ ]+[^\\n]*$') && !result.stdout.matches(' (proto|dead|linkdown)')"
-    timeout_seconds: 5
+  - { name: routes, type: command, argv: [ip, -4, route, show], expect: size(result.stdout) < 65000 }
+  - name: route
+    type: value
+    values:
+      dead: checks.dead_neighbors.stdout.captures('(?m)^[0-9.]+').join('|')
+      found: checks.routes.stdout.captures('(?m)^[0-9./]+ via (?:' + result.dead + ') .*')
+      text: result.found.join(' ').trim()
+      prefix: result.text.capture('^[0-9./]+')
+      address: result.text.capture('^[0-9.]+')
+    expect: size(result.found) == 1 && !result.text.matches(' (proto|dead|linkdown)')
     fail_action: escalate
-    reason: What a daemon or the network's configuration has set says so; only one set by hand is deleted.
-  - name: its_address
+    reason: Hale deletes only a single route that was added by hand. Those of daemons have a `proto`.
+  - name: wider_route_exists
     type: command
-    argv: [expr, "${checks.which_route.stdout.trim()}", ":", '\([0-9.]*\)/']
-    timeout_seconds: 5
-  - name: it_is_configured_nowhere
+    argv: [ip, -4, route, show, match, "${checks.route.prefix}", type, unicast]
+    expect: size(result.stdout.lines()) > size(result.stdout.captures(' via (?:' + checks.route.dead + ') '))
+    fail_action: escalate
+  - name: route_is_not_configured
     type: command
-    argv: [grep, -rlsIwF, -e, "${checks.its_address.stdout.trim()}", /etc/network, /etc/systemd/network, /run/systemd/network, /etc/netplan, /etc/NetworkManager,
-      /etc/sysconfig, /etc/networkd-dispatcher, /etc/rc.local]
+    argv: [grep, -rlsIwF, -e, "${checks.route.address}", /etc/network, /etc/systemd/network, /run/systemd/network,
+      /etc/netplan, /etc/NetworkManager, /etc/sysconfig, /etc/networkd-dispatcher, /etc/rc.local]
     expect_exit: [0, 1, 2]
     expect: result.stdout == ''
-    timeout_seconds: 10
     fail_action: escalate
-    reason: One that is configured is wanted, and its gateway is what has to come back.
-  - name: no_script_or_unit_sets_it
+    reason: A configured route is wanted, so its gateway must be repaired.
+  - name: no_script_adds_it
     type: command
-    argv: [grep, -rlsIE, -e, "(route|ip +(-4 +)?r|AllowedIPs).*[^0-9.]${checks.its_address.stdout.trim()}([^0-9.]|$)", /etc, /usr/local/bin, /usr/local/sbin, /var/spool/cron]
+    argv: [grep, -rlsIE, -e, "(route|ip +(-4 +)?r|AllowedIPs).*[^0-9.]${checks.route.address}([^0-9.]|$)",
+      /etc, /usr/local/bin, /usr/local/sbin, /var/spool/cron]
     expect_exit: [0, 1, 2]
     expect: result.stdout == ''
-    timeout_seconds: 20
     fail_action: escalate
-    reason: A unit, a job of cron or a VPN that adds it with `ip route` leaves no `proto` either.
+    reason: A route from a unit, a cron job or a VPN has no `proto` either.
 
 steps:
-  - name: delete_the_route
-    type: command
-    argv: [ip, -4, route, delete, "${checks.which_route.stdout.trim()}"]
-    timeout_seconds: 10
+  - { name: delete_route, type: command, argv: [ip, -4, route, delete, "${checks.route.text.words()}"] }
 
 verification:
-  - name: another_way_leads_there
-    type: command
-    argv: [ip, -4, route, get, "${checks.its_address.stdout.trim()}"]
-    timeout_seconds: 5
-  - name: the_service_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 20
-    retry_delay: 500ms
-    hold: 2s
+  - { name: destination_has_a_route, type: command, argv: [ip, -4, route, get, "${checks.route.address}"] }
+  - use: health_check_recovers
 
 rollback:
-  - name: the_route_as_it_was
+  - name: restore_route
     type: command
-    argv: [ip, -batch, "-"]
-    stdin: "route add ${checks.route_before.stdout.trim()}\n"
-    undoes: delete_the_route
-    timeout_seconds: 10
+    argv: [ip, -4, route, add, "${checks.route.text.words()}"]
+    undoes: delete_route

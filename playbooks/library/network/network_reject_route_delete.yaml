@@ -1,23 +1,20 @@
 metadata:
   name: network_reject_route_delete
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Delete a blackhole, prohibit or unreachable route to a host that the service needs.
   description: >
-    A service can't reach a host of its own network, "No route to host", "Network is unreachable" or "Invalid
-    argument" at each connect, although the link is up, has its address and other hosts there answer: a route of
-    type unreachable, blackhole or prohibit throws away what goes to that one address. A blocklist, fail2ban or
-    somebody's hand left it. Asks whether that host is blocked on purpose, and deletes the route.
+    A service can't reach a host of its own network, "No route to host", "Network is unreachable" or "Invalid argument"
+    at each connect, although the link is up, has its address and other hosts there answer: a route of type unreachable,
+    blackhole or prohibit throws away what goes to that one address. A blocklist, fail2ban or somebody's hand left it.
+    Asks whether that host is blocked on purpose, and deletes the route.
   tags: [network, route, unreachable, blackhole, blocklist]
   impact: change
   idempotent: true
   proof: linted
   services: []
-  not_when:
-    - the link is down or has lost its address
-    - the other host is down
+  not_when: [the link is down or has lost its address, the other host is down]
   signature:
-    series:
-      - { metric: health.up, direction: below }
-      - { metric: check.state, direction: above }
+    series: [{ metric: health.up, direction: below }, { metric: check.state, direction: above }]
     logs:
       - "no route to host|EHOSTUNREACH"
       - "network is unreachable|ENETUNREACH"
@@ -29,90 +26,64 @@ metadata:
     - https://man7.org/linux/man-pages/man8/ip-route.8.html
 
 parameters:
-  thrown_away:
-    type: text
-    description: An awk program that reads the kernel's routes and prints single addresses of attached networks to which nothing is sent.
-    default: >-
-      function digit(s, i) { return index("0123456789ABCDEF", substr(s, i, 1)) - 1 }
-      function byte(s, i) { return digit(s, i) * 16 + digit(s, i + 1) }
-      function number(s) { return ((byte(s, 7) * 256 + byte(s, 5)) * 256 + byte(s, 3)) * 256 + byte(s, 1) }
-      NR == 1 { next }
-      $1 == "*" && $8 == "FFFFFFFF" { n++; at[n] = number($2); name[n] = byte($2, 7) "." byte($2, 5) "." byte($2, 3) "." byte($2, 1) }
-      $1 != "*" && $3 == "00000000" && number($8) > 0 { m++; net[m] = number($2); size[m] = 4294967296 - number($8) }
-      END { for (i = 1; i <= n; i++) for (k = 1; k <= m; k++) if (int(at[i] / size[k]) == int(net[k] / size[k])) { print name[i]; break } }
+  addresses:
+    type: text_list
+    description: The addresses that the service cannot reach. By default, those in the incident's messages.
+    from: incident.events.map(e, e.message).join(' ').captures(r'\d+(?:\.\d+){3}').distinct()
+    default: []
+    pattern: "[0-9.]+"
+  thrown_away: { obsolete: true }
 
 diagnose:
-  - name: what_it_asks_is_thrown_away_here
+  - name: address_is_rejected
     type: command
-    argv: [awk, "${params.thrown_away}", /proc/net/route]
-    expect: >-
-      result.stdout.trim().matches('^[0-9.]+$') &&
-      incident.events.exists(e, e.message.matches('(^|[^0-9.])' + result.stdout.trim() + '([^0-9.]|[.]?$)'))
-    reason: It complains of the very address that this host sends nothing to.
+    argv: [ip, -4, route, show]
+    expect: result.stdout.matches('(?m)^(unreachable|blackhole|prohibit) (' + params.addresses.join('|') + ')( |$)')
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: whom
-    type: command
-    argv: [awk, "${params.thrown_away}", /proc/net/route]
-    expect: >-
-      result.stdout.trim().matches('^[0-9.]+$') &&
-      incident.events.exists(e, e.message.matches('(^|[^0-9.])' + result.stdout.trim() + '([^0-9.]|[.]?$)'))
-    timeout_seconds: 5
+  - use: severity_warrants_action
+  - { name: routes, type: command, argv: [ip, -4, route, show], expect: size(result.stdout) < 65000 }
+  - name: rejected
+    type: value
+    values:
+      found: checks.routes.stdout.captures('(?m)^(?:unreachable|blackhole|prohibit) ([0-9.]+)(?:$| )')
+      address: result.found.filter(address, address in params.addresses).join(' ')
+    expect: result.address.matches('^[0-9.]+$')
     fail_action: escalate
-    reason: Only a route that the service complains of is its trouble; of several a person says which.
-  - name: no_list_names_it
+    reason: The incident must name exactly one rejected address.
+  - name: is_on_attached_network
     type: command
-    argv: [grep, --recursive, --files-with-matches, --no-messages, --fixed-strings, --word-regexp, -e, "${checks.whom.stdout.trim()}",
-      --include=*block*, --include=*deny*, --include=*ban*, --include=*drop*, --include=*.network, --include=interfaces, --include=*.yaml, /etc]
+    argv: [ip, -4, route, show, match, "${checks.rejected.address}", scope, link]
+    expect: result.stdout.matches('(?m)^[0-9.]+/')
+    fail_action: escalate
+  - name: no_blocklist_names_it
+    type: command
+    argv: [grep, --recursive, --files-with-matches, --no-messages, --fixed-strings, --word-regexp,
+      -e, "${checks.rejected.address}", --include=*block*, --include=*deny*, --include=*ban*, --include=*drop*,
+      --include=*.network, --include=interfaces, --include=*.yaml, /etc]
     expect_exit: [0, 1, 2]
     expect: result.stdout == ''
-    timeout_seconds: 10
     fail_action: escalate
-    reason: A list that still names it would bring the route back.
-  - name: route_before
+    reason: A list that names the address would bring the route back.
+  - name: route
     type: command
-    argv: [ip, -4, route, show, exact, "${checks.whom.stdout.trim()}/32"]
+    argv: [ip, -4, route, show, exact, "${checks.rejected.address}/32"]
     expect: result.stdout.trim().matches('^(unreachable|blackhole|prohibit) [^\n]+$')
-    timeout_seconds: 5
     fail_action: escalate
 
 steps:
-  - name: delete_the_route
-    reverses: a route rejects the traffic
+  - name: delete_route
     type: command
-    argv: [ip, -4, route, delete, "${checks.whom.stdout.trim()}/32"]
-    timeout_seconds: 10
+    argv: [ip, -4, route, delete, "${checks.rejected.address}/32"]
+    reverses: a route rejects the traffic
 
 verification:
-  - name: the_address_has_a_way_again
-    type: command
-    argv: [ip, -4, route, get, "${checks.whom.stdout.trim()}"]
-    timeout_seconds: 5
-  - name: the_service_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 20
-    retry_delay: 500ms
-    hold: 2s
+  - { name: address_has_a_route, type: command, argv: [ip, -4, route, get, "${checks.rejected.address}"] }
+  - use: health_check_recovers
 
 rollback:
-  - name: the_route_as_it_was
+  - name: restore_route
     type: command
     argv: [ip, -batch, "-"]
-    stdin: "route add ${checks.route_before.stdout.trim()}\n"
-    undoes: delete_the_route
-    timeout_seconds: 10
+    stdin: "route add ${checks.route.stdout.trim()}\n"
+    undoes: delete_route
