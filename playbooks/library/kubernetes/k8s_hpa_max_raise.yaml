@@ -1,19 +1,17 @@
 metadata:
   name: k8s_hpa_max_raise
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Raise the maxReplicas of an autoscaler that has reached it, up to a cap.
   description: >
-    A HorizontalPodAutoscaler stands at its ceiling: KubeHpaMaxedOut fires, current replicas equal
-    maxReplicas for long, ScalingLimited says "the desired replica count is more than the maximum
-    replica count", and the pods behind it stay busier than their target. Raises maxReplicas by a
-    few within a fixed cap and waits until the new replicas are ready.
+    A HorizontalPodAutoscaler stands at its ceiling: KubeHpaMaxedOut fires, current replicas equal maxReplicas for long,
+    ScalingLimited says "the desired replica count is more than the maximum replica count", and the pods behind it stay
+    busier than their target. Raises maxReplicas by a few within a fixed cap and waits until the new replicas are ready.
   tags: [kubernetes, hpa, autoscaling, capacity]
   impact: change
   idempotent: false
   services: [kubernetes]
   aliases: [openshift, k3s]
-  not_when:
-    - failed to get metrics
-    - insufficient cpu pending
+  not_when: [failed to get metrics, insufficient cpu pending]
   signature:
     series:
       - { metric: "kube_horizontalpodautoscaler_status_*_replicas", direction: above }
@@ -31,7 +29,7 @@ metadata:
 parameters:
   cluster:
     type: text_list
-    description: How kubectl reaches the cluster.
+    description: The options with which kubectl connects to the cluster.
     from: service.kubectl_options
     default: ["--kubeconfig=/etc/kubernetes/admin.conf"]
   namespace:
@@ -41,85 +39,81 @@ parameters:
     pattern: "[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?"
   hpa:
     type: text
-    description: The autoscaler at its ceiling.
+    description: The autoscaler that has reached its maximum.
     from: incident.labels.horizontalpodautoscaler
     pattern: "[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?"
   by:
     type: integer
-    description: So many replicas more.
+    description: The number of replicas to add.
     default: 2
     min: 1
     max: 20
   cap:
     type: integer
-    description: The ceiling is never raised above this.
+    description: The highest maxReplicas to set.
     from: service.max_replicas
     default: 20
     min: 1
     max: 1000
 
 diagnose:
-  - name: it_wants_more_than_it_may
+  - name: scaling_is_limited
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, hpa, "${params.hpa}", -o, 'jsonpath={.status.conditions[?(@.type=="ScalingLimited")].status}:{.status.conditions[?(@.type=="ScalingLimited")].reason}']
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, hpa, "${params.hpa}", -o,
+      "jsonpath={.status.conditions[?(@.type==\"ScalingLimited\")].status}:\
+      {.status.conditions[?(@.type==\"ScalingLimited\")].reason}"]
     expect: result.stdout == 'True:TooManyReplicas'
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_is_at_its_ceiling
+  - use: severity_warrants_action
+  - name: still_at_maximum
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, hpa, "${params.hpa}", -o, 'jsonpath={.status.conditions[?(@.type=="ScalingLimited")].status}:{.status.conditions[?(@.type=="ScalingLimited")].reason}']
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, hpa, "${params.hpa}", -o,
+      "jsonpath={.status.conditions[?(@.type==\"ScalingLimited\")].status}:\
+      {.status.conditions[?(@.type==\"ScalingLimited\")].reason}"]
     expect: result.stdout == 'True:TooManyReplicas'
-    timeout_seconds: 20
-    reason: It may be limited by its minimum too, or no longer.
-  - name: ceiling_before
+    timeout: 20s
+    reason: The limit may have passed, or may be the minimum instead.
+  - name: maximum
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, hpa, "${params.hpa}", -o, "jsonpath={.spec.maxReplicas}"]
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, hpa, "${params.hpa}", -o,
+      "jsonpath={.spec.maxReplicas}"]
     expect: result.stdout.matches('^[1-9][0-9]{0,5}$') && int(result.stdout) + params.by <= params.cap
-    timeout_seconds: 20
+    timeout: 20s
     fail_action: escalate
-    reason: Beyond the cap a person decides whether the load or the capacity is wrong.
+    reason: Above the cap, an operator must decide whether the load or the capacity is wrong.
 
 steps:
-  - name: raise_the_ceiling
+  - name: raise_maximum
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", patch, hpa, "${params.hpa}", --type=merge, -p, '{"spec":{"maxReplicas":${int(checks.ceiling_before.stdout) + params.by}}}']
-    timeout_seconds: 30
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", patch, hpa, "${params.hpa}", --type=merge, -p,
+      '{"spec":{"maxReplicas":${int(checks.maximum.stdout) + params.by}}}']
 
 verification:
-  - name: it_is_limited_no_longer
+  - name: scaling_is_not_limited
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, hpa, "${params.hpa}", -o, 'jsonpath={.status.conditions[?(@.type=="ScalingLimited")].reason}']
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, hpa, "${params.hpa}", -o,
+      'jsonpath={.status.conditions[?(@.type=="ScalingLimited")].reason}']
     expect: result.stdout != 'TooManyReplicas'
-    timeout_seconds: 20
+    timeout: 20s
     retries: 40
     retry_delay: 15s
     hold: 60s
-    reason: The autoscaler looks every 15 seconds and waits for metrics of new pods.
-  - name: nothing_waits_for_a_place
+    reason: The autoscaler runs every 15 s and waits for the metrics of new pods.
+  - name: no_pod_is_pending
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pods, "--field-selector=status.phase=Pending", -o, name]
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pods, "--field-selector=status.phase=Pending",
+      -o, name]
     expect: result.stdout == ''
-    timeout_seconds: 20
+    timeout: 20s
     retries: 20
     retry_delay: 10s
-    reason: A higher ceiling without nodes under it helps nobody.
+    reason: More replicas do not help if no node can run them.
 
 rollback:
-  - name: ceiling_as_before
+  - name: restore_maximum
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", patch, hpa, "${params.hpa}", --type=merge, -p, '{"spec":{"maxReplicas":${checks.ceiling_before.stdout}}}']
-    undoes: raise_the_ceiling
-    timeout_seconds: 30
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", patch, hpa, "${params.hpa}", --type=merge, -p,
+      '{"spec":{"maxReplicas":${checks.maximum.stdout}}}']
+    undoes: raise_maximum

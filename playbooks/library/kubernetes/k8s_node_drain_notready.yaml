@@ -1,24 +1,19 @@
 metadata:
   name: k8s_node_drain_notready
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Cordon and drain a node that is not ready, so that its workloads start elsewhere.
   description: >
-    A Kubernetes node is NotReady: "Kubelet stopped posting node status", KubeNodeNotReady or
-    KubeNodeUnreachable fires, the node's Ready condition is Unknown, and its pods hang in
-    Terminating or answer no more while other nodes are fine. Cordons the node and drains it, so that
-    its workloads start elsewhere.
+    A Kubernetes node is NotReady: "Kubelet stopped posting node status", KubeNodeNotReady or KubeNodeUnreachable fires,
+    the node's Ready condition is Unknown, and its pods hang in Terminating or answer no more while other nodes are
+    fine. Cordons the node and drains it, so that its workloads start elsewhere.
   tags: [kubernetes, node, notready, drain]
   impact: change
   idempotent: true
   services: [kubernetes]
   aliases: [openshift, k3s]
-  not_when:
-    - all nodes notready
-    - kube-apiserver down
-    - memorypressure
+  not_when: [all nodes notready, kube-apiserver down, memorypressure]
   signature:
-    series:
-      - { metric: kube_node_status_condition }
-      - { metric: kube_node_spec_unschedulable, direction: above }
+    series: [{ metric: kube_node_status_condition }, { metric: kube_node_spec_unschedulable, direction: above }]
     logs:
       - "kubelet stopped posting node status"
       - "node .* status is now: NodeNotReady"
@@ -34,7 +29,7 @@ metadata:
 parameters:
   cluster:
     type: text_list
-    description: How kubectl reaches the cluster.
+    description: The options with which kubectl connects to the cluster.
     from: service.kubectl_options
     default: ["--kubeconfig=/etc/kubernetes/admin.conf"]
   node:
@@ -44,88 +39,72 @@ parameters:
     pattern: "[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?"
   give_up_emptydir:
     type: boolean
-    description: Whether pods with emptyDir volumes are moved too. What is in those is lost.
+    description: Whether to evict pods with emptyDir volumes too, which loses their contents.
     default: false
   least_ready_nodes:
     type: integer
-    description: So many other nodes must be ready to take the pods.
+    description: The number of other nodes that must be ready.
     default: 1
     min: 1
     max: 5
 
 diagnose:
-  - name: the_node_is_not_ready
-    type: command
-    argv: [kubectl, "${params.cluster}", get, node, "${params.node}", -o, 'jsonpath={.status.conditions[?(@.type=="Ready")].status}']
-    expect: result.stdout in ['Unknown', 'False']
+  - use: k8s_node_is_not_ready
+    with: { cluster: "${params.cluster}", node: "${params.node}" }
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_is_not_ready
-    type: command
-    argv: [kubectl, "${params.cluster}", get, node, "${params.node}", -o, 'jsonpath={.status.conditions[?(@.type=="Ready")].status}']
-    expect: result.stdout in ['Unknown', 'False']
-    timeout_seconds: 20
+  - use: severity_warrants_action
+  - use: k8s_node_is_not_ready
+    with: { cluster: "${params.cluster}", node: "${params.node}" }
+    name: still_not_ready
     retries: 2
     retry_delay: 10s
-    reason: A node that is back needs nothing.
-  - name: others_are_ready
+  - name: other_nodes_are_ready
     type: command
-    argv: [kubectl, "${params.cluster}", get, nodes, -o, 'jsonpath={range .items[*]}{.spec.unschedulable}{.status.conditions[?(@.type=="Ready")].status}{" "}{end}']
+    argv: [kubectl, "${params.cluster}", get, nodes, -o,
+      'jsonpath={range .items[*]}{.spec.unschedulable}{.status.conditions[?(@.type=="Ready")].status}{" "}{end}']
     expect: result.stdout.matches('^(\\S+ )*?(True(\\s+|$)(\\S+ )*?){' + string(params.least_ready_nodes) + ',}')
-    timeout_seconds: 20
+    timeout: 20s
     fail_action: escalate
-    reason: Where no node is left to take the pods, the trouble is the cluster's.
+    reason: Without nodes to take the pods, the fault affects the whole cluster.
 
 steps:
-  - name: cordon_it
+  - name: cordon
     type: command
     argv: [kubectl, "${params.cluster}", cordon, "${params.node}"]
-    timeout_seconds: 30
-  - name: drain_it
+  - name: drain
     type: command
-    argv: [kubectl, "${params.cluster}", drain, "${params.node}", --ignore-daemonsets, "--delete-emptydir-data=${params.give_up_emptydir}", --skip-wait-for-delete-timeout=30, --timeout=10m]
+    argv: [kubectl, "${params.cluster}", drain, "${params.node}", --ignore-daemonsets,
+      "--delete-emptydir-data=${params.give_up_emptydir}", --skip-wait-for-delete-timeout=30, --timeout=10m]
     timeout: 11m
-    reason: Disruption budgets are kept. Pods that a dead kubelet can't end are not waited for.
+    reason: The drain respects disruption budgets, and does not wait for pods that a dead kubelet cannot stop.
 
 verification:
-  - name: nothing_new_is_placed_on_it
+  - name: node_is_cordoned
     type: command
     argv: [kubectl, "${params.cluster}", get, node, "${params.node}", -o, "jsonpath={.spec.unschedulable}"]
     expect: result.stdout == 'true'
-    timeout_seconds: 20
-  - name: its_pods_have_left
+    timeout: 20s
+  - name: pods_have_left
     type: command
-    argv: [kubectl, "${params.cluster}", get, pods, --all-namespaces, "--field-selector=spec.nodeName=${params.node}", -o, 'jsonpath={range .items[*]}{.metadata.ownerReferences[0].kind}:{.metadata.deletionTimestamp}{" "}{end}']
+    argv: [kubectl, "${params.cluster}", get, pods, --all-namespaces, "--field-selector=spec.nodeName=${params.node}",
+      -o, 'jsonpath={range .items[*]}{.metadata.ownerReferences[0].kind}:{.metadata.deletionTimestamp}{" "}{end}']
     expect: "!result.stdout.matches('(ReplicaSet|StatefulSet|Job|ReplicationController):( |$)')"
-    timeout_seconds: 30
     retries: 20
     retry_delay: 5s
     hold: 10s
-  - name: nothing_waits_for_a_place
+  - name: no_pod_is_pending
     type: command
     argv: [kubectl, "${params.cluster}", get, pods, --all-namespaces, "--field-selector=status.phase=Pending", -o, name]
     expect: result.stdout == ''
-    timeout_seconds: 30
     retries: 40
     retry_delay: 5s
     fail_action: warn
+    reason: Pods anywhere in the cluster may be pending for other reasons.
 
 rollback:
-  - name: uncordon_it
+  - name: uncordon
     type: command
     argv: [kubectl, "${params.cluster}", uncordon, "${params.node}"]
-    undoes: cordon_it
-    timeout_seconds: 30
+    undoes: cordon

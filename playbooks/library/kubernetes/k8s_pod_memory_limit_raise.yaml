@@ -1,19 +1,17 @@
 metadata:
   name: k8s_pod_memory_limit_raise
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Double the memory limit of a container that was OOM-killed and follow the rollout.
   description: >
-    A container of a Kubernetes pod was OOMKilled: it exited with code 137 at its own memory limit,
-    working set bytes reach the limit again after every start, the pod restarts with reason
-    OOMKilled while the node itself has memory to spare. Raises the memory limit of the container
-    in its workload by one size and follows the rollout.
+    A container of a Kubernetes pod was OOMKilled: it exited with code 137 at its own memory limit, working set bytes
+    reach the limit again after every start, the pod restarts with reason OOMKilled while the node itself has memory to
+    spare. Raises the memory limit of the container in its workload by one size and follows the rollout.
   tags: [kubernetes, memory, oom, limit]
   impact: change
   idempotent: false
   services: [kubernetes]
   aliases: [openshift, k3s]
-  not_when:
-    - node memorypressure evicted
-    - crashloopbackoff exit code 1
+  not_when: [node memorypressure evicted, crashloopbackoff exit code 1]
   signature:
     series:
       - { metric: kube_pod_container_status_last_terminated_reason, direction: above }
@@ -33,7 +31,7 @@ metadata:
 parameters:
   cluster:
     type: text_list
-    description: How kubectl reaches the cluster.
+    description: The options with which kubectl connects to the cluster.
     from: service.kubectl_options
     default: ["--kubeconfig=/etc/kubernetes/admin.conf"]
   namespace:
@@ -48,117 +46,93 @@ parameters:
     pattern: "[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?"
   container:
     type: text
-    description: Its container.
+    description: The container whose limit to raise.
     from: incident.labels.container
     pattern: "[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?"
+  resource: { type: text, description: The limited resource., default: memory, one_of: [memory, cpu] }
   new_limit:
     type: text
-    description: The new limit; empty doubles the one in force.
+    description: The new limit. If empty, the current one is doubled.
     from: service.memory_limit
     default: ""
     pattern: "|[1-9][0-9]*(Ki|Mi|Gi|k|M|G)"
+  usual_limits:
+    type: text_list
+    description: The limits that may be doubled without `new_limit`.
+    default: [64Mi, 128Mi, 256Mi, 512Mi, 1Gi, 2Gi, 4Gi, 100M, 200M, 250M, 500M, 1G, 2G]
 
 diagnose:
-  - name: memory_ended_it
+  - name: was_oom_killed
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pod, "${params.pod}", -o, "jsonpath={.status.containerStatuses[*].lastState.terminated.reason} {.status.containerStatuses[*].state.terminated.reason}"]
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pod, "${params.pod}",
+      -o, "jsonpath={.status.containerStatuses[*].lastState.terminated.reason}
+      {.status.containerStatuses[*].state.terminated.reason}"]
     expect: result.stdout.contains('OOMKilled')
     timeout: 3500ms
-pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: memory_ended_it_before
-    type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pod, "${params.pod}", -o, "jsonpath={.status.containerStatuses[*].lastState.terminated.reason} {.status.containerStatuses[*].state.terminated.reason}"]
-    expect: result.stdout.contains('OOMKilled')
-    timeout_seconds: 20
-    reason: A pod that ended for another reason is not helped by more memory.
-  - name: owner_of_the_pod
-    type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pod, "${params.pod}", -o, "jsonpath={.metadata.ownerReferences[0].kind}/{.metadata.ownerReferences[0].name}"]
-    expect: result.stdout.matches('^(ReplicaSet|StatefulSet|DaemonSet)/.+')
-    timeout_seconds: 20
-    fail_action: escalate
-  - name: owner_of_the_owner
-    type: command
-    when: checks.owner_of_the_pod.stdout.startsWith('ReplicaSet/')
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, "${checks.owner_of_the_pod.stdout}", -o, "jsonpath={.metadata.ownerReferences[0].kind}/{.metadata.ownerReferences[0].name}"]
-    expect: result.stdout.matches('^Deployment/.+')
-    timeout_seconds: 20
-    fail_action: escalate
-  - name: limit_before
-    type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, "${checks.owner_of_the_pod.stdout.startsWith('ReplicaSet/') ? checks.owner_of_the_owner.stdout : checks.owner_of_the_pod.stdout}", -o, 'jsonpath={.spec.template.spec.containers[?(@.name=="${params.container}")].resources.limits.memory}']
-    expect: result.stdout != ''
-    timeout_seconds: 20
-    fail_action: escalate
-    reason: Without a limit something else holds it back.
-  - name: next_limit_is_known
-    type: condition
-    condition: params.new_limit != '' || checks.limit_before.stdout in ['64Mi', '128Mi', '256Mi', '512Mi', '1Gi', '2Gi', '4Gi', '100M', '200M', '250M', '500M', '1G', '2G']
-    fail_action: escalate
-    reason: Give `new_limit`; only the usual sizes are doubled by themselves.
 
-  - name: gitops_does_not_own_it
+pre_execution_checks:
+  - use: severity_warrants_action
+  - name: pod_is_affected
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, "${checks.owner_of_the_pod.stdout.startsWith('ReplicaSet/') ? checks.owner_of_the_owner.stdout : checks.owner_of_the_pod.stdout}", -o, "jsonpath={.metadata.labels.argocd\\.argoproj\\.io/instance}{.metadata.annotations.argocd\\.argoproj\\.io/tracking-id}{.metadata.labels.kustomize\\.toolkit\\.fluxcd\\.io/name}{.metadata.labels.helm\\.toolkit\\.fluxcd\\.io/name}"]
-    expect: result.stdout == ''
-    timeout_seconds: 20
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pod, "${params.pod}",
+      -o, "jsonpath={.status.phase} {.status.containerStatuses[*].lastState.terminated.reason}
+      {.status.containerStatuses[*].state.terminated.reason}"]
+    expect: "params.resource == 'memory' ? result.stdout.contains('OOMKilled') : result.stdout.startsWith('Running')"
+  - name: pod_owner
+    type: command
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pod, "${params.pod}",
+      -o, "jsonpath={.metadata.ownerReferences[0].kind}/{.metadata.ownerReferences[0].name}"]
+    expect: result.stdout.matches('^(ReplicaSet|StatefulSet|DaemonSet)/.+')
     fail_action: escalate
-    reason: Argo CD or Flux would set the limit back; there it has to be raised in the repository.
+  - name: deployment
+    type: command
+    when: checks.pod_owner.stdout.startsWith('ReplicaSet/')
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, "${checks.pod_owner.stdout}",
+      -o, "jsonpath={.metadata.ownerReferences[0].kind}/{.metadata.ownerReferences[0].name}"]
+    expect: result.stdout.matches('^Deployment/.+')
+    fail_action: escalate
+  - { name: workload, type: value, values: { name: "checks.?deployment.?stdout.orValue(checks.pod_owner.stdout)" } }
+  - name: limit
+    type: command
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, "${checks.workload.name}", -o,
+      'jsonpath={.spec.template.spec.containers[?(@.name=="${params.container}")].resources.limits.${params.resource}}']
+    expect: result.stdout != '' && (params.new_limit != '' || result.stdout in params.usual_limits)
+    fail_action: escalate
+    reason: A container without a limit has another fault. Set `new_limit` if its limit is of an unusual size.
+  - name: raised
+    type: value
+    values:
+      doubled: string(2 * int(checks.limit.stdout.capture('^[0-9]+'))) + checks.limit.stdout.capture('[A-Za-z]+$')
+      limit: "params.new_limit != '' ? params.new_limit : result.doubled"
+    fail_action: escalate
+  - use: k8s_is_not_managed_by_gitops
+    with: { cluster: "${params.cluster}", namespace: "${params.namespace}", workload: "${checks.workload.name}" }
 
 steps:
-  - name: raise_the_limit
+  - name: raise_limit
     type: command
-    argv:
-      - kubectl
-      - ${params.cluster}
-      - -n
-      - ${params.namespace}
-      - set
-      - resources
-      - "${checks.owner_of_the_pod.stdout.startsWith('ReplicaSet/') ? checks.owner_of_the_owner.stdout : checks.owner_of_the_pod.stdout}"
-      - --containers=${params.container}
-      - "--limits=memory=${params.new_limit != '' ? params.new_limit : {'64Mi': '128Mi', '128Mi': '256Mi', '256Mi': '512Mi', '512Mi': '1Gi', '1Gi': '2Gi', '2Gi': '4Gi', '4Gi': '8Gi', '100M': '200M', '200M': '400M', '250M': '500M', '500M': '1G', '1G': '2G', '2G': '4G'}[checks.limit_before.stdout]}"
-    timeout_seconds: 30
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", set, resources, "${checks.workload.name}",
+      "--containers=${params.container}", "--limits=${params.resource}=${checks.raised.limit}"]
 
 verification:
-  - name: it_is_rolled_out
+  - name: rollout_completes
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", rollout, status, "${checks.owner_of_the_pod.stdout.startsWith('ReplicaSet/') ? checks.owner_of_the_owner.stdout : checks.owner_of_the_pod.stdout}", --timeout=8m]
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", rollout, status, "${checks.workload.name}",
+      --timeout=8m]
     timeout: 9m
-  - name: its_pods_stay_ready
+  - name: pods_stay_ready
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", rollout, status, "${checks.owner_of_the_pod.stdout.startsWith('ReplicaSet/') ? checks.owner_of_the_owner.stdout : checks.owner_of_the_pod.stdout}", --watch=false]
-    expect: result.stdout.contains('successfully rolled out') || result.stdout.contains('roll out complete') || result.stdout.contains('rolling update complete')
-    timeout_seconds: 20
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", rollout, status, "${checks.workload.name}",
+      --watch=false]
+    expect: result.stdout.matches('successfully rolled out|roll out complete|rolling update complete')
     retries: 10
     retry_delay: 5s
     hold: 90s
-    reason: A pod that is still too small is killed or throttled out of service within minutes.
+    reason: A pod whose limit is still too low fails again within minutes.
 
 rollback:
-  - name: limit_as_before
+  - name: restore_limit
     type: command
-    argv:
-      - kubectl
-      - ${params.cluster}
-      - -n
-      - ${params.namespace}
-      - set
-      - resources
-      - "${checks.owner_of_the_pod.stdout.startsWith('ReplicaSet/') ? checks.owner_of_the_owner.stdout : checks.owner_of_the_pod.stdout}"
-      - --containers=${params.container}
-      - --limits=memory=${checks.limit_before.stdout}
-    undoes: raise_the_limit
-    timeout_seconds: 30
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", set, resources, "${checks.workload.name}",
+      "--containers=${params.container}", "--limits=${params.resource}=${checks.limit.stdout}"]
+    undoes: raise_limit

@@ -1,21 +1,18 @@
 metadata:
   name: k8s_pvc_expand
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Request a larger size for a persistent volume claim that is filling up.
   description: >
-    A Kubernetes persistent volume runs full: KubePersistentVolumeFillingUp fires, available bytes
-    of a claim (kubelet_volume_stats_available_bytes) come near zero, the pod that writes to it logs
-    "No space left on device" while the node's own disks have room. Requests a larger size for the
-    claim, where its storage class allows expansion, and waits until volume and file system have
-    grown.
+    A Kubernetes persistent volume runs full: KubePersistentVolumeFillingUp fires, available bytes of a claim
+    (kubelet_volume_stats_available_bytes) come near zero, the pod that writes to it logs "No space left on device"
+    while the node's own disks have room. Requests a larger size for the claim, where its storage class allows
+    expansion, and waits until volume and file system have grown.
   tags: [kubernetes, pvc, volume, storage, capacity]
   impact: change
   idempotent: true
   services: [kubernetes]
   aliases: [openshift, k3s]
-  not_when:
-    - volume inodes
-    - node diskpressure
-    - multi attach error
+  not_when: [volume inodes, node diskpressure, multi attach error]
   signature:
     series:
       - { metric: kubelet_volume_stats_available_bytes, direction: below }
@@ -34,7 +31,7 @@ metadata:
 parameters:
   cluster:
     type: text_list
-    description: How kubectl reaches the cluster.
+    description: The options with which kubectl connects to the cluster.
     from: service.kubectl_options
     default: ["--kubeconfig=/etc/kubernetes/admin.conf"]
   namespace:
@@ -49,13 +46,20 @@ parameters:
     pattern: "[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?"
   new_size:
     type: text
-    description: The new size; empty takes half as much again as there is.
+    description: The new size. If empty, `size_steps` determines it.
     from: service.volume_size
     default: ""
     pattern: "|[1-9][0-9]*(Gi|Ti)"
+  size_steps:
+    type: text_list
+    description: The next size for each usual one, as `CURRENT=NEXT`.
+    default: [1Gi=2Gi, 2Gi=4Gi, 4Gi=8Gi, 5Gi=10Gi, 8Gi=12Gi, 10Gi=15Gi, 15Gi=20Gi, 16Gi=24Gi, 20Gi=30Gi, 25Gi=40Gi,
+      30Gi=45Gi, 32Gi=48Gi, 40Gi=60Gi, 50Gi=75Gi, 64Gi=96Gi, 75Gi=100Gi, 100Gi=150Gi, 128Gi=192Gi, 150Gi=200Gi,
+      200Gi=300Gi, 250Gi=350Gi, 256Gi=384Gi, 300Gi=400Gi, 400Gi=550Gi, 500Gi=700Gi, 512Gi=768Gi, 1Ti=1536Gi]
+    pattern: "[0-9]+[GT]i=[0-9]+[GT]i"
 
 diagnose:
-  - name: its_class_lets_it_grow
+  - name: some_class_allows_expansion
     type: command
     argv: [kubectl, "${params.cluster}", get, storageclasses, -o, "jsonpath={.items[*].allowVolumeExpansion}"]
     expect: result.stdout.contains('true')
@@ -63,72 +67,74 @@ diagnose:
     weight: weak
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_is_bound
+  - use: severity_warrants_action
+  - name: claim_is_bound
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pvc, "${params.claim}", -o, "jsonpath={.status.phase}"]
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pvc, "${params.claim}", -o,
+      "jsonpath={.status.phase}"]
     expect: result.stdout == 'Bound'
-    timeout_seconds: 20
+    timeout: 20s
     fail_action: escalate
-  - name: size_before
+  - name: capacity
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pvc, "${params.claim}", -o, "jsonpath={.status.capacity.storage}"]
-    expect: params.new_size != '' || result.stdout in ['1Gi', '2Gi', '4Gi', '5Gi', '8Gi', '10Gi', '15Gi', '16Gi', '20Gi', '25Gi', '30Gi', '32Gi', '40Gi', '50Gi', '64Gi', '75Gi', '100Gi', '128Gi', '150Gi', '200Gi', '250Gi', '256Gi', '300Gi', '400Gi', '500Gi', '512Gi', '1Ti']
-    timeout_seconds: 20
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pvc, "${params.claim}", -o,
+      "jsonpath={.status.capacity.storage}"]
+    timeout: 20s
     fail_action: escalate
-    reason: Of an unusual size give `new_size`.
-  - name: no_expansion_is_under_way
+  - name: size
+    type: value
+    values:
+      matching: params.size_steps.filter(s, s.startsWith(checks.capacity.stdout + '='))
+      next: "params.new_size != '' ? params.new_size : result.matching.join(' ').capture('=([0-9]+[GT]i)')"
+    expect: result.next != ''
+    fail_action: escalate
+    reason: Set `new_size` for a claim of an unusual size.
+  - name: no_expansion_is_pending
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pvc, "${params.claim}", -o, "jsonpath={.spec.resources.requests.storage}"]
-    expect: result.stdout == checks.size_before.stdout
-    timeout_seconds: 20
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pvc, "${params.claim}", -o,
+      "jsonpath={.spec.resources.requests.storage}"]
+    expect: result.stdout == checks.capacity.stdout
+    timeout: 20s
     fail_action: escalate
-    reason: One that was asked for earlier and has not come is looked at by a person.
+    reason: An operator must find out why an earlier expansion has not completed.
   - name: storage_class
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pvc, "${params.claim}", -o, "jsonpath={.spec.storageClassName}"]
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pvc, "${params.claim}", -o,
+      "jsonpath={.spec.storageClassName}"]
     expect: result.stdout != ''
-    timeout_seconds: 20
+    timeout: 20s
     fail_action: escalate
-  - name: its_class_allows_expansion
+  - name: class_allows_expansion
     type: command
-    argv: [kubectl, "${params.cluster}", get, storageclass, "${checks.storage_class.stdout}", -o, "jsonpath={.allowVolumeExpansion}"]
+    argv: [kubectl, "${params.cluster}", get, storageclass, "${checks.storage_class.stdout}", -o,
+      "jsonpath={.allowVolumeExpansion}"]
     expect: result.stdout == 'true'
-    timeout_seconds: 20
+    timeout: 20s
     fail_action: escalate
 
 steps:
-  - name: ask_for_more
+  - name: request_size
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", patch, pvc, "${params.claim}", --type=merge, -p, "{\"spec\":{\"resources\":{\"requests\":{\"storage\":\"${params.new_size != '' ? params.new_size : {'1Gi': '2Gi', '2Gi': '4Gi', '4Gi': '8Gi', '5Gi': '10Gi', '8Gi': '12Gi', '10Gi': '15Gi', '15Gi': '20Gi', '16Gi': '24Gi', '20Gi': '30Gi', '25Gi': '40Gi', '30Gi': '45Gi', '32Gi': '48Gi', '40Gi': '60Gi', '50Gi': '75Gi', '64Gi': '96Gi', '75Gi': '100Gi', '100Gi': '150Gi', '128Gi': '192Gi', '150Gi': '200Gi', '200Gi': '300Gi', '250Gi': '350Gi', '256Gi': '384Gi', '300Gi': '400Gi', '400Gi': '550Gi', '500Gi': '700Gi', '512Gi': '768Gi', '1Ti': '1536Gi'}[checks.size_before.stdout]}\"}}}}"]
-    timeout_seconds: 30
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", patch, pvc, "${params.claim}", --type=merge, -p,
+      '{"spec":{"resources":{"requests":{"storage":"${checks.size.next}"}}}}']
     fail_action: escalate
 
 verification:
-  - name: the_file_system_has_grown
+  - name: capacity_has_grown
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pvc, "${params.claim}", -o, "jsonpath={.status.capacity.storage}"]
-    expect: result.stdout != '' && result.stdout != checks.size_before.stdout
-    timeout_seconds: 20
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pvc, "${params.claim}", -o,
+      "jsonpath={.status.capacity.storage}"]
+    expect: result.stdout != '' && result.stdout != checks.capacity.stdout
+    timeout: 20s
     retries: 60
     retry_delay: 20s
-    reason: Some drivers grow the file system only when the pod starts again; then a person is told.
-  - name: the_claim_is_still_bound
+    reason: Some drivers grow the file system only when the pod restarts, which is left to an operator.
+  - name: claim_is_still_bound
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pvc, "${params.claim}", -o, "jsonpath={.status.phase}"]
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pvc, "${params.claim}", -o,
+      "jsonpath={.status.phase}"]
     expect: result.stdout == 'Bound'
-    timeout_seconds: 20
+    timeout: 20s
     hold: 10s
 
-no_rollback_reason: A claim can't be made smaller again.
+no_rollback_reason: A claim cannot be shrunk.
