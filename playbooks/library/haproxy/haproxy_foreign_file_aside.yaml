@@ -1,20 +1,18 @@
 metadata:
   name: haproxy_foreign_file_aside
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Move a file that is not a certificate out of HAProxy's certificate directory, and start it.
   description: >
-    HAProxy is down and does not start, since a file that is no certificate was left in its directory of certificates, of
-    which it reads every file: "unable to load certificate from file '/etc/haproxy/certs/shop.csr'", a request, a note, a README or a
-    script; haproxy.service failed with result exit-code, its health check gets "connection refused". Sets that one file
-    aside, and starts HAProxy with the certificates that are there.
+    HAProxy is down and does not start, since a file that is no certificate was left in its directory of certificates,
+    of which it reads every file: "unable to load certificate from file '/etc/haproxy/certs/shop.csr'", a request, a
+    note, a README or a script; haproxy.service failed with result exit-code, its health check gets "connection
+    refused". Sets that one file aside, and starts HAProxy with the certificates that are there.
   tags: [haproxy, tls, certificate, directory, csr, crt, start]
   impact: change
   idempotent: true
   proof: proven
   services: [haproxy]
-  not_when:
-    - permission denied
-    - unknown keyword
-    - no private key found
+  not_when: [permission denied, unknown keyword, no private key found]
   signature:
     series:
       - { metric: health.up, direction: below }
@@ -35,157 +33,70 @@ metadata:
 parameters:
   unit:
     type: text
-    description: HAProxy's unit.
+    description: The server's unit.
     from: service.unit
     default: haproxy.service
-    pattern: "[A-Za-z0-9_.@:-]+\\.service"
+    pattern: '[A-Za-z0-9_.@:-]+\.service'
   configuration:
     type: text
-    description: The configuration file.
+    description: The main configuration file.
     from: service.haproxy_conf
     default: /etc/haproxy/haproxy.cfg
-    pattern: "/[A-Za-z0-9_./@-]+"
-  foreign:
-    type: text
-    description: A regular expression over what HAProxy says of a file whose name is not that of a certificate.
-    default: "unable to load certificate from file '/[A-Za-z0-9_.@/-]*(/[A-Za-z0-9_-]+|[.](csr|req|txt|md|cnf|conf|cfg|srl|log|sh|json|ya?ml|tmp|swp))'"
-  directory_of:
-    type: text
-    description: >-
-      An awk program that is told a file, reads a configuration and prints the file's directory if certificates are read from there.
-    default: >-
-      BEGIN { d = ARGV[1]; ARGV[1] = ""; sub(/\/[^\/]*$/, "", d) } { sub(/#.*/, ""); for (i = 1; i < NF; i++) if ($i == "crt" && ($(i + 1) == d || $(i + 1) == d "/")) found = 1 }
-      END { if (found) printf "%s", d }
+    pattern: /[A-Za-z0-9_./@-]+
+  foreign: { obsolete: true }
+  directory_of: { obsolete: true }
+
+target:
+  unit: ${params.unit}
+  config_test: "${['haproxy', '-c', '-f', params.configuration]}"
 
 diagnose:
-  - name: it_stumbles_over_a_file_that_is_no_certificate
-    type: command
-    argv: [timeout, "3", haproxy, -c, -f, "${params.configuration}"]
-    expect_exit: [0, 1]
-    expect: result.exit == 1 && (result.stdout + result.stderr).matches(params.foreign)
-    timeout: 3500ms
-  - name: it_does_not_run
-    type: systemd_unit
-    unit: ${params.unit}
-    expect: result.active_state == 'failed' || result.sub_state.startsWith('auto-restart')
+  - use: config_is_rejected
+    with:
+      message: load certificate from file '\S*(/[\w-]+|\.(csr|req|txt|md|cnf|conf|cfg|srl|log|sh|json|ya?ml|tmp|swp))'
+  - use: unit_failed_to_run
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_does_not_run_now
-    type: systemd_unit
-    unit: ${params.unit}
-    expect: result.active_state == 'failed' || result.sub_state.startsWith('auto-restart')
-    timeout_seconds: 10
-    reason: One that runs has its certificates in memory.
-  - name: nobody_keeps_it_down
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: may_start
-    timeout_seconds: 15
+  - use: may_start_after_repair
+  - use: config_is_still_rejected
+    with:
+      message: load certificate from file '\S*(/[\w-]+|\.(csr|req|txt|md|cnf|conf|cfg|srl|log|sh|json|ya?ml|tmp|swp))'
+  - name: stray
+    type: value
+    values:
+      path: checks.config_is_still_rejected.output.capture("certificate from file '([\\w.@/-]+)'").replace('//', '/')
+      directory: result.path.dirname()
+    expect: result.directory.startsWith('/etc/') && !result.path.contains('/../')
     fail_action: escalate
-    reason: Whoever put it aside does not want it to run.
-  - name: what_its_own_test_says
-    type: command
-    argv: [timeout, "20", haproxy, -c, -f, "${params.configuration}"]
-    expect_exit: 1
-    expect: (result.stdout + result.stderr).matches(params.foreign)
-    timeout_seconds: 25
+  - name: reads_whole_directory
+    type: inspect
+    source: lines
+    path: ${params.configuration}
+    pattern: ^[^#]*\bcrt\s+${checks.stray.directory.quoteRegex()}/?(\s|$)
+    select: item.number
+    expect: result.count > 0
     fail_action: escalate
-  - name: the_file
-    type: command
-    argv: [awk, 'match($0, /unable to load certificate from file .[^ ]+/) { f = substr($0, RSTART, RLENGTH); sub(/^[^\/]*/, "", f); sub(/[^A-Za-z0-9_-]+$/, "", f); print f; exit }']
-    stdin: ${checks.what_its_own_test_says.stdout + checks.what_its_own_test_says.stderr}
-    expect: result.stdout.trim().matches('^/etc/[A-Za-z0-9_.@/-]+$') && !result.stdout.contains('/../')
-    timeout_seconds: 5
+    reason: A file that the configuration names is meant to be a certificate.
+  - use: only_root_controls_path
+    with: { path: "${checks.stray.path}" }
+  - name: certificates
+    type: inspect
+    source: files
+    path: ${checks.stray.directory}/*
+    follow: true
+    where: item.type == 'file' && item.text.matches('BEGIN .*(CERTIFICATE|PRIVATE KEY)-----')
+    select: item.name
+    expect: result.count > 0 && !(checks.stray.path.basename() in result.items)
     fail_action: escalate
-  - name: its_directory
-    type: command
-    argv: [awk, "${params.directory_of}", "${checks.the_file.stdout.trim()}", "${params.configuration}"]
-    expect: result.stdout.startsWith('/etc/')
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A file that the configuration names itself is meant to be a certificate.
-  - name: it_holds_neither_certificate_nor_key
-    type: command
-    argv: [grep, -c, -s, -E, "BEGIN .*(CERTIFICATE|PRIVATE KEY)-----", "${checks.the_file.stdout.trim()}"]
-    expect_exit: [0, 1]
-    expect: result.exit == 1
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: others_do
-    type: command
-    argv: [grep, -r, -l, -s, -e, "BEGIN CERTIFICATE-----", "${checks.its_directory.stdout}"]
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Where no certificate is left, more is wrong than a file too many.
-  - name: only_root_writes_there
-    type: command
-    argv: [namei, --long, "${checks.the_file.stdout.trim()}"]
-    expect: "result.stdout.trim().matches('^f: .*(\\n *[d-].{4}-..-. root .*)+$')"
-    timeout_seconds: 5
-    fail_action: escalate
+    reason: The file must hold neither a certificate nor a key, and others must remain that do.
 
 steps:
-  - name: make_a_place_for_it
-    type: command
-    argv: [mkdir, --parents, --mode=0700, --, "${checks.its_directory.stdout}.${incident.id}"]
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: set_it_aside
-    type: command
-    argv: [mv, --no-clobber, "--target-directory=${checks.its_directory.stdout}.${incident.id}", --, "${checks.the_file.stdout.trim()}"]
-    timeout_seconds: 5
-  - name: its_own_test_accepts_the_rest
-    type: command
-    argv: [timeout, "20", haproxy, -c, -q, -f, "${params.configuration}"]
-    timeout_seconds: 25
-  - name: forget_its_failures
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: reset_failed
-    timeout_seconds: 20
-    fail_action: warn
-  - name: start_it
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: restart
-    expect_state: active
-    timeout_seconds: 60
-    fail_action: escalate
+  - use: set_files_aside
+    with: { directory: "${checks.stray.directory}", files: "${[checks.stray.path]}" }
 
 verification:
-  - name: it_stays_up
-    type: systemd_unit
-    unit: ${params.unit}
-    expect_state: active
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
-    fail_action: escalate
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 20
-    retry_delay: 500ms
-    hold: 2s
-    fail_action: escalate
+  - use: service_is_healthy
 
 rollback:
-  - name: put_it_back
-    type: command
-    undoes: set_it_aside
-    argv: [find, "${checks.its_directory.stdout}.${incident.id}", -mindepth, "1", -maxdepth, "1", -exec, mv, --no-clobber, "--target-directory=${checks.its_directory.stdout}", --, "{}", +]
-    timeout_seconds: 10
+  - use: put_files_back
+    with: { directory: "${checks.stray.directory}", files: "${[checks.stray.path]}" }

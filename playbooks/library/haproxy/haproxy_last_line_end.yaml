@@ -1,19 +1,18 @@
 metadata:
   name: haproxy_last_line_end
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Add the missing final newline to HAProxy's configuration, and start it.
   description: >
-    HAProxy is down and does not start since its configuration was written anew, by a template, a script or an editor that leaves
-    the last line without its end: "Missing LF on last line, file might have been truncated", "Error(s) found in
-    configuration file", haproxy.service failed with result exit-code, its health check gets "connection refused". Ends that
-    line, if the file was not cut off, tests the configuration and starts HAProxy.
+    HAProxy is down and does not start since its configuration was written anew, by a template, a script or an editor
+    that leaves the last line without its end: "Missing LF on last line, file might have been truncated", "Error(s)
+    found in configuration file", haproxy.service failed with result exit-code, its health check gets "connection
+    refused". Ends that line, if the file was not cut off, tests the configuration and starts HAProxy.
   tags: [haproxy, configuration, newline, template, deploy, start]
   impact: change
   idempotent: true
   proof: proven
   services: [haproxy]
-  not_when:
-    - unknown keyword
-    - no space left on device
+  not_when: [unknown keyword, no space left on device]
   signature:
     series:
       - { metric: health.up, direction: below }
@@ -34,144 +33,62 @@ metadata:
 parameters:
   unit:
     type: text
-    description: HAProxy's unit.
+    description: The server's unit.
     from: service.unit
     default: haproxy.service
-    pattern: "[A-Za-z0-9_.@:-]+\\.service"
+    pattern: '[A-Za-z0-9_.@:-]+\.service'
   configuration:
     type: text
-    description: The configuration file.
+    description: The main configuration file.
     from: service.haproxy_conf
     default: /etc/haproxy/haproxy.cfg
-    pattern: "/[A-Za-z0-9_./@-]+"
+    pattern: /[A-Za-z0-9_./@-]+
+
+target:
+  unit: ${params.unit}
+  path: ${params.configuration}
+  config_test: "${['haproxy', '-c', '-f', params.configuration]}"
 
 diagnose:
-  - name: its_last_line_has_no_end
-    type: command
-    argv: [timeout, "3", haproxy, -c, -f, "${params.configuration}"]
-    expect_exit: [0, 1]
-    expect: result.exit == 1 && (result.stdout + result.stderr).contains('Missing LF on last line')
-    timeout: 3500ms
-  - name: it_does_not_run
-    type: systemd_unit
-    unit: ${params.unit}
-    expect: result.active_state == 'failed' || result.sub_state.startsWith('auto-restart')
+  - use: config_is_rejected
+    with: { message: Missing LF on last line }
+  - use: unit_failed_to_run
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_does_not_run_now
-    type: systemd_unit
-    unit: ${params.unit}
-    expect: result.active_state == 'failed' || result.sub_state.startsWith('auto-restart')
-    timeout_seconds: 10
-    reason: One that runs has read its configuration.
-  - name: nobody_keeps_it_down
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: may_start
-    timeout_seconds: 15
-    fail_action: escalate
-    reason: Whoever put it aside does not want it to run.
-  - name: nobody_writes_it_now
-    type: command
-    argv: [find, "${params.configuration}", -maxdepth, "0", -newermt, "5 seconds ago"]
-    expect: result.stdout == ''
-    timeout_seconds: 5
-    fail_action: wait
-    max_wait_seconds: 30
-  - name: it_is_the_only_mistake
-    type: command
-    argv: [timeout, "20", haproxy, -c, -f, "${params.configuration}"]
-    expect_exit: 1
-    expect: >-
-      (result.stdout + result.stderr).contains('Missing LF on last line') &&
-      !(result.stdout + result.stderr).matches('(?m)^.ALERT. +[(][0-9]+[)] : config : ([^pEFM]|parsing .*: [^M])')
-    timeout_seconds: 25
-    fail_action: escalate
-  # A file that was cut off ends with the last block that was written, or within a word that it has nowhere else.
-  - name: it_was_not_cut_off
-    type: command
-    argv: [find, "${params.configuration}", -maxdepth, "0", -type, f, -user, root, -links, "1", "!", -perm, /022, -printf, "%s"]
-    expect: result.stdout.matches('^[0-9]+$') && int(result.stdout) % 512 != 0
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: What a full disk or a copy that broke off leaves ends with a whole block.
-  - name: nor_within_a_number
-    type: command
-    argv: [awk, '{ for (i = 1; i <= n; i++) had[word[i]]; n = split($0, word, /[ \t:]+/); line = $0 } END { last = word[n]; exit !(line !~ /#/ && last != "" && (last ~ /[A-Za-z]$/ || last in had)) }',
-      "${params.configuration}"]
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: HAProxy itself refuses half a keyword, but takes port 80 for what was left of 8080.
-  - name: there_is_room_on_its_disk
-    type: file
+  - use: may_start_after_repair
+  - use: config_is_settled
+    with: { paths: "${[params.configuration]}" }
+  - use: config_is_still_rejected
+    with: { message: Missing LF on last line }
+  - name: not_truncated_by_full_disk
+    type: inspect
+    source: files
     path: ${params.configuration}
-    operation: stat
-    expect: result.used_percent < 99.0
-    timeout_seconds: 5
+    where: item.type == 'file' && item.size_bytes % 512 != 0 && item.size_bytes < 65536
+    select: item.text.capture('(?:\\n[^#\\n]*[\\s:])([^#\\s:]+)$')
+    expect: result.count == 1 && result.items[0] != '' && facts.disk.used_percent < 99
     fail_action: escalate
+    reason: A write that fails leaves whole blocks. The last line must also end in a word, outside a comment.
+  - name: last_word_is_complete
+    type: inspect
+    when: "!checks.not_truncated_by_full_disk.items[0].matches('[A-Za-z]$')"
+    source: lines
+    path: ${params.configuration}
+    pattern: (^|[\s:])${checks.not_truncated_by_full_disk.items[0].quoteRegex()}([\s:]|$)
+    select: item.number
+    expect: result.count > 1
+    fail_action: escalate
+    reason: HAProxy rejects half a keyword, but would accept port 80 for 8080. A number must occur elsewhere too.
 
 steps:
-  - name: keep_a_copy
-    type: command
-    argv: [cp, --archive, --no-target-directory, --, "${params.configuration}", "${params.configuration}.${incident.id}"]
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: end_its_last_line
-    type: command
-    argv: [sed, --in-place, "$a\\", "${params.configuration}"]
-    timeout_seconds: 10
-  - name: its_own_test_accepts_it
-    type: command
-    argv: [timeout, "20", haproxy, -c, -q, -f, "${params.configuration}"]
-    timeout_seconds: 25
-  - name: forget_its_failures
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: reset_failed
-    timeout_seconds: 20
-    fail_action: warn
-  - name: start_it
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: restart
-    expect_state: active
-    timeout_seconds: 60
-    fail_action: escalate
+  - name: add_newline
+    type: file
+    operation: replace
+    path: ${params.configuration}
+    pattern: .\z
+    replacement: \0\n
+  - { name: config_is_valid, type: service, operation: test_config }
+  - { name: start, type: service, operation: restart, timeout: 60s }
 
 verification:
-  - name: it_stays_up
-    type: systemd_unit
-    unit: ${params.unit}
-    expect_state: active
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
-    fail_action: escalate
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 20
-    retry_delay: 500ms
-    hold: 2s
-    fail_action: escalate
-
-rollback:
-  - name: as_it_was
-    type: command
-    argv: [cp, --archive, --no-target-directory, --, "${params.configuration}.${incident.id}", "${params.configuration}"]
-    undoes: end_its_last_line
-    timeout_seconds: 10
+  - use: service_is_healthy

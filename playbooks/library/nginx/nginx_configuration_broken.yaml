@@ -1,11 +1,14 @@
 metadata:
   name: nginx_configuration_broken
-  version: "1.0.1"
+  version: "2.0.0"
+  alias_of: crash_loop_configuration
+  replace_diagnose: true
+  summary: Notify an operator that nginx's configuration on disk is invalid.
   description: >
-    nginx serves with the configuration it read long ago, but the files on disk are wrong: "nginx
-    configuration test failed", "unknown directive", "[emerg]" on a reload, a file that is included
-    is missing. Nothing is broken for users yet; a restart or reload would take the site down. A
-    person has to correct the files or roll the change back before nginx is touched.
+    nginx serves with the configuration it read long ago, but the files on disk are wrong: "nginx configuration test
+    failed", "unknown directive", "[emerg]" on a reload, a file that is included is missing. Nothing is broken for
+    users yet; a restart or reload would take the site down. A person has to correct the files or roll the change back
+    before nginx is touched.
   tags: [nginx, configuration, deploy, reload, emerg]
   impact: change
   idempotent: true
@@ -24,19 +27,16 @@ metadata:
     - https://nginx.org/en/docs/control.html
 
 parameters:
+  unit: { from: service.unit, default: nginx.service }
   configuration:
     type: text
-    description: The configuration file.
+    description: The main configuration file.
     from: service.nginx_conf
     default: /etc/nginx/nginx.conf
-    pattern: "/[A-Za-z0-9_./@-]+"
+    pattern: /[A-Za-z0-9_./@-]+
+
+target:
+  config_test: "${['nginx', '-t', '-q', '-c', params.configuration]}"
 
 diagnose:
-  - name: configuration_test_fails
-    type: command
-    when: >-
-      !incident.events.exists(e, e.message.matches('(?i)/(client_body|body|proxy|fastcgi|scgi|uwsgi|[a-z_]+_temp)/.*permission denied'))
-    reason: The test gives nginx's temporary directories back to its workers, which is a repair and no look.
-    argv: [nginx, -t, -q, -c, "${params.configuration}"]
-    expect_exit: 1
-    timeout: 3500ms
+  - use: config_is_rejected

@@ -1,19 +1,17 @@
 metadata:
   name: nginx_dead_site_link
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Move links to removed sites out of `sites-enabled`, and start nginx.
   description: >
     nginx is down and does not start, since a site's file was removed and the link to it in sites-enabled was left:
     nginx.service has failed with result exit-code, its health check gets "connection refused", [emerg] open()
-    "/etc/nginx/sites-enabled/example" failed (2: No such file or directory), configuration file test failed. Sets
-    the links that lead nowhere aside, and starts nginx with the sites that are there.
+    "/etc/nginx/sites-enabled/example" failed (2: No such file or directory), configuration file test failed. Sets the
+    links that lead nowhere aside, and starts nginx with the sites that are there.
   tags: [nginx, site, link, symlink, dangling, sites-enabled, start, missing]
   impact: change
   idempotent: true
   services: [nginx]
-  not_when:
-    - address already in use
-    - permission denied
-    - unknown directive
+  not_when: [address already in use, permission denied, unknown directive]
   signature:
     series:
       - { metric: health.up, direction: below }
@@ -35,189 +33,82 @@ metadata:
 parameters:
   configuration:
     type: text
-    description: The configuration file.
+    description: The main configuration file.
     from: service.nginx_conf
     default: /etc/nginx/nginx.conf
-    pattern: "/[A-Za-z0-9_./@-]+"
+    pattern: /[A-Za-z0-9_./@-]+
   enabled:
     type: text
-    description: The directory of links, of which nginx reads every one.
+    description: The directory of links to the enabled sites.
     default: /etc/nginx/sites-enabled
-    pattern: "/etc/[A-Za-z0-9_./@-]+"
+    pattern: /etc/[A-Za-z0-9_./@-]+
   available:
     type: text
-    description: The directory of the sites' files, beside it.
+    description: The directory of the sites' files.
     default: /etc/nginx/sites-available
-    pattern: "/etc/[A-Za-z0-9_./@-]+"
+    pattern: /etc/[A-Za-z0-9_./@-]+
+
+target:
+  config_test: "${['nginx', '-t', '-q', '-c', params.configuration]}"
 
 diagnose:
-  - name: its_configuration_misses_a_site
-    type: command
-    when: >-
-      !incident.events.exists(e, e.message.matches('(?i)/(client_body|body|proxy|fastcgi|scgi|uwsgi|[a-z_]+_temp)/.*permission denied'))
-    argv: [nginx, -t, -q, -c, "${params.configuration}"]
-    expect_exit: [0, 1]
-    expect: >-
-      result.exit == 1 && result.stderr.contains('open() "' + params.enabled + '/') &&
-      result.stderr.contains('failed (2: No such file')
-    timeout: 3500ms
-  - name: a_link_leads_nowhere
+  - use: config_is_rejected
+    with: { message: 'open\(\) "/etc/\S+" failed \(2: No such file' }
+  - name: link_is_dangling
+    type: inspect
+    source: files
+    path: ${params.enabled}/*
+    where: item.type == 'link' && item.real_path == ''
+    expect: result.count > 0
     measures: true
-    type: command
-    argv: [find, -L, "${params.enabled}", -maxdepth, "1", -type, l, -print, -quit]
-    expect_exit: [0, 1]
-    expect: result.stdout != ''
-    timeout: 3500ms
-  - name: it_does_not_run
-    type: command
-    when: has(service.unit)
-    argv: [systemctl, show, --property=ActiveState, --value, --, "${service.unit}"]
-    expect: result.stdout.trim() != 'active'
+  - use: unit_failed_to_run
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: its_unit_is_known
-    type: condition
-    condition: has(service.unit)
-    fail_action: escalate
-    reason: Configure `unit` of this service.
-  - name: it_is_down
-    type: command
-    argv: [systemctl, show, --property=ActiveState, --value, --, "${service.unit}"]
-    expect: result.stdout.trim() in ['failed', 'inactive']
-    timeout_seconds: 5
-    reason: One that still serves loses nothing while a person looks at its sites.
-  - name: nobody_keeps_it_down
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: may_start
-    timeout_seconds: 15
-    fail_action: escalate
-    reason: Whoever put it aside does not want it to run.
-  - name: nobody_works_on_the_sites
-    type: command
-    argv: [find, "${params.enabled}", "${params.available}", -maxdepth, "0", -newermt, "5 seconds ago"]
-    expect: result.stdout == ''
-    timeout_seconds: 5
-    fail_action: wait
-    max_wait_seconds: 30
-    reason: A deployment may remove a file only to write it anew.
-  - name: only_root_changes_the_sites
-    type: command
-    argv: [find, "${params.enabled}", "${params.available}", -maxdepth, "0", -type, d, -user, root, "!", -perm, /022, -printf, "."]
-    expect: result.stdout == '..'
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Where the directory of the files is missing as well, more is gone than a site.
-  - name: it_still_misses_a_site
-    type: command
-    argv: [nginx, -t, -q, -c, "${params.configuration}"]
-    expect_exit: 1
+  - use: may_start_after_repair
+  - use: config_is_settled
+    with: { paths: "${[params.enabled, params.available]}" }
+  - use: config_is_still_rejected
+    with: { message: 'open\(\) "/etc/\S+" failed \(2: No such file' }
+  - name: dangling
+    type: inspect
+    source: files
+    path: ["${params.enabled}/*", "${params.available}/*"]
+    where: item.type == 'link' && item.real_path == ''
     expect: >-
-      result.stderr.contains('open() "' + params.enabled + '/') && result.stderr.contains('failed (2: No such file')
-    timeout_seconds: 20
+      result.count > 0 && result.items.all(link, link.directory == params.enabled &&
+      link.target.dirname() in [params.available, '../' + params.available.basename()])
     fail_action: escalate
-  - name: none_leads_elsewhere
-    type: command
-    argv: [find, -L, "${params.enabled}", -maxdepth, "1", -type, l,
-      "(", "!", -user, root, -o, "!", -lname, "${params.available}/*", "!", -lname, "../sites-available/*",
-      -o, -lname, "${params.available}/*/*", -o, -lname, "../sites-available/*/*", ")", -print, -quit]
-    expect: result.stdout == ''
-    timeout_seconds: 5
+    reason: A file elsewhere may come back, for example when a file system is mounted.
+  - name: sites
+    type: inspect
+    source: files
+    path: ${params.enabled}/*
+    where: item.real_path != ''
+    select: item.real_path
+    expect: result.count > 0
     fail_action: escalate
-    reason: What lies elsewhere, as on a disk that is not mounted or in a release that is being deployed, may come back.
-  - name: no_file_is_itself_a_link_that_leads_nowhere
-    type: command
-    argv: [find, -L, "${params.available}", -maxdepth, "1", -type, l, -print, -quit]
-    expect: result.stdout == ''
-    timeout_seconds: 5
+    reason: Starting nginx without any site would repair nothing.
+  - name: site_was_not_renamed
+    type: inspect
+    source: files
+    path: ${params.available}/*
+    where: >-
+      !(item.real_path in checks.sites.items) &&
+      checks.dangling.items.exists(link, item.changed_seconds <= link.changed_seconds)
+    select: item.path
+    expect: result.count == 0
     fail_action: escalate
-    reason: The site was not removed then; what its link leads to lies elsewhere as well.
-  - name: sites_that_are_left
-    type: command
-    argv: [find, -L, "${params.enabled}", -maxdepth, "1", -type, f, -printf, "%i\n"]
-    expect: result.stdout != ''
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: An nginx without any site is no repair.
-  - name: files_newer_than_such_a_link
-    type: command
-    argv: [find, -L, "${params.enabled}", -maxdepth, "1", -type, l, -exec,
-      find, "${params.available}", -maxdepth, "1", -type, f, -newercc, "{}", -printf, "%i\n", ";"]
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: none_was_only_renamed
-    type: command
-    argv: [awk, 'BEGIN { n = split(ARGV[1], left, "\n"); for (i = 1; i <= n; i++) known[left[i]]; n = split(ARGV[2], newer, "\n"); for (i = 1; i <= n; i++) if (newer[i] != "" && !(newer[i] in known)) print newer[i] }',
-      "${checks.sites_that_are_left.stdout}", "${checks.files_newer_than_such_a_link.stdout}"]
-    expect: result.stdout == ''
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A file that no link leads to and that was renamed, copied or written since may be the site that is missed.
+    reason: A file that is newer than the link and is not enabled may be the missing site.
 
-# Beside the directory relative links still mean the same.
 steps:
-  - name: make_a_place_for_them
-    type: command
-    argv: [mkdir, --parents, --mode=0755, --, "${params.enabled}.${incident.id}"]
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: set_them_aside
-    type: command
-    argv: [find, -L, "${params.enabled}", -maxdepth, "1", -type, l, -exec, mv, --no-clobber, "--target-directory=${params.enabled}.${incident.id}", --, "{}", +]
-    timeout_seconds: 10
-  - name: its_own_test_accepts_the_rest
-    type: command
-    argv: [nginx, -t, -q, -c, "${params.configuration}"]
-    timeout_seconds: 20
-  - name: forget_its_failures
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: reset_failed
-    timeout_seconds: 20
-    fail_action: warn
-  - name: start_it
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: start
-    expect_state: active
-    timeout_seconds: 60
-    fail_action: escalate
+  - use: set_files_aside
+    with: { directory: "${params.enabled}", files: "${checks.dangling.items.map(link, link.path)}" }
 
 verification:
-  - name: it_stays_up
-    type: systemd_unit
-    unit: ${service.unit}
-    expect_state: active
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
+  - use: service_is_healthy
     fail_action: escalate
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 20
-    retry_delay: 500ms
-    hold: 2s
-    fail_action: escalate
-    reason: If the site that is gone is the one that is asked for, the others go on nevertheless, and a person is told.
+    reason: If the health check needs the removed site, the other sites should stay up.
 
 rollback:
-  - name: put_them_back
-    type: command
-    undoes: set_them_aside
-    argv: [find, "${params.enabled}.${incident.id}", -mindepth, "1", -maxdepth, "1", -type, l, -exec, mv, --no-clobber, "--target-directory=${params.enabled}", --, "{}", +]
-    timeout_seconds: 10
+  - use: put_files_back
+    with: { directory: "${params.enabled}", files: "${checks.dangling.items.map(link, link.path)}" }

@@ -1,12 +1,12 @@
 metadata:
   name: web_upstream_elsewhere_down
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Notify an operator that a proxy's upstream on another host is down.
   description: >
-    A web server or proxy answers with 502 Bad Gateway, 503 or 504 Gateway Timeout because its
-    upstream on another host is down or cannot be reached: "connect() failed (111: Connection
-    refused) while connecting to upstream", "no route to host", "upstream timed out". The proxy and
-    this host are well, and nothing that is restarted here helps: a person, or that host's own
-    agent, has to bring the upstream back.
+    A web server or proxy answers with 502 Bad Gateway, 503 or 504 Gateway Timeout because its upstream on another
+    host is down or cannot be reached: "connect() failed (111: Connection refused) while connecting to upstream", "no
+    route to host", "upstream timed out". The proxy and this host are well, and nothing that is restarted here helps:
+    a person, or that host's own agent, has to bring the upstream back.
   tags: [nginx, haproxy, upstream, remote, bad gateway, gateway timeout, "502", "504"]
   impact: change
   idempotent: true
@@ -31,20 +31,18 @@ metadata:
     - https://nginx.org/en/docs/http/ngx_http_proxy_module.html
 
 diagnose:
-  - name: its_upstream_is_elsewhere
+  - name: upstream_is_remote
     type: condition
     condition: "!has(service.upstream_unit) && has(service.upstream_url)"
-  - name: the_proxy_itself_answers
+  - name: proxy_returns_server_error
     type: http_check
-    weight: weak
     when: has(service.health_url)
     url: ${service.health_url}
     expect_status: [500, 502, 503, 504]
     timeout: 3500ms
-  - name: the_upstream_does_not_answer
-    type: command
     weight: weak
+  - name: upstream_is_down
+    type: condition
     when: has(service.upstream_url)
-    argv: [curl, -s, -f, -o, /dev/null, -m, "1", "${service.upstream_url}"]
-    expect_exit: [7, 18, 22, 28, 52, 55, 56]
-    timeout: 3500ms
+    condition: service.upstream_url in facts.dependencies.down
+    weight: weak

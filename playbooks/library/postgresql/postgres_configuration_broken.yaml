@@ -1,19 +1,20 @@
 metadata:
   name: postgres_configuration_broken
-  version: "1.0.1"
+  version: "2.0.0"
+  alias_of: crash_loop_configuration
+  replace_diagnose: true
+  summary: Notify an operator that PostgreSQL rejects its configuration.
   description: >
-    PostgreSQL does not start because of what is written in its configuration: 'configuration file
-    "postgresql.conf" contains errors', "syntax error in file", "unrecognized configuration
-    parameter", "invalid value for parameter", 'could not access file "timescaledb"' since a library of
-    shared_preload_libraries is not installed, pg_hba.conf could not be loaded, the data directory
-    has wrong permissions or belongs to another major version. Starting it again fails each time; a
-    person has to correct or take back the change.
+    PostgreSQL does not start because of what is written in its configuration: 'configuration file "postgresql.conf"
+    contains errors', "syntax error in file", "unrecognized configuration parameter", "invalid value for parameter",
+    'could not access file "timescaledb"' since a library of shared_preload_libraries is not installed, pg_hba.conf
+    could not be loaded, the data directory has wrong permissions or belongs to another major version. Starting it
+    again fails each time; a person has to correct or take back the change.
   tags: [postgresql, configuration, crash]
   impact: change
   idempotent: true
   services: [postgresql]
-  not_when:
-    - the postmaster was killed and its configuration is sound
+  not_when: [the postmaster was killed and its configuration is sound]
   signature:
     series:
       - { metric: health.up, direction: below }
@@ -34,10 +35,11 @@ metadata:
     - https://www.postgresql.org/docs/current/config-setting.html
     - https://www.postgresql.org/docs/current/server-start.html#SERVER-START-FAILURES
 
+parameters:
+  unit: { from: service.unit, default: postgresql.service }
+
+target:
+  config_test: ${service.?config_check_command.orValue(null)}
+
 diagnose:
-  - name: its_configuration_is_refused
-    type: command
-    when: has(service.config_check_command)
-    argv: ["${service.config_check_command}"]
-    expect_exit: [1, 2]
-    timeout: 3500ms
+  - { use: config_is_rejected, when: has(target.config_test) }

@@ -1,21 +1,19 @@
 metadata:
   name: prometheus_tsdb_repair
-  version: "1.1.2"
+  version: "2.0.0"
+  summary: Move the damaged part of Prometheus's storage aside, and start it.
   description: >
-    Prometheus does not start because its storage is damaged: "opening storage failed", "invalid
-    magic number", "corrupted block", "found unsequential head chunk files", "corruption in segment"
-    of the WAL, after a crash, a power cut or a full disk. Sets only what is damaged aside, torn
-    blocks, head chunks or the write-ahead log, never deletes it, starts Prometheus again and checks
-    that it scrapes; samples of the hours that were set aside are missing.
+    Prometheus does not start because its storage is damaged: "opening storage failed", "invalid magic number",
+    "corrupted block", "found unsequential head chunk files", "corruption in segment" of the WAL, after a crash, a
+    power cut or a full disk. Sets only what is damaged aside, torn blocks, head chunks or the write-ahead log, never
+    deletes it, starts Prometheus again and checks that it scrapes; samples of the hours that were set aside are
+    missing.
   tags: [prometheus, tsdb, storage, wal]
   impact: change
   idempotent: true
   services: [prometheus]
   aliases: [thanos]
-  not_when:
-    - error loading config
-    - no space left on device
-    - lock db directory
+  not_when: [error loading config, no space left on device, lock db directory]
   signature:
     series:
       - { metric: health.up, direction: below }
@@ -38,157 +36,114 @@ metadata:
 parameters:
   unit:
     type: text
-    description: The unit of Prometheus, where systemd runs the host.
+    description: The server's unit.
     from: service.unit
     default: prometheus.service
-    pattern: "[A-Za-z0-9_.@:-]+\\.service"
+    pattern: '[A-Za-z0-9_.@:-]+\.service'
   url:
     type: text
-    description: Where Prometheus is, with its path prefix if it has one.
+    description: The URL of Prometheus, with its path prefix if it has one.
     from: service.url
     default: http://127.0.0.1:9090
-    pattern: "https?://[A-Za-z0-9.:/_-]+[A-Za-z0-9]"
+    pattern: https?://[A-Za-z0-9.:/_-]+[A-Za-z0-9]
   data:
     type: text
     description: Its data directory.
     from: service.data_dir
     default: /var/lib/prometheus/metrics2
-    pattern: "/[A-Za-z0-9_.-]+/[A-Za-z0-9_./-]+"
+    pattern: /[A-Za-z0-9_.-]+/[A-Za-z0-9_./-]+
   damaged:
     type: text
-    description: What is set aside. Of blocks, only those without a readable index or description.
+    description: The part to move aside. Of the blocks, only those whose index or metadata is missing or blank.
     from: >-
       incident.events.exists(e, e.message.matches('opening storage failed.*block')) ? 'blocks' :
-      incident.events.exists(e, e.message.contains('wal/') && !e.message.contains('chunks_head')) ? 'wal' : 'chunks_head'
+      incident.events.exists(e, e.message.contains('wal/')) ? 'wal' : 'chunks_head'
     default: chunks_head
     one_of: [chunks_head, wal, blocks]
-  torn:
-    type: text_list
-    description: What find takes for a torn block. What a power cut leaves of a file is empty or begins with zeros.
-    default: ["-type", "d", "-regextype", "posix-extended", "-regex", ".*/01[0-9A-Z]{24}", "(",
-      "!", "-exec", "test", "-s", "{}/index", ";", "-o", "!", "-exec", "test", "-s", "{}/meta.json", ";", "-o",
-      "-exec", "cmp", "--silent", "--bytes=4", "{}/index", "/dev/zero", ";", "-o",
-      "-exec", "cmp", "--silent", "--bytes=1", "{}/meta.json", "/dev/zero", ";", ")"]
+  torn: { obsolete: true }
+
+target:
+  unit: "${has(service.unit) || !has(service.restart_command) ? params.unit : null}"
+  path: ${params.data}
 
 diagnose:
-  - name: its_storage_is_blamed
+  - name: log_blames_storage
     type: condition
-    condition: incident.events.exists(e, e.message.matches('opening storage failed|unsequential head chunk files|corruption in segment'))
-  - name: it_does_not_answer
+    condition: >-
+      incident.events.exists(e,
+      e.message.matches('opening storage failed|unsequential head chunk files|corruption in segment'))
+  - name: does_not_respond
     type: command
-    when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(prometheus|thanos)')"
+    when: (service.?software.orValue('') + service.?unit.orValue('') + service.name).matches('(?i)prometheus|thanos')
     argv: [curl, --silent, --insecure, --output, /dev/null, --max-time, "1", "${params.url}/-/healthy"]
     expect_exit: [7, 28, 52, 56]
-    timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_is_down
+  - name: refuses_connections
     type: command
     argv: [curl, --silent, --insecure, --output, /dev/null, --max-time, "5", "${params.url}/-/healthy"]
-    expect_exit: [7, 28, 52, 56]
-    timeout_seconds: 8
+    expect_exit: 7
     retries: 2
     retry_delay: 5s
-    reason: The storage of a running server is not touched.
-  - name: it_is_there
-    type: file
-    path: "${params.data}/${params.damaged == 'blocks' ? '*' : params.damaged}/*"
-    operation: stat
-    expect: result.exists && result.used_percent < 97.0
+    reason: The storage of a running server must not be touched.
+  - name: may_start
+    type: condition
+    condition: facts.disk.used_percent < 97 && (!has(facts.unit) || !has(facts.unit.keep_stopped_reason))
     fail_action: escalate
-    reason: On a full disk it is the disk that has to be helped first.
-  - name: torn_blocks
-    type: command
-    when: params.damaged == 'blocks'
-    argv: [find, "${params.data}", -mindepth, "1", -maxdepth, "1", "${params.torn}", -print]
-    expect: result.stdout != ''
-    timeout_seconds: 60
+    reason: The disk is full, or the unit is meant to stay down.
+  - name: wal_is_the_only_suspect
+    type: condition
+    condition: params.damaged != 'wal' || !incident.events.exists(e, e.message.contains('chunks_head'))
     fail_action: escalate
-    reason: A block that is damaged deeper inside has to be looked at by a person.
-  - name: nobody_keeps_it_down
-    type: systemd_unit
-    when: has(service.unit) || !has(service.restart_command)
-    unit: ${params.unit}
-    operation: may_start
-    timeout_seconds: 15
+    reason: Head chunks are rebuilt from the WAL, so moving it could lose samples needlessly.
+  - name: incomplete
+    type: inspect
+    source: files
+    path: ${params.data}/01*
+    pattern: /01[0-9A-Z]{24}$
+    where: item.type == 'directory' && !('index' in item.entries && 'meta.json' in item.entries)
+    select: item.path
+  - name: blank
+    type: inspect
+    source: files
+    path: ${params.data}/01*/{index,meta.json}
+    pattern: /01[0-9A-Z]{24}/[^/]+$
+    where: item.size_bytes == 0 || item.text.matches('^\\x00')
+    select: item.directory
+  - name: damage
+    type: value
+    values:
+      blocks: (checks.incomplete.items + checks.blank.items).distinct()
+      paths: "params.damaged == 'blocks' ? result.blocks : [params.data + '/' + params.damaged]"
+  - name: damaged
+    type: inspect
+    source: files
+    path: ${checks.damage.paths}
+    select: item.path
+    expect: result.count > 0
     fail_action: escalate
-    reason: Whoever put it aside does not want it to run.
+    reason: An operator must examine any other damage.
 
 steps:
-  - name: stop_it
-    type: systemd_unit
-    when: has(service.unit) || !has(service.restart_command)
-    unit: ${params.unit}
-    operation: stop
-    timeout_seconds: 90
-    fail_action: escalate
-    reason: So that systemd does not start it in the middle.
-  - name: set_torn_blocks_aside
-    type: command
-    when: params.damaged == 'blocks'
-    argv: [find, "${params.data}", -mindepth, "1", -maxdepth, "1", "${params.torn}", -exec, mv, --no-clobber, --no-target-directory, "{}", "{}.${incident.id}", ";"]
-    timeout_seconds: 60
-    fail_action: escalate
-    reason: Under another name Prometheus passes over it; all other blocks stay.
-  - name: set_it_aside
-    type: command
-    when: params.damaged != 'blocks'
-    argv: [mv, --no-clobber, --no-target-directory, "${params.data}/${params.damaged}", "${params.data}/${params.damaged}.${incident.id}"]
-    timeout_seconds: 30
-    fail_action: escalate
-  - name: forget_its_failures
-    type: systemd_unit
-    when: has(service.unit) || !has(service.restart_command)
-    unit: ${params.unit}
-    operation: reset_failed
-    timeout_seconds: 20
-    fail_action: warn
-  - name: restart_the_unit
-    type: systemd_unit
-    when: has(service.unit) || !has(service.restart_command)
-    unit: ${params.unit}
-    operation: restart
-    expect_state: active
-    timeout_seconds: 90
-    fail_action: escalate
-  - name: restart_by_command
-    type: command
-    when: "!has(service.unit) && has(service.restart_command)"
-    argv: ["${service.restart_command}"]
-    timeout_seconds: 90
-    fail_action: escalate
+  - { name: stop, type: service, when: has(facts.unit), operation: stop, timeout: 90s }
+  - { name: move_aside, type: file, operation: move_aside, path: "${checks.damaged.items}" }
+  - { name: start, type: service, operation: restart, timeout: 90s }
 
+# These escalate, because a rollback would replace the files of a running server.
 verification:
-  - name: it_is_ready
+  - name: is_ready
     type: http_check
     url: ${params.url}/-/ready
     expect_status: [200, 401]
-    timeout_seconds: 5
     retries: 60
     retry_delay: 5s
     hold: 30s
     fail_action: escalate
-  - name: it_scrapes_again
+  - name: scrapes_again
     type: http_check
     url: ${params.url}/api/v1/query?query=count(up)
     expect_status: [200, 401]
     expect: result.status == 401 || result.body.contains('"value"')
-    timeout_seconds: 10
     retries: 30
     retry_delay: 5s
     fail_action: escalate
-
-no_rollback_reason: What was set aside lies beside the rest under the incident's name; with it in
-  place the server did not start.

@@ -1,12 +1,12 @@
 metadata:
   name: crash_loop_configuration
-  version: "1.3.0"
+  version: "2.0.0"
+  summary: Notify an operator that a service fails at each start because of its configuration.
   description: >
-    A service crashes again right after every start because of its configuration: "invalid
-    configuration", "syntax error in configuration file", "unknown directive", "cannot bind",
-    "address already in use", "systemd unit shop.service failed: result exit-code", a missing file or
-    a wrong permission after a change. Restarting does
-    not help; a person has to correct or roll back the change.
+    A service crashes again right after every start because of its configuration: "invalid configuration", "syntax
+    error in configuration file", "unknown directive", "cannot bind", "address already in use", "systemd unit
+    shop.service failed: result exit-code", a missing file or a wrong permission after a change. Restarting does not
+    help; a person has to correct or roll back the change.
   tags: [service, crash, configuration, deploy]
   impact: change
   idempotent: true
@@ -30,29 +30,27 @@ metadata:
 parameters:
   unit:
     type: text
-    description: The unit that failed, that of the service or the one that systemd told of.
+    description: The unit that does not start.
     from: "has(service.unit) ? service.unit : service.name.contains('.') ? service.name : service.name + '.service'"
-    pattern: "[A-Za-z0-9_.@:-]+\\.service"
+    pattern: '[A-Za-z0-9_.@:-]+\.service'
+
+target: { unit: "${params.unit}" }
 
 diagnose:
-  - name: it_dies_right_after_each_start
-    type: systemd_unit
-    unit: ${params.unit}
-    expect: result.active_state != 'active' && result.result in ['exit-code', 'start-limit-hit', 'protocol']
-  - name: its_journal_blames_configuration
-    type: command
-    argv: [journalctl, --unit, "${params.unit}", --lines=40, --reverse, --since=-1h, --output=cat, --quiet, --no-pager]
+  - name: fails_at_each_start
+    type: condition
+    condition: "!facts.unit.is_active && facts.unit.result in ['exit-code', 'start-limit-hit', 'protocol']"
+  - name: cause_is_its_configuration
+    type: condition
+    when: facts.cause.kind != 'port_in_use'
+    condition: facts.cause.kind in ['bad_config', 'auth_failed']
+    reason: A port that is taken may or may not be an error in the configuration.
+  - name: no_other_repair_applies
+    type: journal
+    since: 1h
+    limit: 40
     expect: >-
-      result.stdout.matches('(?i)(left-?over process|no private key found in|inconsistencies between private key and certificate)') ? false :
-      result.stdout.matches('(?i)(password authentication failed|access denied for user|login was refused|syntax error|(unknown|unrecognized) (keyword|directive|option|variable|field|parameter|argument|configuration)|illegal argument|invalid (option|config|value)|bad config|config[a-z]* (file )?(test )?(error|failed|invalid)|errors? (found )?in (the )?config)') ? true :
-      result.stdout.matches('(?i)address already in use') ? null : false
+      result.lines.exists(line, line.matches('(?i)left-?over process|no private key found in|inconsistencies between'))
+      ? false : null
     timeout: 3500ms
-  - name: its_port_is_still_taken
-    type: command
-    when: has(service.port) && incident.events.exists(e, e.message.matches('(?i)address already in use'))
-    argv: [find, /, -maxdepth, "0", -exec, ss, -H, -l, -t, -u, -n, "sport = :${service.port}", ";",
-      -exec, journalctl, --unit, "${params.unit}", --lines=12, --reverse, --since=-1h, --output=cat, --quiet, --no-pager, ";"]
-    expect: >-
-      !result.stdout.matches('^(tcp|udp) ') && result.stdout.matches('(?i):' + string(service.port) + '[^0-9][^\\n]*already in use') ? false : null
-    timeout: 3500ms
-    reason: Who had it for a moment has left, and the next start finds it free.
+    reason: Other playbooks treat leftover processes and certificates that lack their key.
