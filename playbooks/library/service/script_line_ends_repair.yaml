@@ -1,18 +1,18 @@
 metadata:
   name: script_line_ends_repair
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Convert the Windows line endings of a unit's script, and start the unit.
   description: >
     A service does not start since its script was edited or uploaded from Windows: "env: 'python3\\r': No such file or
-    directory", "bad interpreter: No such file or directory", "$'\\r': command not found", "Failed at step EXEC spawning ...: No such file or directory" though
-    the script is there, exit status 203 or 127. Each line of it ends with a carriage return. Takes those away, keeps the file as it
-    was beside it, and starts the unit.
+    directory", "bad interpreter: No such file or directory", "$'\\r': command not found", "Failed at step EXEC
+    spawning ...: No such file or directory" though the script is there, exit status 203 or 127. Each line of it ends
+    with a carriage return. Takes those away, keeps the file as it was in /var/backups, and starts the unit.
   tags: [script, carriage return, crlf, windows, interpreter, deploy]
   impact: change
   idempotent: true
   proof: proven
   services: []
-  not_when:
-    - the program is gone
+  not_when: [the program is gone]
   signature:
     series:
       - { metric: health.up, direction: below }
@@ -35,146 +35,86 @@ metadata:
 parameters:
   unit:
     type: text
-    description: The unit that does not start, that of the service or the one that systemd told of.
+    description: The unit that does not start.
     from: "has(service.unit) ? service.unit : service.name.contains('.') ? service.name : service.name + '.service'"
-    pattern: "[A-Za-z0-9_.@:-]+\\.service"
-  from_windows:
-    type: text
-    description: An awk program that is told a unit, and prints the first script of its command whose first line ends with a carriage return.
-    default: >-
-      BEGIN { unit = ARGV[1]; template = unit; sub(/@.*[.]/, "@.", template);
-      n = split("/etc/systemd/system/" unit " /run/systemd/system/" unit " /usr/lib/systemd/system/" unit " /etc/systemd/system/" template " /usr/lib/systemd/system/" template, file, " ");
-      for (i = 1; i <= n; i++) while ((getline line < file[i]) > 0) if (line ~ /^Exec(Start|StartPre)=/) {
-      sub(/^[A-Za-z]*=[-@:+!|]*/, "", line); m = split(line, word, " ");
-      for (j = 1; j <= m && j < 4; j++) if ((j == 1 || word[1] ~ /\/(env|[a-z]*sh|python[0-9.]*|perl|ruby|node)$/) && word[j] ~ /^\/[A-Za-z0-9_.@\/-]*[A-Za-z0-9_]$/ && word[j] !~ /^\/(dev|proc|sys)\// && word[j] !~ /\.\.\//) {
-      if ((getline first < word[j]) > 0 && first ~ /^#!.*\r$/) { print word[j]; exit } close(word[j]) } } }
+    pattern: '[A-Za-z0-9_.@:-]+\.service'
+  from_windows: { obsolete: true }
+
+target: { unit: "${params.unit}" }
 
 diagnose:
-  - name: its_script_comes_from_windows
+  - { name: script_could_not_run, type: condition, condition: "facts.unit.exit_status in [1, 2, 126, 127, 203]" }
+  - name: log_shows_carriage_return
+    type: journal
+    when: facts.unit.exit_status != 203
+    since: 15m
+    pattern: '(\\r|\^M)\W{0,3}: (No such file|command not found|not found|bad interpreter)'
+    expect: result.count > 0
+  - name: script_exists
     type: command
-    argv: [awk, "${params.from_windows}", "${params.unit}"]
-    expect: result.stdout != ''
-  - name: it_could_not_be_run
-    type: command
-    argv: [systemctl, show, "--property=ExecMainStatus", --value, --, "${params.unit}"]
-    expect: "result.stdout in ['203', '127', '126', '2', '1'] ? true : false"
+    when: facts.unit.exit_status == 203
+    argv: [systemd-analyze, verify, --man=no, "${params.unit}"]
+    expect_exit: [0, 1]
+    expect: "!facts.unit.needs_daemon_reload && !result.stderr.contains('is not executable')"
+    timeout: 5s
+    reason: systemd reports a missing interpreter as if the script were missing.
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: nobody_keeps_it_down
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: may_start
-    timeout_seconds: 15
-    fail_action: escalate
-    reason: Whoever put it aside does not want it to run.
-  - name: what_it_is
+  - use: may_start_after_repair
+  - name: commands
     type: command
-    argv: [systemctl, show, "--property=Type,RemainAfterExit", --, "${params.unit}"]
-    timeout_seconds: 10
+    argv: [systemctl, show, "--property=ExecStartPre,ExecStart", --value, --, "${params.unit}"]
+  - name: script
+    type: inspect
+    source: files
+    path: ${checks.commands.stdout.captures('argv..=(?:\\S*/(?:env \\w+|\\w*sh|python\\S*|perl|ruby|node) )?(/\\S+)')}
+    follow: true
+    where: item.type == 'file' && item.text.matches('^#!.*\\r\\n')
+    select: item.real_path
+    expect: size(result.items.distinct()) == 1
     fail_action: escalate
-  - name: it_does_not_run
-    type: systemd_unit
-    unit: ${params.unit}
-    expect: result.active_state in ['failed', 'inactive'] || result.sub_state.startsWith('auto-restart')
-    timeout_seconds: 10
-    # One that is started again and again is active for a moment each time.
-    retries: 5
-  - name: the_script
-    type: command
-    argv: [awk, "${params.from_windows}", "${params.unit}"]
-    expect: result.stdout.trim().startsWith('/')
-    timeout_seconds: 5
+  - name: file
+    type: inspect
+    source: files
+    path: ${checks.script.items[0]}
+    where: item.links == 1 && item.mode.startsWith('0') && !item.permissions.matches('w.$')
+    expect: result.count == 1
     fail_action: escalate
-  - name: each_line_of_it_ends_so
+  - name: all_lines_end_in_crlf
     type: command
-    argv: [awk, '!/\r$/ { other++ } END { print other + 0 }', "${checks.the_script.stdout.trim()}"]
+    argv: [grep, --text, --count, --invert-match, "\r$", "${checks.script.items[0]}"]
+    expect_exit: [0, 1]
     expect: int(result.stdout.trim()) < 2
-    timeout_seconds: 5
     fail_action: escalate
-    reason: One that has both was put together by hand, or holds something else than text.
-  - name: whose_it_is
-    type: command
-    argv: [find, -L, "${checks.the_script.stdout.trim()}", -maxdepth, "0", -type, f, -links, "1", -size, -1024k, "!", -perm, /6002, -printf, "%u"]
-    expect: "result.stdout.matches('^[a-z_][a-z0-9_-]*$')"
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: where_it_really_is
-    type: command
-    argv: [realpath, --, "${checks.the_script.stdout.trim()}"]
-    expect: "result.stdout.trim().matches('^/[A-Za-z0-9_.@/-]+$')"
-    timeout_seconds: 5
-    fail_action: escalate
+    reason: A file with mixed line endings may contain binary data. Only its last line may differ.
+  - name: paths
+    type: value
+    values:
+      script: checks.script.items[0]
+      original: "'/var/backups/' + result.script.basename() + '.' + incident.id"
+      converted: result.original + '.converted'
 
 steps:
-  # As its owner, who may write it anyway: no link that he lays leads root elsewhere.
-  - name: take_the_carriage_returns_away
+  - name: keep_original
+    type: file
+    operation: copy
+    source: ${checks.paths.script}
+    path: ${checks.paths.original}
+    mode: "0600"
+  - { name: copy, type: file, operation: copy, source: "${checks.paths.original}", path: "${checks.paths.converted}" }
+  - { name: convert, type: file, operation: replace, path: "${checks.paths.converted}", pattern: \r\n, replacement: \n }
+  - name: install
     type: command
-    argv: [runuser, -u, "${checks.whose_it_is.stdout}", --, sed, --in-place=.from-windows, 's/\r$//', "${checks.where_it_really_is.stdout.trim()}"]
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: forget_its_failures
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: reset_failed
-    timeout_seconds: 30
-    fail_action: warn
-  - name: start_the_job
-    type: command
-    when: checks.what_it_is.stdout.contains('Type=oneshot') && checks.what_it_is.stdout.contains('RemainAfterExit=no')
-    argv: [systemctl, start, --no-block, --, "${params.unit}"]
-    timeout_seconds: 15
-    fail_action: escalate
-    reason: It may take hours; if it fails, that is told anew.
-  - name: start_it
-    type: systemd_unit
-    when: "!(checks.what_it_is.stdout.contains('Type=oneshot') && checks.what_it_is.stdout.contains('RemainAfterExit=no'))"
-    unit: ${params.unit}
-    operation: restart
-    expect_state: active
-    timeout_seconds: 90
-    fail_action: escalate
+    argv: [runuser, -u, "${checks.file.items[0].owner}", --, cp, "${checks.paths.converted}", "${checks.paths.script}"]
+    reason: The script's owner writes it, so that a link cannot redirect root to another file.
+  - use: start_service_or_job
 
 verification:
-  - name: the_job_runs_or_ended_well
-    type: systemd_unit
-    when: checks.what_it_is.stdout.contains('Type=oneshot') && checks.what_it_is.stdout.contains('RemainAfterExit=no')
-    unit: ${params.unit}
-    expect: result.active_state != 'failed' && result.result == 'success'
-    retries: 5
-    retry_delay: 500ms
-    hold: 2s
-  - name: it_stays_active
-    type: systemd_unit
-    when: "!(checks.what_it_is.stdout.contains('Type=oneshot') && checks.what_it_is.stdout.contains('RemainAfterExit=no'))"
-    unit: ${params.unit}
-    expect_state: active
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 40
-    retry_delay: 500ms
-    hold: 2s
+  - { use: service_is_healthy, when: "!facts.unit.is_job" }
+  - { use: job_has_not_failed, when: facts.unit.is_job }
 
 rollback:
-  - name: the_script_as_it_was
+  - name: restore_original
     type: command
-    argv: [runuser, -u, "${checks.whose_it_is.stdout}", --, mv, --, "${checks.where_it_really_is.stdout.trim()}.from-windows", "${checks.where_it_really_is.stdout.trim()}"]
-    undoes: take_the_carriage_returns_away
-    timeout_seconds: 10
+    undoes: install
+    argv: [runuser, -u, "${checks.file.items[0].owner}", --, cp, "${checks.paths.original}", "${checks.paths.script}"]

@@ -1,19 +1,18 @@
 metadata:
   name: systemd_leftover_process_end
-  version: "1.2.0"
+  version: "2.0.0"
+  summary: End the idle processes that remain from a unit's previous run, and start it.
   description: >
-    A service can't start because a process of its previous run is still there and holds its port,
-    socket or lock: "Found left-over process 4711 (worker) in control group while starting unit.
-    Ignoring", "This usually indicates unclean termination of a previous run", then "Address already
-    in use" and "systemd unit shop.service failed: result exit-code". Ends the leftovers within the unit's own control group, and only
-    those, and starts the unit.
+    A service can't start because a process of its previous run is still there and holds its port, socket or lock:
+    "Found left-over process 4711 (worker) in control group while starting unit. Ignoring", "This usually indicates
+    unclean termination of a previous run", then "Address already in use" and "systemd unit shop.service failed:
+    result exit-code". Ends the leftovers within the unit's own control group, and only those, and starts the unit.
   tags: [systemd, leftover, orphan, port]
   impact: change
   idempotent: true
   proof: proven
   services: []
-  not_when:
-    - another service listens on the port
+  not_when: [another service listens on the port]
   signature:
     series:
       - { metric: systemd.unit_active, direction: below }
@@ -35,21 +34,27 @@ metadata:
 parameters:
   unit:
     type: text
-    description: The unit that failed, that of the service or the one that systemd told of.
+    description: The unit that does not start.
     from: "has(service.unit) ? service.unit : service.name.contains('.') ? service.name : service.name + '.service'"
-    pattern: "[A-Za-z0-9_.@:-]+\\.service"
+    pattern: '[A-Za-z0-9_.@:-]+\.service'
+
+target: { unit: "${params.unit}" }
 
 diagnose:
   - name: systemd_found_leftovers
-    type: command
-    argv: [journalctl, --unit, "${params.unit}", --lines=100, --reverse, --since=-1h, --output=cat, --quiet, --no-pager]
-    expect: result.stdout.matches('(?i)(left-?over process|remains running after)')
+    type: journal
+    since: 1h
+    pattern: (?i)left-?over process|remains running after
+    limit: 1
+    expect: result.count > 0
     timeout: 3500ms
-  - name: its_group_is_not_empty
-    type: command
-    argv: [ps, -e, -o, "unit:80=,pid="]
-    expect: result.stdout.contains(params.unit + ' ')
-  - name: the_unit_itself_is_down
+  - name: unit_has_processes
+    type: inspect
+    source: processes
+    where: item.unit == params.unit
+    select: item.pid
+    expect: result.count > 0
+  - name: unit_has_no_main_process
     type: systemd_unit
     unit: ${params.unit}
     expect: >-
@@ -58,117 +63,50 @@ diagnose:
     weight: decisive
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_is_down
-    type: systemd_unit
-    unit: ${params.unit}
-    expect: result.active_state in ['failed', 'inactive', 'activating'] && result.main_pid == 0
-    retries: 10
-    retry_delay: 200ms
-    reason: While the unit has a main process, whatever else is in its group belongs to it. Where systemd tries again and
-      again there is one for a moment.
-  - name: there_are_leftovers
-    type: command
-    argv: [ps, -e, -o, "unit:80=,pid="]
-    expect: result.stdout.contains(params.unit + ' ')
-    timeout_seconds: 10
+  - use: may_start_after_repair
+  - name: leftovers
+    type: inspect
+    source: processes
+    where: item.unit == params.unit
+    select: "{'pid': item.pid, 'cpu_seconds': item.cpu_seconds}"
+    limit: 100
+    expect: result.count > 0
     fail_action: escalate
-    reason: If the port is held by somebody else, a person has to find out who is right.
-  # While systemd starts the unit again and again, what it starts takes time too.
-  - name: their_cpu_time
-    type: command
-    when: checks.it_is_down.active_state in ['failed', 'inactive']
-    argv: [find, /sys/fs/cgroup, "(", -path, "*/${params.unit}/cpu.stat", -o, -path, "*/${params.unit}/cpuacct.usage", ")",
-      -exec, awk, '/^usage_usec/ { print $2 } FILENAME ~ /usage$/ { printf "%.0f", $1 / 1000 }', "{}", ";"]
-    expect_exit: [0, 1]
-    timeout_seconds: 10
-    fail_action: warn
-  - name: let_them_work
-    type: wait
-    when: checks.?their_cpu_time.?stdout.orValue('').trim().matches('^[0-9]+$')
-    duration: 2s
-  - name: they_do_nothing
-    type: command
-    when: checks.?their_cpu_time.?stdout.orValue('').trim().matches('^[0-9]+$')
-    argv: [find, /sys/fs/cgroup, "(", -path, "*/${params.unit}/cpu.stat", -o, -path, "*/${params.unit}/cpuacct.usage", ")",
-      -exec, awk, '/^usage_usec/ { print $2 } FILENAME ~ /usage$/ { printf "%.0f", $1 / 1000 }', "{}", ";"]
-    expect_exit: [0, 1]
-    expect: int(result.stdout.trim()) - int(checks.their_cpu_time.stdout.trim()) < 10000
-    timeout_seconds: 10
+  - { name: watch, type: wait, duration: 2s }
+  - name: leftovers_are_idle
+    type: inspect
+    source: processes
+    where: checks.leftovers.items.exists(p, p.pid == item.pid && item.cpu_seconds - p.cpu_seconds > 0.015)
+    select: item.pid
+    expect: result.count == 0
     fail_action: escalate
-    reason: What still computes may be in the middle of something that can't be begun anew.
+    reason: A process that computes may be in the middle of work that cannot be repeated.
 
 steps:
-  - name: stop_trying
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: stop
-    timeout_seconds: 60
-    fail_action: warn
-  - name: ask_them_to_end
+  - { name: stop_restarts, type: service, operation: stop, timeout: 60s }
+  - name: terminate
     type: command
-    argv: [systemctl, kill, --signal=TERM, --kill-who=all, "${params.unit}"]
-    timeout_seconds: 20
-    fail_action: warn
-  - name: they_end
-    type: command
-    argv: [ps, -e, -o, "unit:80=,pid="]
-    expect: "!result.stdout.contains(params.unit + ' ')"
-    timeout_seconds: 10
+    argv: [systemctl, kill, --signal=TERM, --, "${params.unit}"]
+    expect_exit: [0, 1]
+    reason: systemctl exits with 1 if the stop has already ended them.
+  - name: wait_for_exit
+    type: inspect
+    source: processes
+    where: item.unit == params.unit
+    select: item.pid
+    expect: result.count == 0
     retries: 20
     retry_delay: 250ms
     fail_action: warn
-  - name: who_is_left
+    reason: The next steps kill what remains.
+  - { name: remaining, type: inspect, source: processes, where: item.unit == params.unit, select: item.pid }
+  - name: kill
     type: command
-    argv: [ps, -e, -o, "unit:80=,pid="]
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: end_them
-    type: command
-    when: steps.who_is_left.stdout.contains(params.unit + ' ')
-    argv: [systemctl, kill, --signal=KILL, --kill-who=all, "${params.unit}"]
-    timeout_seconds: 20
-    fail_action: escalate
-  - name: forget_the_failure
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: reset_failed
-    timeout_seconds: 30
-    fail_action: warn
-  - name: start_it
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: start
-    expect_state: active
-    timeout_seconds: 90
-    fail_action: escalate
+    when: steps.remaining.count > 0
+    argv: [systemctl, kill, --signal=KILL, --, "${params.unit}"]
+  - { name: start, type: service, operation: start, timeout: 90s }
 
 verification:
-  - name: it_stays_active
-    type: systemd_unit
-    unit: ${params.unit}
-    expect_state: active
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 40
-    retry_delay: 500ms
-    hold: 2s
+  - use: service_is_healthy
 
-no_rollback_reason: The leftovers belonged to a run that had ended; nothing waits for them.
+no_rollback_reason: An ended process cannot be restored.

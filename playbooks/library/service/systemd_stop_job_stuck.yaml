@@ -1,17 +1,17 @@
 metadata:
   name: systemd_stop_job_stuck
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Kill a unit that hangs while it stops for a restart, and start it.
   description: >
-    A unit hangs while it stops: "A stop job is running for ... (no limit)", the state is deactivating
-    (stop-sigterm), a restart of the service never ends, the process ignores SIGTERM and clients get
-    connection refused or no answer. Ends what is left of the unit with SIGKILL after it had its
-    time, so that systemd can finish the job, and starts the service again.
+    A unit hangs while it stops: "A stop job is running for ... (no limit)", the state is deactivating (stop-sigterm),
+    a restart of the service never ends, the process ignores SIGTERM and clients get connection refused or no answer.
+    Ends what is left of the unit with SIGKILL after it had its time, so that systemd can finish the job, and starts
+    the service again.
   tags: [systemd, stop, timeout, hang, restart]
   impact: change
   idempotent: true
   services: []
-  not_when:
-    - the database writes its checkpoint while it shuts down
+  not_when: [the database writes its checkpoint while it shuts down]
   signature:
     series:
       - { metric: health.up, direction: below }
@@ -34,137 +34,73 @@ metadata:
 parameters:
   patience:
     type: duration
-    description: How much longer it may take to end by itself.
+    description: How much longer it may take to stop by itself.
     default: 10s
     min: 1
     max: 600
 
 diagnose:
-  - name: it_hangs_while_it_stops
-    measures: true
-    type: systemd_unit
-    when: has(service.unit)
-    unit: ${service.unit}
-    operation: check
-    expect: result.active_state == 'deactivating'
-  - name: a_job_waits_for_it
+  - { name: unit_is_stopping, type: condition, condition: "facts.unit.active_state == 'deactivating'", measures: true }
+  - name: job_is_pending
     type: command
     when: has(service.unit)
     argv: [systemctl, list-jobs, --plain, --no-legend, "${service.unit}"]
     expect: result.stdout.matches('(stop|restart) +(running|waiting)')
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
+  - { name: still_stopping, type: condition, condition: "has(facts.unit) && facts.unit.active_state == 'deactivating'" }
+  - name: is_not_a_data_store
     type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_has_a_unit
-    type: condition
-    condition: has(service.unit)
+    condition: >-
+      !facts.service.is_backend && !facts.unit.name.matches(
+      '^(postgresql|mysql|mariadb|mongod|etcd|elasticsearch|opensearch|kafka|redis|rabbitmq|oracle|mssql)')
     fail_action: escalate
-  - name: precious_ones_are_left_alone
-    type: condition
-    condition: "!service.unit.matches('^(postgresql|mysql|mariadb|mongod|etcd|elasticsearch|opensearch|kafka|redis|rabbitmq|oracle|mssql)')"
+    reason: A data store that is slow to stop is probably writing.
+  - name: open_files
+    type: inspect
+    source: open_files
+    where: item.unit == facts.unit.name && !item.path.matches('(?i)^/(dev|proc|sys|var/log)/|\\.log')
+    select: "'/proc/' + string(item.pid) + '/fd/' + string(item.descriptor)"
     fail_action: escalate
-    reason: A database that takes its time to stop is writing; a person decides to cut it short.
-  - name: it_hangs_still
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: check
-    expect: result.active_state == 'deactivating'
-    reason: What has stopped by now needs nothing.
-  # Its logs don't count: who waits in vain may tell so every second.
-  - name: it_writes_nothing_out
-    type: command
-    when: checks.it_hangs_still.main_pid > 0
-    argv: [find, "/proc/${checks.it_hangs_still.main_pid}/fd", -mindepth, "1", -lname, "/*", "!", "(", -lname, "/dev/*", -o, -lname, "/proc/*",
-      -o, -lname, "/sys/*", -o, -lname, "/var/log/*", -o, -ilname, "*.log*", ")",
-      -exec, find, -L, "{}", -maxdepth, "0", -type, f, -newermt, "5 seconds ago", ";"]
-    expect_exit: [0, 1]
-    expect: result.stdout == ''
-    timeout_seconds: 10
+    reason: Logs do not count, because a process that hangs may still write to them.
+  - name: is_not_saving_data
+    type: inspect
+    source: files
+    path: ${checks.open_files.items}
+    follow: true
+    where: item.age_seconds < 5
+    select: item.path
+    expect: result.count == 0
     fail_action: escalate
-    reason: It is saving what it holds before it ends, and that would be lost if it were cut short.
-  - name: somebody_wants_it_to_run
+    reason: Killing it would lose the data that it has not saved yet.
+  - name: job_is_not_a_stop
     type: command
     argv: [systemctl, list-jobs, --plain, --no-legend, "${service.unit}"]
     expect: "!result.stdout.matches(' stop +(running|waiting)')"
-    timeout_seconds: 10
     fail_action: escalate
-    reason: A plain stop was asked for by a person or a shutdown, who may wait on purpose.
+    reason: An operator or a shutdown that requested a stop may be waiting on purpose.
 
 steps:
-  - name: does_it_still_hang
+  - { name: before, type: systemd_unit, unit: "${service.unit}", expect: has(result.active_state) }
+  - name: terminate
+    type: command
+    when: steps.before.active_state == 'deactivating'
+    argv: [systemctl, kill, --signal=TERM, --, "${service.unit}"]
+  - { name: wait, type: command, argv: [sleep, "${params.patience}"], timeout: 11m }
+  - { name: after, type: systemd_unit, unit: "${service.unit}", expect: has(result.active_state) }
+  - name: kill
+    type: command
+    when: steps.after.active_state == 'deactivating'
+    argv: [systemctl, kill, --signal=KILL, --, "${service.unit}"]
+  - name: has_stopped
     type: systemd_unit
     unit: ${service.unit}
-    operation: check
-    expect: has(result.active_state)
-    fail_action: escalate
-  - name: ask_it_again
-    type: command
-    when: steps.does_it_still_hang.active_state == 'deactivating'
-    argv: [systemctl, kill, --signal=TERM, "${service.unit}"]
-    timeout_seconds: 20
-    fail_action: warn
-  - name: give_it_time
-    type: command
-    when: steps.does_it_still_hang.active_state == 'deactivating'
-    argv: [sleep, "${params.patience}"]
-    timeout: 11m
-    fail_action: warn
-  - name: has_it_ended
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: check
-    expect: has(result.active_state)
-    fail_action: escalate
-  - name: end_what_is_left
-    type: command
-    when: steps.has_it_ended.active_state == 'deactivating'
-    argv: [systemctl, kill, --signal=KILL, "${service.unit}"]
-    timeout_seconds: 20
-    fail_action: escalate
-  - name: let_systemd_finish
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: check
     expect: result.active_state != 'deactivating'
-    retries: 8
+    retries: 40
     retry_delay: 250ms
-    fail_action: warn
-  - name: start_it
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: start
-    expect_state: active
-    timeout_seconds: 90
-    fail_action: escalate
-    reason: The job that hung was a restart; where it goes on by itself this changes nothing.
+  - { name: start, type: service, operation: start, timeout: 90s }
 
 verification:
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 40
-    retry_delay: 500ms
-    hold: 2s
-  - name: its_unit_is_active
-    type: systemd_unit
-    when: has(service.unit)
-    unit: ${service.unit}
-    expect_state: active
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
+  - use: service_is_healthy
 
-no_rollback_reason: A process that had to be killed can't be brought back; the service runs anew.
+no_rollback_reason: A killed process cannot be restored.

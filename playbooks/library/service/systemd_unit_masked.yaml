@@ -1,10 +1,11 @@
 metadata:
   name: systemd_unit_masked
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Notify an operator that a service is down because its unit is masked.
   description: >
-    A service is down because somebody put it aside: "Failed to start shop.service: Unit shop.service
-    is masked", the unit links to /dev/null, is disabled or was stopped by hand before a piece of
-    work. Nothing is started; a person confirms whether it is meant to be down and unmasks it.
+    A service is down because somebody put it aside: "Failed to start shop.service: Unit shop.service is masked", the
+    unit links to /dev/null, is disabled or was stopped by hand before a piece of work. Nothing is started; a person
+    confirms whether it is meant to be down and unmasks it.
   tags: [systemd, unit, masked, intent]
   impact: change
   idempotent: true
@@ -17,8 +18,4 @@ metadata:
   proof: linted
 
 diagnose:
-  - name: it_is_masked
-    type: command
-    when: has(service.unit)
-    argv: [systemctl, show, --property=LoadState, --value, "${service.unit}"]
-    expect: result.stdout == 'masked'
+  - { name: unit_is_masked, type: condition, condition: "facts.unit.load_state == 'masked'" }
