@@ -1,6 +1,7 @@
 metadata:
   name: disk_hardware_failure
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Escalate a failing disk to an operator.
   description: >
     A disk is failing: the kernel reports I/O errors, medium errors, bad sectors, ata or nvme
     resets, a file system was remounted read-only after EXT4-fs or XFS errors, or SMART predicts a
@@ -24,8 +25,9 @@ metadata:
   max_route: escalate
 
 diagnose:
-  - name: the_kernel_reports_errors
+  - name: kernel_reports_disk_errors
     type: command
     argv: [dmesg, --kernel, "--level=emerg,alert,crit,err"]
-    expect: "result.stdout.matches('(?i)i/o error|medium error|unrecovered read|critical target error|nvme.*(reset|timeout)|ata[0-9.]+: .*(failed|error)|(ext4-fs|xfs).*error|remounting filesystem read-only')"
-    reason: Where the kernel may be asked, a failing disk has left its errors there.
+    expect: >-
+      result.stdout.matches('(?i)i/o error|medium error|unrecovered read|critical target error|nvme.*(reset|timeout)|'
+      + 'ata[0-9.]+: .*(failed|error)|(ext4-fs|xfs).*error|remounting filesystem read-only')

@@ -1,6 +1,7 @@
 metadata:
   name: disk_io_saturation_throttle
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Give a backup or copy job the idle I/O class and the lowest CPU priority.
   description: >
     A disk is busy all the time and everything that needs it is slow: await and queue length are
     high, processes wait in state D, I/O pressure stalls services, and the load comes from a backup,
@@ -32,62 +33,52 @@ metadata:
 parameters:
   pattern:
     type: text
-    description: A regular expression over the command lines of jobs that may wait.
-    default: "^(\\S*/)?(rsync|restic|borg|tar|pg_dump|mariadb-dump|mysqldump|updatedb|plocate|rdiff-backup|duplicity|bacula-fd)( |$)"
+    description: A regular expression for the command lines of jobs that may be slowed down.
+    default: "^(\\S*/)?(rsync|restic|borg|tar|pg_dump|mariadb-dump|mysqldump|\
+      updatedb|plocate|rdiff-backup|duplicity|bacula-fd)( |$)"
 
 diagnose:
-  - name: such_a_job_runs
+  - name: job_is_running
     type: process
     match: { cmdline: "${params.pattern}" }
-    operation: count
     expect: result.count > 0
-  - name: io_stalls
+  - name: io_is_stalled
     type: command
     argv: [cat, /proc/pressure/io]
     expect: "result.stdout.matches('some avg10=([2-9][0-9]|100)')"
     weight: weak
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: find_the_jobs
+  - use: severity_warrants_action
+  - name: jobs
     type: process
     match: { cmdline: "${params.pattern}" }
-    operation: count
     expect: result.count > 0 && result.count <= 10
     fail_action: escalate
-    reason: Without such a job the load is somebody else's.
+    reason: Without such a job, the load has another source.
 
 steps:
-  - name: give_way_on_the_disk
+  - name: set_idle_io_class
     type: command
-    argv: [ionice, --class, "3", --ignore, --pid, "${checks.find_the_jobs.pids}"]
-    timeout_seconds: 10
+    argv: [ionice, --class, "3", --ignore, --pid, "${checks.jobs.pids}"]
+    timeout: 10s
     fail_action: escalate
-  - name: give_way_on_the_cpu
+    reason: After a partial failure, the idle class does no harm to the jobs that received it.
+  - name: lower_cpu_priority
     type: process
     match: { cmdline: "${params.pattern}" }
     operation: renice
     nice: 19
     fail_action: warn
+    reason: The disk is the bottleneck, so this step is optional.
 
 verification:
-  - name: they_give_way
+  - name: jobs_have_idle_class
     type: command
-    argv: [ionice, --ignore, --pid, "${checks.find_the_jobs.pids}"]
+    argv: [ionice, --ignore, --pid, "${checks.jobs.pids}"]
     expect: "!result.stdout.contains('best-effort') && !result.stdout.contains('realtime')"
-    timeout_seconds: 10
-  - name: the_service_answers
+    timeout: 10s
+  - name: service_responds
     type: http_check
     when: has(service.health_url)
     url: ${service.health_url}
@@ -95,8 +86,8 @@ verification:
     hold: 2s
 
 rollback:
-  - name: normal_class_again
+  - name: restore_io_class
     type: command
-    argv: [ionice, --class, "2", --classdata, "4", --ignore, --pid, "${checks.find_the_jobs.pids}"]
-    undoes: give_way_on_the_disk
-    timeout_seconds: 10
+    argv: [ionice, --class, "2", --classdata, "4", --ignore, --pid, "${checks.jobs.pids}"]
+    undoes: set_idle_io_class
+    timeout: 10s

@@ -1,6 +1,7 @@
 metadata:
   name: disk_precious_data
-  version: "1.2.0"
+  version: "2.0.0"
+  summary: Escalate a disk that is filling up with data that must be kept.
   description: >
     A disk fills up with data that must not be deleted: database files, tables and indexes,
     uploads, mail, backups, images or customer files grow on a data volume, and nothing on it is a
@@ -27,7 +28,7 @@ metadata:
 parameters:
   directory:
     type: text
-    description: What holds the most of the disk.
+    description: The largest directory on the disk.
     from: >-
       incident.top_consumers.filter(c, c.name.startsWith('/') &&
       !incident.top_consumers.exists(d, d.name.startsWith('/') && d.amount > c.amount))[0].name
@@ -35,7 +36,7 @@ parameters:
     pattern: "/[A-Za-z0-9_.@ /-]*"
   largest:
     type: text
-    description: How many bytes the largest directory holds.
+    description: The size of that directory in bytes.
     from: >-
       string(int(incident.top_consumers.filter(c, c.name.startsWith('/') &&
       !incident.top_consumers.exists(d, d.name.startsWith('/') && d.amount > c.amount))[0].amount))
@@ -43,23 +44,23 @@ parameters:
     pattern: "[0-9]+"
 
 diagnose:
-  - name: its_name_does_not_say_that_it_may_go
+  - name: name_does_not_suggest_disposable_files
     type: condition
+    when: params.largest != '0'
     condition: >-
-      !incident.top_consumers.filter(c, c.name.startsWith('/') &&
-      !incident.top_consumers.exists(d, d.name.startsWith('/') && d.amount > c.amount))[0].name
-      .matches('(^/boot|/(logs?|tmp|temp|scratch|[.]?cache|_cacache|archives|sess|sessions?|coredumps?|cores|crash|journal|spool))(/|$)')
-  - name: little_of_it_is_a_log_or_leftover
+      !params.directory.matches('(^/boot|/(logs?|tmp|temp|scratch|[.]?cache|_cacache|archives|sess|sessions?|'
+      + 'coredumps?|cores|crash|journal|spool))(/|$)')
+  - name: few_logs_or_temporary_files
     type: file
     path: ${params.directory}/**/{*.log,*.log.*,*.tmp,core.*,*.deb,psm_*,torch_*,nccl-*,vader_segment.*,sm_segment.*}
     expect: double(result.size_bytes) * 4.0 < double(params.largest)
     timeout: 3500ms
-  - name: no_deleted_file_takes_more
+  - name: no_deleted_file_is_larger
     type: command
-    argv: [find, -L, /proc, -mindepth, "1", -maxdepth, "3", "!", -path, "/proc/[0-9]*", -prune, -o, -path, "/proc/[0-9]*/*", "!", -path, "/proc/[0-9]*/fd*", -prune, -o,
+    argv: [find, -L, /proc, -mindepth, "1", -maxdepth, "3", "!", -path, "/proc/[0-9]*", -prune,
+      -o, -path, "/proc/[0-9]*/*", "!", -path, "/proc/[0-9]*/fd*", -prune, -o,
       -type, f, -links, "0", -size, "+${params.largest}c", -print, -quit]
     expect_exit: [0, 1]
     expect: result.stdout == ''
     timeout: 3500ms
-    reason: Where a process holds a file open that somebody deleted, and it is larger than all that can be found in one
-      place, no data needs the room.
+    reason: A larger deleted file that is still open would explain the usage better.

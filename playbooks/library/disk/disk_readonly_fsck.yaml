@@ -1,6 +1,7 @@
 metadata:
   name: disk_readonly_fsck
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Unmount a file system that has errors, repair it with fsck and mount it again.
   description: >
     The kernel turned a file system read-only after it found errors in it: "EXT4-fs error", "Aborting
     journal", "Remounting filesystem read-only", "error count since last fsck", "run e2fsck". Once a
@@ -32,53 +33,42 @@ metadata:
 parameters:
   mount:
     type: text
-    description: Where it is mounted.
+    description: The mount point.
     from: incident.events.filter(e, e.kind == 'filesystem_read_only')[0].origin
     pattern: "/[A-Za-z0-9_.@/-]+"
   unit:
     type: text
-    description: The unit that uses it. It is stopped meanwhile.
+    description: The unit that uses the file system. It is stopped during the repair.
     from: service.unit
     default: ""
     pattern: "([A-Za-z0-9_.@:-]+\\.service)?"
 
 diagnose:
-  - name: it_is_read_only
+  - name: is_read_only
     type: command
     argv: [findmnt, --noheadings, --output=TARGET, --options=ro, --mountpoint, "${params.mount}"]
     expect_exit: [0, 1]
     expect: result.stdout != ''
-  - name: the_kernel_found_errors_in_it
+  - name: kernel_reports_errors
     type: command
     argv: [dmesg, --kernel, "--level=emerg,alert,crit,err"]
     expect: "result.stdout.matches('(?i)ext4-fs.*error|aborting journal|remounting filesystem read-only')"
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: it_is_not_the_root
+  - use: severity_warrants_action
+  - name: is_not_a_system_mount
     type: condition
     condition: "!(params.mount in ['/', '/usr', '/var', '/boot', '/boot/efi'])"
     fail_action: escalate
-    reason: The system's own file systems are checked at boot.
-  - name: find_its_device
+    reason: These file systems are checked at boot.
+  - name: device
     type: command
     argv: [findmnt, --noheadings, --output=SOURCE, --options=ro, --mountpoint, "${params.mount}"]
     expect: "result.stdout.matches('^/dev/[A-Za-z0-9_./-]+$')"
     fail_action: escalate
 
 steps:
-  - name: stop_the_service
+  - name: stop_service
     type: systemd_unit
     when: params.unit != ''
     unit: ${params.unit}
@@ -90,19 +80,19 @@ steps:
     timeout: 1m
     retries: 3
     retry_delay: 5s
-    reason: It fails while somebody uses it; it is never forced.
-  - name: repair_what_is_safe
+    reason: It fails while the file system is in use, and is never forced.
+  - name: repair
     type: command
-    argv: [fsck, -p, "${checks.find_its_device.stdout}"]
+    argv: [fsck, -p, "${checks.device.stdout}"]
     expect_exit: [0, 1]
     timeout: 1h
     fail_action: rollback
-    reason: What needs a decision ends it with another code, and a person has to run it.
+    reason: With `-p`, fsck makes only safe repairs and fails if one needs a decision.
   - name: mount
     type: command
     argv: [nsenter, --target, "1", --mount, --, mount, "${params.mount}"]
     timeout: 1m
-  - name: start_the_service
+  - name: start_service
     type: systemd_unit
     when: params.unit != ''
     unit: ${params.unit}
@@ -110,21 +100,23 @@ steps:
     expect_state: active
     timeout: 2m
     fail_action: escalate
+    reason: The repaired file system stays mounted even if the service does not start.
 
 verification:
-  - name: it_is_writable
+  - name: is_writable
     type: command
-    argv: [nsenter, --target, "1", --mount, --, findmnt, --noheadings, --output=TARGET, --options=rw, --mountpoint, "${params.mount}"]
+    argv: [nsenter, --target, "1", --mount, --,
+      findmnt, --noheadings, --output=TARGET, --options=rw, --mountpoint, "${params.mount}"]
     expect: result.stdout != ''
     hold: 10s
-  - name: the_service_answers
+  - name: service_responds
     type: http_check
     when: has(service.health_url)
     url: ${service.health_url}
     retries: 10
 
 rollback:
-  - name: mount_it_read_only
+  - name: mount_read_only
     type: command
     argv: [nsenter, --target, "1", --mount, --, mount, -o, ro, "${params.mount}"]
     undoes: unmount

@@ -1,6 +1,7 @@
 metadata:
   name: old_kernels_remove
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Let apt remove the old kernels that it installed automatically.
   description: >
     /boot is full of old kernels: upgrades left one after the other, disk usage of /boot is near 100
     percent, vmlinuz and initrd.img lie there for many versions, and the next security update fails with "No
@@ -32,50 +33,35 @@ metadata:
     - https://wiki.debian.org/UnattendedUpgrades
 
 diagnose:
-  - name: it_is_boot
-    type: condition
-    condition: incident.labels.mount == '/boot'
-  # What would go, told by apt itself; it changes nothing.
-  - name: there_are_kernels_that_nobody_needs
+  - { name: boot_is_affected, type: condition, condition: "incident.labels.mount == '/boot'" }
+  - name: apt_would_remove_kernels
     type: command
     argv: [apt-get, --simulate, -q, --purge, autoremove]
-    expect: "result.stdout.matches('(?m)^(Remv|Purg) linux-image-[0-9]')"
+    expect: result.stdout.matches('(?m)^(Remv|Purg) linux-image-[0-9]')
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
+  - use: severity_warrants_action
+  - { name: running_kernel, type: command, argv: [uname, --kernel-release] }
+  - name: plan
+    type: command
+    argv: [apt-get, --simulate, -q, --purge, autoremove]
+    expect: result.stdout.matches('(?m)^(Remv|Purg) linux-image-[0-9]')
+    timeout: 1m
+    fail_action: escalate
+    reason: apt keeps the kernels that it needs and those that were installed manually.
+  - name: plan_removes_only_kernels
     type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: the_running_kernel
-    type: command
-    argv: [uname, --kernel-release]
-    timeout_seconds: 5
-  - name: there_are_old_kernels
-    type: command
-    argv: [apt-get, --simulate, -q, --purge, autoremove]
-    expect: "result.stdout.matches('(?m)^(Remv|Purg) linux-image-[0-9]')"
-    timeout: 1m
-    reason: What apt still needs, or somebody installed by hand, stays.
+    condition: >-
+      !checks.plan.stdout.matches('(?m)^(Inst|Conf) ')
+      && checks.plan.stdout.captures('(?m)^(?:Remv|Purg) (\\S+)').all(name, name.startsWith('linux-'))
+      && checks.plan.dropped_bytes == 0
     fail_action: escalate
-  - name: nothing_but_kernels_would_go
-    type: command
-    argv: [apt-get, --simulate, -q, --purge, autoremove]
-    expect: >-
-      !result.stdout.matches('(?m)^(Inst|Conf) ') &&
-      !result.stdout.matches('(?m)^(Remv|Purg) ([^l]|l[^i]|li[^n]|lin[^u]|linu[^x]|linux[^-])') &&
-      !result.stdout.contains('-' + checks.the_running_kernel.stdout + ' ')
-    timeout: 1m
+    reason: An operator must decide about other packages.
+  - name: plan_keeps_running_kernel
+    type: condition
+    condition: "!checks.plan.stdout.contains('-' + checks.running_kernel.stdout + ' ')"
     fail_action: escalate
-    reason: Whether other packages may go, a person has to say.
 
 steps:
   - name: remove_old_kernels
@@ -85,23 +71,10 @@ steps:
     timeout: 10m
     retries: 3
     retry_delay: 10s
-    fail_action: escalate
-    reason: It fails while another apt runs, so it is tried again.
+    reason: It fails while another apt holds the lock, so it is retried.
 
 verification:
-  - name: a_kernel_is_left
-    type: file
-    path: /boot/vmlinuz-*
-    operation: stat
-    expect: result.count > 0
-    fail_action: escalate
-  - name: boot_has_room
-    type: file
-    path: /boot/*
-    operation: stat
-    expect: result.used_percent < 90.0
-    fail_action: escalate
-    reason: If it is still full, something else fills it.
+  - { name: a_kernel_remains, type: file, path: /boot/vmlinuz-*, expect: result.count > 0 }
+  - { name: boot_has_room, type: file, path: /boot/*, expect: result.used_percent < 90.0 }
 
-no_rollback_reason: A kernel that was removed can be installed again; the two newest and the running
-  one stay.
+no_rollback_reason: Reinstalling the kernels would fill /boot again. The running one and the two newest are kept.
