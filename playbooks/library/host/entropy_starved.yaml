@@ -1,6 +1,7 @@
 metadata:
   name: entropy_starved
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Start the entropy daemon.
   description: >
     The kernel has too little entropy: "random: crng init" is not done long after boot, "uninitialized
     urandom read", TLS handshakes, key generation, sshd or a JVM block for minutes after a start,
@@ -27,7 +28,7 @@ metadata:
 parameters:
   unit:
     type: text
-    description: The entropy daemon.
+    description: The unit of the entropy daemon.
     default: rngd.service
     one_of: [rngd.service, rng-tools.service, rng-tools-debian.service, haveged.service]
 
@@ -38,41 +39,30 @@ diagnose:
     expect: int(result.stdout) < 200
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
+  - use: severity_warrants_action
   - name: entropy_is_still_low
     type: command
     argv: [sysctl, -n, kernel.random.entropy_avail]
     expect: int(result.stdout) < 256
-    timeout_seconds: 5
+    timeout: 5s
 
 steps:
-  - name: start_the_daemon
+  - name: start_daemon
     type: systemd_unit
     unit: ${params.unit}
     operation: start
     expect_state: active
-    timeout_seconds: 30
+    timeout: 30s
     fail_action: escalate
 
 verification:
-  - name: there_is_entropy
+  - name: entropy_is_sufficient
     type: command
     argv: [sysctl, -n, kernel.random.entropy_avail]
     expect: int(result.stdout) >= 256
-    timeout_seconds: 5
+    timeout: 5s
     retries: 20
     retry_delay: 1s
     hold: 2s
 
-no_rollback_reason: An entropy daemon that runs harms nobody.
+no_rollback_reason: The daemon only adds entropy, so it is left running.

@@ -1,6 +1,7 @@
 metadata:
   name: host_thermal_mitigation
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Switch the CPUs of an overheating host to a power-saving governor.
   description: >
     The host overheats: "CPU0: Core temperature above threshold, cpu clock throttled", "Package
     temperature above threshold", a sensor is critical, fans run at full speed. After a person
@@ -30,61 +31,55 @@ metadata:
 parameters:
   governor:
     type: text
-    description: The governor meanwhile.
+    description: The CPU frequency governor to set.
     default: powersave
     one_of: [powersave, conservative]
 
 diagnose:
-  - name: it_is_about_heat
+  - name: reported_by_node_exporter
     type: condition
+    when: incident.metric.startsWith('node_')
+    condition: incident.metric.startsWith('node_')
+  - name: incident_is_about_temperature
+    type: condition
+    when: "!incident.metric.startsWith('node_')"
     condition: >-
-      incident.metric.startsWith('node_') || incident.title.matches('(?i)(temp|therm|heat|throttl|fan|sensor)') ||
-      incident.events.exists(e, e.message.matches('(?i)(temperature|therm|heat|throttl|too hot|cooling|\\bfans?\\b|sensor|°)'))
-    reason: A busy CPU is none that is too hot.
-  - name: it_can_be_slowed_down
+      incident.title.matches('(?i)(temp|therm|heat|throttl|fan|sensor)') || incident.events.exists(e,
+      e.message.matches('(?i)temperature|therm|heat|throttl|too hot|cooling|\\bfans?\\b|sensor|°'))
+    reason: High CPU load alone does not indicate overheating.
+  - name: governor_is_available
     type: command
     argv: [grep, -h, ., /sys/devices/system/cpu/cpu0/cpufreq/scaling_available_governors]
     expect: result.stdout.contains(params.governor)
     weight: weak
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: governor_before
+  - use: severity_warrants_action
+  - name: previous_governor
     type: command
     argv: [grep, -h, ., /sys/devices/system/cpu/cpu0/cpufreq/scaling_governor]
     expect: result.stdout != params.governor
-    timeout_seconds: 5
+    timeout: 5s
     fail_action: escalate
-    reason: A host that saves power already has to be cooled by somebody.
+    reason: If this governor is already active, the host needs physical cooling.
 
 steps:
-  - name: save_power
+  - name: set_governor
     type: command
     argv: [cpupower, frequency-set, --governor, "${params.governor}"]
-    timeout_seconds: 20
+    timeout: 20s
 
 verification:
-  - name: it_saves_power
+  - name: governor_is_active
     type: command
     argv: [grep, -h, ., /sys/devices/system/cpu/cpu0/cpufreq/scaling_governor]
     expect: result.stdout == params.governor
-    timeout_seconds: 5
+    timeout: 5s
     hold: 2s
 
 rollback:
-  - name: the_governor_as_before
+  - name: restore_governor
     type: command
-    argv: [cpupower, frequency-set, --governor, "${checks.governor_before.stdout}"]
-    undoes: save_power
-    timeout_seconds: 20
+    argv: [cpupower, frequency-set, --governor, "${checks.previous_governor.stdout}"]
+    undoes: set_governor
+    timeout: 20s

@@ -1,6 +1,7 @@
 metadata:
   name: nologin_remove
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Move aside a /run/nologin that the boot left behind.
   description: >
     Nobody but root can log in although the host has long been up: "System is booting up. Unprivileged
     users are not permitted to log in yet", ssh and login refuse every user, pam_nologin denies access.
@@ -30,63 +31,43 @@ metadata:
     - https://man7.org/linux/man-pages/man8/pam_nologin.8.html
 
 diagnose:
-  - name: the_boot_has_closed_logins
+  - name: nologin_is_from_boot
+    type: inspect
     measures: true
-    type: command
-    argv: [grep, -s, "System is booting up", /run/nologin]
-    expect_exit: [0, 1, 2]
-    expect: result.exit == 0
-    reason: systemd's own words; an administrator has others.
-  - name: the_boot_is_over
+    source: lines
+    path: /run/nologin
+    pattern: System is booting up
+    expect: result.count > 0
+  - name: boot_has_finished
     type: systemd_unit
     unit: systemd-user-sessions.service
     expect: "result.active_state == 'active' ? null : false"
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_is_that_of_the_boot
-    type: command
-    argv: [grep, -s, "System is booting up", /run/nologin]
-    timeout_seconds: 5
+  - use: severity_warrants_action
+  - name: nologin_is_still_from_boot
+    type: inspect
+    source: lines
+    path: /run/nologin
+    pattern: System is booting up
+    expect: result.count > 0
     fail_action: escalate
-    reason: Who wrote one by hand wants nobody to log in.
-  - name: logins_were_open_before
+    reason: This is systemd's text. A file with another text was written by an operator.
+  - name: logins_should_be_open
     type: systemd_unit
     unit: systemd-user-sessions.service
     expect_state: active
     fail_action: escalate
-    reason: Until then the host is really booting, or going down.
-  - name: no_shutdown_is_planned
-    type: command
-    argv: [test, -e, /run/systemd/shutdown/scheduled]
-    expect_exit: 1
-    timeout_seconds: 5
+    reason: Otherwise the host really is booting or shutting down.
+  - name: no_shutdown_is_scheduled
+    type: inspect
+    source: files
+    path: /run/systemd/shutdown/scheduled
+    expect: result.count == 0
     fail_action: escalate
 
 steps:
-  - name: open_logins
-    type: command
-    argv: [rm, --force, /run/nologin]
-    timeout_seconds: 5
-    fail_action: escalate
+  - { name: open_logins, type: file, operation: move_aside, path: /run/nologin }
 
 verification:
-  - name: logins_are_open
-    type: command
-    argv: [test, -e, /run/nologin]
-    expect_exit: 1
-    timeout_seconds: 5
-    hold: 2s
-
-no_rollback_reason: The file says that the host is booting, and it is not.
+  - { name: nologin_is_gone, type: inspect, source: files, path: /run/nologin, expect: result.count == 0, hold: 2s }

@@ -1,12 +1,13 @@
 metadata:
   name: package_lists_renew
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Delete apt's damaged package lists and download them again.
   description: >
-    A unit that asks apt fails, "systemd unit apt-daily.service failed: result exit-code, exit status 100",
-    since apt can't read its package lists any more: "The package cache file is corrupted", "Unable to parse package file /var/lib/apt/lists/...",
-    "Encountered a section with no Package: header", "Problem with MergeList", "The package lists or status
-    file could not be parsed or opened". A power cut or a full disk tore a list, and `apt-get update` takes
-    it for current. Deletes the lists, which are copies of the mirror's, and fetches them anew.
+    A unit that asks apt fails, "systemd unit apt-daily.service failed: result exit-code, exit status 100", since apt
+    can't read its package lists any more: "The package cache file is corrupted", "Unable to parse package file
+    /var/lib/apt/lists/...", "Encountered a section with no Package: header", "Problem with MergeList", "The package
+    lists or status file could not be parsed or opened". A power cut or a full disk tore a list, and `apt-get update`
+    takes it for current. Deletes the lists, which are copies of the mirror's, and fetches them anew.
   tags: [apt, packages, lists, corrupt, update]
   impact: change
   idempotent: true
@@ -44,89 +45,56 @@ parameters:
     pattern: "[A-Za-z0-9_.@:-]+\\.(service|timer)"
 
 diagnose:
-  - name: a_list_can_not_be_read
-    measures: true
+  - name: a_list_is_unreadable
     type: command
+    measures: true
+    # Without cache files, apt parses every list and writes nothing.
     argv: [apt-cache, -o, "Dir::Cache::pkgcache=", -o, "Dir::Cache::srcpkgcache=", stats]
     expect_exit: [0, 100]
     expect: result.exit == 100 && result.stderr.contains('/var/lib/apt/lists/')
     timeout: 5s
-    reason: It reads all lists, and keeps nothing.
-
-  - name: the_unit_says_so
-    type: command
-    argv: [journalctl, --unit, "${params.unit}", --lines=40, --reverse, --since=-1h, --output=cat, --quiet, --no-pager]
-    expect: "result.stdout.matches('(?i)(package cache file is corrupted|unable to parse package file|no package: header|problem with MergeList|lists or status file)') ? true : null"
+  - name: unit_logged_the_error
+    type: journal
+    unit: ${params.unit}
+    since: 1h
+    pattern: (?i)cache file is corrupted|unable to parse package file|no package. header|MergeList|lists or status file
+    limit: 1
+    expect: "result.count > 0 ? true : null"
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: a_list_can_still_not_be_read
+  - use: severity_warrants_action
+  - name: a_list_is_still_unreadable
     type: command
     argv: [apt-cache, -o, "Dir::Cache::pkgcache=", -o, "Dir::Cache::srcpkgcache=", stats]
     expect_exit: [0, 100]
     expect: result.exit == 100 && result.stderr.contains('/var/lib/apt/lists/')
-    timeout_seconds: 20
-  - name: the_status_of_packages_is_sound
+  - name: dpkg_database_is_readable
     type: command
     argv: [dpkg-query, --show, dpkg]
-    timeout_seconds: 20
     fail_action: escalate
-    reason: What is installed stands in a file that nobody can fetch anew.
-  - name: there_is_room
-    type: file
-    path: /var/lib/dpkg/*
-    operation: stat
-    expect: result.used_percent < 97.0
+    reason: The record of installed packages cannot be downloaded again.
+  - use: package_disk_has_room
+  - name: lists
+    type: inspect
+    source: files
+    path: [/var/lib/apt/lists/*, /var/cache/apt/*pkgcache.bin*]
+    where: item.type == 'file' && item.name != 'lock'
+    select: item.path
     fail_action: escalate
-    reason: On a full disk the new lists would be torn as well.
 
 steps:
-  - name: delete_the_lists
-    type: command
-    argv: [find, /var/lib/apt/lists, -maxdepth, "1", -type, f, "!", -name, lock, -delete]
-    timeout_seconds: 20
-    fail_action: escalate
-  - name: forget_what_was_made_of_them
-    type: command
-    argv: [find, /var/cache/apt, -maxdepth, "1", -type, f, -name, "*pkgcache.bin*", -delete]
-    timeout_seconds: 20
-    fail_action: warn
-  - name: fetch_them_anew
-    type: command
-    argv: [apt-get, --quiet, update]
-    timeout: 5m
-    retries: 2
-    retry_delay: 3s
-    fail_action: escalate
-  - name: forget_that_the_job_failed
+  - { name: delete_lists, type: file, operation: delete, path: "${checks.lists.items}" }
+  - { name: download_lists, type: command, argv: [apt-get, --quiet, update], timeout: 5m, retries: 2, retry_delay: 3s }
+  - name: reset_failed
     type: systemd_unit
     unit: ${params.unit}
     operation: reset_failed
-    timeout_seconds: 15
     fail_action: warn
-    reason: What starts it does so again when it is due.
+    reason: Its timer starts it again in either case.
 
 verification:
-  - name: there_are_lists
-    type: command
-    argv: [find, /var/lib/apt/lists, -maxdepth, "1", -type, f, -name, "*_Packages*", -print, -quit]
-    expect: result.stdout != ''
-    timeout_seconds: 5
-  - name: all_can_be_read
-    type: command
-    argv: [apt-cache, stats]
-    timeout_seconds: 20
+  - { name: lists_exist, type: file, path: /var/lib/apt/lists/*_Packages*, expect: result.count > 0 }
+  - { name: lists_are_readable, type: command, argv: [apt-cache, stats] }
 
-no_rollback_reason: A list that can't be read is of no use, and the mirror has the same.
+no_rollback_reason: The deleted lists were copies of the mirror's, and apt could not read them.

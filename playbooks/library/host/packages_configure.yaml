@@ -1,6 +1,7 @@
 metadata:
   name: packages_configure
-  version: "1.0.2"
+  version: "2.0.0"
+  summary: Let dpkg finish configuring packages after an interrupted installation.
   description: >
     The installation of packages was cut off by a power cut, a kill or a lost connection: "dpkg was
     interrupted, you must manually run 'dpkg --configure -a' to correct the problem", apt refuses every
@@ -30,62 +31,42 @@ metadata:
     - https://manpages.debian.org/dpkg.1
 
 diagnose:
-  - name: some_are_not_configured
-    measures: true
+  - name: packages_are_unconfigured
     type: command
+    measures: true
     argv: [dpkg, --audit]
     expect_exit: [0, 1]
     expect: result.stdout.matches('(unpacked but not yet|half) configured')
-  - name: nobody_is_at_it
+  - name: no_installation_is_running
     type: process
-    match: { cmdline: "^([^ ]*/)?((apt|apt-get|aptitude)( |$)|dpkg .*(-i|-A|-r|-P|--(install|unpack|record-avail|configure|triggers-only|remove|purge))( |$))" }
-    operation: count
+    match:
+      cmdline: >-
+        (?x) ^(\S*/)? ( apt | apt-get | aptitude
+        | dpkg\s.*(-i|-A|-r|-P|--(install|unpack|record-avail|configure|triggers-only|remove|purge)) ) (\s|$)
     expect: "result.count == 0 ? null : false"
-    reason: An upgrade may only wait for the answer to its question.
+    reason: An upgrade may be waiting for an answer to a prompt.
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: all_are_unpacked
+  - use: severity_warrants_action
+  - name: packages_are_fully_unpacked
     type: command
     argv: [dpkg, --audit]
     expect_exit: [0, 1]
-    expect: result.stdout.matches('(unpacked but not yet|half) configured') && !result.stdout.matches('half installed|reinstalled')
-    timeout_seconds: 20
+    expect: >-
+      result.stdout.matches('(unpacked but not yet|half) configured')
+      && !result.stdout.matches('half installed|reinstalled')
     fail_action: escalate
-    reason: One that was not unpacked to its end has to be fetched and installed again.
-  - name: there_is_room
-    type: file
-    path: /var/lib/dpkg/*
-    operation: stat
-    expect: result.used_percent < 97.0
-    fail_action: escalate
-    reason: On a full disk it would be cut off again.
+    reason: A partly unpacked package must be installed again.
+  - use: package_disk_has_room
 
 steps:
-  - name: finish_them
+  - name: configure
     type: command
     argv: [dpkg, --force-confdef, --force-confold, --configure, --pending]
     env: { DEBIAN_FRONTEND: noninteractive }
     timeout: 15m
-    fail_action: escalate
 
 verification:
-  - name: all_are_configured
-    type: command
-    argv: [dpkg, --audit]
-    expect: result.stdout == ''
-    timeout_seconds: 20
+  - { name: packages_are_configured, type: command, argv: [dpkg, --audit], expect: "result.stdout == ''" }
 
-no_rollback_reason: A package that is half configured serves nobody; what was installed before is
-  gone since it was unpacked.
+no_rollback_reason: dpkg cannot undo a configuration, and unpacking has already replaced the previous version.

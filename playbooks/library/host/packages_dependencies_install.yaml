@@ -1,6 +1,7 @@
 metadata:
   name: packages_dependencies_install
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Install missing dependencies, without removing or upgrading any package.
   description: >
     apt refuses every installation and update since an installed package lacks another that it depends
     on: "Unmet dependencies. Try 'apt --fix-broken install'", "dependency problems - leaving unconfigured",
@@ -30,61 +31,40 @@ metadata:
     - https://manpages.debian.org/apt-get.8
 
 diagnose:
-  - name: a_dependency_is_missing
-    measures: true
+  - name: dependency_is_missing
     type: command
+    measures: true
     argv: [apt-get, -o, "Debug::NoLocking=1", check]
     expect_exit: [0, 100]
     expect: result.stderr.contains('Unmet dependencies')
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: some_new_packages_are_all_it_takes
+  - use: severity_warrants_action
+  - name: plan_only_adds_packages
     type: command
     argv: [apt-get, -o, "Debug::NoLocking=1", --simulate, --no-remove, --fix-broken, install]
-    expect: >-
-      result.stdout.matches('(?m)^Inst ') && !result.stdout.matches('(?m)^(Remv |Inst [^ ]+ \\[)') &&
-      !result.stdout.matches('(?s)(\nInst .*){21}')
-    timeout_seconds: 60
+    expect: result.stdout.matches('(?m)^Inst ') && !result.stdout.matches('(?m)^(Remv |Inst [^ ]+ \\[)')
+    timeout: 1m
     fail_action: escalate
-    reason: Whether another package may go or change for it is for people to say.
-  - name: there_is_room
-    type: file
-    path: /var/lib/dpkg/*
-    operation: stat
-    expect: result.used_percent < 95.0
+    reason: An operator must decide whether another package may be removed or upgraded.
+  - name: plan_is_small
+    type: condition
+    condition: size(checks.plan_only_adds_packages.stdout.captures('(?m)^Inst ')) <= 20
     fail_action: escalate
-    reason: On a full disk it would be cut off halfway.
+  - use: package_disk_has_room
+    with: { below_percent: 95 }
 
 steps:
-  - name: install_what_is_missing
+  - name: install_dependencies
     type: command
-    argv: [apt-get, --yes, --no-remove, --fix-broken, -o, "DPkg::Lock::Timeout=60", -o, "Dpkg::Options::=--force-confdef", -o, "Dpkg::Options::=--force-confold", install]
+    argv: [apt-get, --yes, --no-remove, --fix-broken, -o, "DPkg::Lock::Timeout=60",
+      -o, "Dpkg::Options::=--force-confdef", -o, "Dpkg::Options::=--force-confold", install]
     env: { DEBIAN_FRONTEND: noninteractive, NEEDRESTART_MODE: l }
     timeout: 15m
-    fail_action: escalate
 
 verification:
-  - name: nothing_is_missing
-    type: command
-    argv: [apt-get, -o, "Debug::NoLocking=1", check]
-    timeout_seconds: 60
-  - name: all_are_configured
-    type: command
-    argv: [dpkg, --audit]
-    expect: result.stdout == ''
-    timeout_seconds: 20
+  - { name: dependencies_are_met, type: command, argv: [apt-get, -o, "Debug::NoLocking=1", check], timeout: 1m }
+  - { name: packages_are_configured, type: command, argv: [dpkg, --audit], expect: "result.stdout == ''" }
 
-no_rollback_reason: The packages are needed by one that was installed on purpose.
+no_rollback_reason: Removing the dependencies would also remove or break the package that needs them.

@@ -1,6 +1,7 @@
 metadata:
   name: ssh_bruteforce_block
-  version: "1.0.2"
+  version: "2.0.0"
+  summary: Block an address that guesses SSH passwords, for one day.
   description: >
     One address guesses ssh passwords: "Failed password for invalid user admin from 203.0.113.7",
     "maximum authentication attempts exceeded", "Too many authentication failures", hundreds of
@@ -31,83 +32,75 @@ metadata:
 parameters:
   address:
     type: text
-    description: The address to drop. It must be given by hand, since what was logged may be forged.
+    description: The address to block. An operator must set it, because log lines can be forged.
     default: ""
     pattern: "([0-9]{1,3}(\\.[0-9]{1,3}){3})?"
   never:
     type: text_list
-    description: Addresses that are never dropped.
+    description: Addresses that are never blocked.
     default: ["127.0.0.1", "0.0.0.0", "255.255.255.255"]
 
 diagnose:
   - name: many_logins_fail
     type: command
-    argv: [journalctl, --since=-10min, --identifier=sshd, --identifier=sshd-session, --lines=300, --reverse, --output=cat, --quiet, --no-pager]
+    argv: [journalctl, --since=-10min, --identifier=sshd, --identifier=sshd-session,
+      --lines=300, --reverse, --output=cat, --quiet, --no-pager]
     expect: result.stdout.matches('(?s)(Failed password.*){20}')
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: the_address_is_given
+  - use: severity_warrants_action
+  - name: address_is_set
     type: condition
     condition: params.address != '' && !(params.address in params.never)
     fail_action: escalate
-    reason: Approve with `--param address=…` after looking at the log.
-  - name: it_guessed_passwords
+    reason: Review the log, then approve with `--param address=ADDRESS`.
+  - name: address_failed_logins
     type: command
-    argv: [journalctl, --since=-6h, --identifier=sshd, --identifier=sshd-session, --lines=2000, --reverse, --grep, "${params.address}", --output=cat, --quiet, --no-pager]
+    argv: [journalctl, --since=-6h, --identifier=sshd, --identifier=sshd-session,
+      --lines=2000, --reverse, --grep, "${params.address}", --output=cat, --quiet, --no-pager]
     expect: "result.stdout.contains('Failed password') && result.stdout.contains('from ' + params.address + ' ')"
-    timeout_seconds: 20
+    timeout: 20s
     fail_action: escalate
-    reason: An address that failed no login is mistyped.
+    reason: An address without failed logins is probably mistyped.
 
 steps:
-  - name: a_table_of_its_own
+  - name: add_table
     type: command
     argv: [nft, add, table, inet, hale_blocked]
-    timeout_seconds: 10
-  - name: a_set_that_forgets
+    timeout: 10s
+  - name: add_set
     type: command
     argv: [nft, add, set, inet, hale_blocked, addresses, "{ type ipv4_addr; flags timeout; timeout 1d; }"]
-    timeout_seconds: 10
-  - name: a_chain
+    timeout: 10s
+  - name: add_chain
     type: command
     argv: [nft, add, chain, inet, hale_blocked, input, "{ type filter hook input priority -150; policy accept; }"]
-    timeout_seconds: 10
-  - name: no_rule_twice
+    timeout: 10s
+  - name: flush_chain
     type: command
     argv: [nft, flush, chain, inet, hale_blocked, input]
-    timeout_seconds: 10
-  - name: the_rule
+    timeout: 10s
+    reason: A second run must not duplicate the rule.
+  - name: add_rule
     type: command
     argv: [nft, add, rule, inet, hale_blocked, input, ip, saddr, "@addresses", tcp, dport, "22", drop]
-    timeout_seconds: 10
-  - name: block_it
+    timeout: 10s
+  - name: block_address
     type: command
     argv: [nft, add, element, inet, hale_blocked, addresses, "{ ${params.address} }"]
-    timeout_seconds: 10
+    timeout: 10s
 
 verification:
-  - name: it_is_blocked
+  - name: address_is_blocked
     type: command
     argv: [nft, get, element, inet, hale_blocked, addresses, "{ ${params.address} }"]
-    timeout_seconds: 10
+    timeout: 10s
     hold: 2s
 
 rollback:
-  - name: block_nobody
+  - name: unblock_address
     type: command
     argv: [nft, delete, element, inet, hale_blocked, addresses, "{ ${params.address} }"]
-    undoes: block_it
-    timeout_seconds: 10
+    undoes: block_address
+    timeout: 10s

@@ -1,6 +1,7 @@
 metadata:
   name: time_sources_online
-  version: "1.2.0"
+  version: "2.0.0"
+  summary: Set chrony's reachable time sources online again.
   description: >
     chronyd runs, and all of its time sources are offline: "0 sources online", "no source is online",
     "4 sources offline", "Can't synchronise: no selectable sources", the clock is not synchronised and
@@ -38,59 +39,48 @@ diagnose:
     expect: result.stdout.matches('(?m)^0 sources online') && result.stdout.matches('(?m)^[1-9][0-9]* sources offline')
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: they_are_still_offline
+  - use: severity_warrants_action
+  - name: all_sources_are_still_offline
     type: command
     argv: [chronyc, -n, activity]
     expect: result.stdout.matches('(?m)^0 sources online') && result.stdout.matches('(?m)^[1-9][0-9]* sources offline')
-    timeout_seconds: 10
-    reason: Where one is online chrony sees to the rest by itself.
-
-  - name: it_followed_one_until_now
+    timeout: 10s
+    reason: With one source online, chrony recovers by itself.
+  - name: tracking
     type: command
     argv: [chronyc, -n, tracking]
-    timeout_seconds: 10
+    timeout: 10s
     fail_action: warn
+    reason: The result only decides whether to shorten the burst.
 
 steps:
-  - name: one_measurement_is_enough
+  - name: shorten_burst
     type: command
-    when: "checks.?it_followed_one_until_now.?stdout.orValue('').matches('(?m)^Leap status *: Normal')"
+    when: "checks.?tracking.?stdout.orValue('').matches('(?m)^Leap status *: Normal')"
     argv: [chronyc, -n, burst, 1/1]
-    timeout_seconds: 10
+    timeout: 10s
     fail_action: warn
-    reason: Sources with `iburst` are measured four times or more else, and count as online only some seconds later.
-  - name: use_those_that_can_be_reached
+    reason: Sources with `iburst` would otherwise count as online only after four measurements.
+  - name: set_sources_online
     reverses: the time sources were set offline
     type: command
     argv: [chronyc, -n, onoffline]
-    timeout_seconds: 20
+    timeout: 20s
     fail_action: escalate
-    reason: Sources that no route leads to stay offline.
+    reason: Sources without a route stay offline.
 
 verification:
   - name: sources_are_online
     type: command
     argv: [chronyc, -n, activity]
     expect: result.stdout.matches('(?m)^[1-9][0-9]* sources online')
-    timeout_seconds: 10
+    timeout: 10s
     retries: 50
     retry_delay: 500ms
     hold: 2s
-  - name: it_follows_one
+  - name: clock_is_synchronized
     type: command
     argv: [chronyc, -n, waitsync, "20", "0", "0", "1"]
-    timeout_seconds: 40
+    timeout: 40s
 
-no_rollback_reason: A source that can be reached and is not used helps nobody.
+no_rollback_reason: Setting the sources offline again would only leave the clock unsynchronized.

@@ -1,6 +1,7 @@
 metadata:
   name: time_sources_reread
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Make chrony reload its changed source files.
   description: >
     chronyd runs and asks time servers that are gone: "no time server answers chrony", none of its sources
     can be reached, "Can't synchronise: no selectable sources", while its files of sources name other servers
@@ -29,74 +30,49 @@ metadata:
     - https://chrony-project.org/doc/4.3/chronyc.html
 
 parameters:
-  answers:
-    type: text
-    description: A regular expression over chrony's list of sources that finds one which answered when it was last asked.
-    default: "(?m)^[\\^=#],.,[^,]*,[0-9]*,-?[0-9]*,[0-7]*[1357],"
+  answers: { obsolete: true }
 
+# The sixth field of a source is its reachability in octal. It is odd if the last request was answered.
 diagnose:
-  - name: no_source_answers
+  - name: no_source_responds
     type: command
     argv: [chronyc, -n, -c, sources]
     expect_exit: [0, 1]
-    expect: result.stdout.matches('(?m)^[\\^=]') && !result.stdout.matches(params.answers)
-  - name: its_sources_were_changed_since_it_started
+    expect: result.stdout.matches('(?m)^[=^]') && !result.stdout.matches('(?m)^([^,]*,){5}[0-7]*[1357],')
+  - name: source_files_changed
     type: command
-    argv: [find, /etc/chrony/sources.d, /run/chrony-dhcp, -maxdepth, "1", -name, "*.sources", -newer, /run/chrony/chronyd.pid, -print]
+    argv: [find, /etc/chrony/sources.d, /run/chrony-dhcp, -maxdepth, "1", -name, "*.sources",
+      -newer, /run/chrony/chronyd.pid]
     expect_exit: [0, 1]
     expect: result.stdout != ''
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: what_it_asks
+  - use: severity_warrants_action
+  - name: still_no_source_responds
     type: command
     argv: [chronyc, -n, -c, sources]
-    expect: result.stdout.matches('(?m)^[\\^=]') && !result.stdout.matches(params.answers)
-    timeout_seconds: 5
-    reason: Where one answers chrony sees to the rest by itself.
-  - name: its_sources_are_newer_than_it
+    expect: result.stdout.matches('(?m)^[=^]') && !result.stdout.matches('(?m)^([^,]*,){5}[0-7]*[1357],')
+    reason: If one responds, chrony recovers by itself.
+  - name: source_files_are_newer_than_daemon
     type: command
-    argv: [find, /etc/chrony/sources.d, /run/chrony-dhcp, -maxdepth, "1", -name, "*.sources", -newer, /run/chrony/chronyd.pid, -print]
+    argv: [find, /etc/chrony/sources.d, /run/chrony-dhcp, -maxdepth, "1", -name, "*.sources",
+      -newer, /run/chrony/chronyd.pid]
     expect_exit: [0, 1]
     expect: result.stdout != ''
-    timeout_seconds: 5
     fail_action: escalate
-    reason: It has read them as they are, and others would have to be found.
+    reason: Otherwise chrony has already read them, and an operator must find other servers.
 
 steps:
-  - name: read_them_again
-    type: command
-    argv: [chronyc, reload, sources]
-    timeout_seconds: 10
-    fail_action: escalate
+  - { name: reload_sources, type: command, argv: [chronyc, reload, sources] }
 
 verification:
-  - name: one_answers
+  - name: a_source_responds
     type: command
     argv: [chronyc, -n, -c, sources]
-    expect: result.stdout.matches(params.answers)
-    timeout_seconds: 5
+    expect: result.stdout.matches('(?m)^([^,]*,){5}[0-7]*[1357],')
+    timeout: 5s
     retries: 60
     retry_delay: 500ms
-  - name: the_check_is_content
-    type: metric_check
-    when: "incident.events.exists(e, e.kind == 'check_failed')"
-    series: >-
-      check.state{check="${incident.events.filter(e, e.kind == 'check_failed')[0].origin}"}
-    condition: value == 0.0
-    max_age: 10m
-    retries: 60
-    retry_delay: 1s
+  - use: check_passes
 
-no_rollback_reason: It asks the servers that its files name, as it would after its next start.
+no_rollback_reason: chrony now uses the servers that its files name, as it would after its next start.

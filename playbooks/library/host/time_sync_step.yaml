@@ -1,6 +1,7 @@
 metadata:
   name: time_sync_step
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Make chrony measure the offset again and step the clock.
   description: >
     The host's clock is wrong: time offset to its NTP servers is large, chrony reports that the
     system clock wrong by seconds, certificates look not yet valid, tokens expire early and
@@ -29,54 +30,43 @@ metadata:
     - https://chrony-project.org/doc/4.3/chronyc.html
 
 diagnose:
-  - name: the_clock_is_off_by_seconds
+  - name: clock_is_off
     type: command
     argv: [chronyc, -n, tracking]
     expect: "result.stdout.matches('System time +: +([1-9]|[0-9]{2,}|0[.][5-9])[0-9.]* seconds')"
-  - name: servers_are_reached
+  - name: sources_are_online
     type: command
     argv: [chronyc, -n, activity]
     expect: "!result.stdout.matches('(?m)^0 sources online')"
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: chrony_has_sources
+  - use: severity_warrants_action
+  - name: sources_are_still_online
     type: command
     argv: [chronyc, -n, activity]
     expect: "!result.stdout.matches('(?m)^0 sources online')"
-    timeout_seconds: 10
+    timeout: 10s
     fail_action: escalate
 
 steps:
-  - name: measure_anew
+  - name: measure_offset
     type: command
     argv: [chronyc, burst, "4/8"]
-    timeout_seconds: 20
+    timeout: 20s
     fail_action: escalate
-  - name: let_it_measure
+  - name: wait_for_measurements
     type: wait
     duration: 15s
-  - name: step_the_clock
+  - name: step_clock
     type: command
     argv: [chronyc, makestep]
-    timeout_seconds: 20
+    timeout: 20s
     fail_action: escalate
 
 verification:
-  - name: clock_is_right
+  - name: clock_is_synchronized
     type: command
     argv: [chronyc, waitsync, "6", "0.5", "0", "5"]
-    timeout_seconds: 60
+    timeout: 60s
 
-no_rollback_reason: Nobody wants the wrong time back.
+no_rollback_reason: Stepping the clock back would restore the wrong time.

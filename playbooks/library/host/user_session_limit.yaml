@@ -1,6 +1,7 @@
 metadata:
   name: user_session_limit
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: End all login sessions of a user who has reached the session limit.
   description: >
     A user holds too many login sessions: "Too many logins for 'deploy'", "Maximum number of sessions
     reached, refusing further sessions", abandoned ssh sessions pile up in `loginctl` and new logins
@@ -31,12 +32,12 @@ metadata:
 parameters:
   user:
     type: text
-    description: Whose sessions are ended. It must be given by hand.
+    description: The user whose sessions to end. An operator must set it.
     default: ""
     pattern: "[a-z_][a-z0-9_-]{0,31}|"
 
 diagnose:
-  - name: logind_has_many_sessions
+  - name: many_sessions_are_open
     type: command
     argv: [loginctl, list-sessions, --no-legend, --no-pager]
     expect: result.stdout.size() > 800
@@ -44,44 +45,33 @@ diagnose:
     weight: weak
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: the_user_is_given
+  - use: severity_warrants_action
+  - name: user_is_set
     type: condition
     condition: params.user != '' && params.user != 'root'
     fail_action: escalate
-    reason: Approve with `--param user=…`; root's own sessions are never ended this way.
-  - name: the_user_has_sessions
+    reason: Approve with `--param user=NAME`. The sessions of root are never ended.
+  - name: user_has_sessions
     type: command
     argv: [loginctl, list-sessions, --no-legend, --no-pager]
     expect: "result.stdout.matches('(?m)^ *c?[0-9]+ +[0-9]+ +' + params.user + ' ')"
-    timeout_seconds: 10
+    timeout: 10s
     fail_action: escalate
 
 steps:
-  - name: end_the_sessions
+  - name: end_sessions
     type: command
     argv: [loginctl, terminate-user, "${params.user}"]
-    timeout_seconds: 30
+    timeout: 30s
     fail_action: escalate
 
 verification:
-  - name: none_is_left
+  - name: no_sessions_remain
     type: command
     argv: [loginctl, list-sessions, --no-legend, --no-pager]
     expect: "!result.stdout.matches('(?m)^ *c?[0-9]+ +[0-9]+ +' + params.user + ' ')"
-    timeout_seconds: 10
+    timeout: 10s
     retries: 10
     hold: 2s
 
-no_rollback_reason: A session that was ended can be opened again.
+no_rollback_reason: Ended sessions cannot be restored. The user can log in again.
