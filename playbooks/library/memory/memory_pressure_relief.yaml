@@ -1,6 +1,7 @@
 metadata:
   name: memory_pressure_relief
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Set a soft memory limit on a low-priority unit until the next boot.
   description: >
     The host is under memory pressure: tasks stall on memory, psi memory some and full rise, reclaim
     and refaults slow every service, available memory is nearly gone, and one unit that may wait, a
@@ -34,58 +35,47 @@ metadata:
 parameters:
   unit:
     type: text
-    description: The unit that may wait. There is no safe guess.
+    description: The unit that may be slowed down. An operator must set it.
     default: ""
     pattern: "([A-Za-z0-9_.@:-]+\\.(service|scope|slice))?"
   memory_high:
     type: text
-    description: What it may hold before the kernel takes from it.
+    description: The value for `MemoryHigh=`, above which the kernel reclaims its memory first.
     default: "20%"
     pattern: "[0-9]+(%|M|G)"
 
 diagnose:
-  - name: memory_is_nearly_gone
+  - name: memory_is_nearly_full
     type: metric_check
     recheck: true
     series: system.memory_percent
     condition: value > 90.0
-  - name: tasks_stall
+  - name: tasks_are_stalled
     type: metric_check
     series: system.psi_memory_some_avg10
     condition: value > 10.0
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: somebody_may_wait
+  - use: severity_warrants_action
+  - name: unit_is_set
     type: condition
     condition: params.unit != ''
     fail_action: escalate
-    reason: Set `[playbooks.params.memory_pressure_relief] unit` to a batch job that may wait.
-  - name: memory_is_short
+    reason: Set `unit` in `[playbooks.params.memory_pressure_relief]` to a batch job that may be slowed down.
+  - name: memory_is_still_low
     type: metric_check
     series: system.memory_percent
     condition: value > 80.0
-  - name: cap_before
+  - name: previous_limit
     type: command
     argv: [systemctl, show, --property=MemoryHigh, --value, "${params.unit}"]
-    timeout_seconds: 10
+    timeout: 10s
 
 steps:
-  - name: cap_it_softly
+  - name: set_limit
     type: command
     argv: [systemctl, set-property, --runtime, "${params.unit}", "MemoryHigh=${params.memory_high}"]
-    timeout_seconds: 20
+    timeout: 20s
 
 verification:
   - name: memory_is_available
@@ -97,8 +87,8 @@ verification:
     retry_delay: 5s
 
 rollback:
-  - name: as_it_was
+  - name: restore_limit
     type: command
-    argv: [systemctl, set-property, --runtime, "${params.unit}", "MemoryHigh=${checks.cap_before.stdout}"]
-    undoes: cap_it_softly
-    timeout_seconds: 20
+    argv: [systemctl, set-property, --runtime, "${params.unit}", "MemoryHigh=${checks.previous_limit.stdout}"]
+    undoes: set_limit
+    timeout: 20s

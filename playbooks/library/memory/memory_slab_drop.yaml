@@ -1,6 +1,7 @@
 metadata:
   name: memory_slab_drop
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Drop the kernel's clean page, dentry and inode caches.
   description: >
     The kernel's caches squeeze the host: slab memory for dentries and inodes has grown to
     gigabytes after a backup or a find over millions of files, memory pressure and reclaim stalls
@@ -28,46 +29,35 @@ metadata:
     - https://docs.kernel.org/admin-guide/sysctl/vm.html#drop-caches
 
 diagnose:
-  - name: slab_holds_gigabytes
+  - name: slab_is_large
     type: command
     argv: [grep, -E, "^(SReclaimable|Slab):", /proc/meminfo]
     expect: "result.stdout.matches('SReclaimable: +[0-9]{7,} kB')"
-  - name: memory_is_short
+  - name: memory_is_low
     type: metric_check
     series: system.memory_percent
     condition: value > 80.0
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: memory_is_still_short
+  - use: severity_warrants_action
+  - name: memory_is_still_low
     type: metric_check
     series: system.memory_percent
     condition: value > 70.0
     max_age: 2m
-    reason: Caches that nobody needs the room of do no harm.
+    reason: Caches do no harm while memory is available.
 
 steps:
-  - name: write_back
+  - name: write_dirty_pages
     type: command
     argv: [sync]
-    timeout_seconds: 120
+    timeout: 120s
     fail_action: escalate
     reason: Only clean pages can be dropped.
   - name: drop_caches
     type: command
     argv: [sysctl, -q, -w, vm.drop_caches=3]
-    timeout_seconds: 60
+    timeout: 60s
     fail_action: escalate
 
 verification:
@@ -79,6 +69,6 @@ verification:
     retries: 10
     retry_delay: 6s
     fail_action: escalate
-    reason: If it is still short, a process holds it.
+    reason: If memory is still low, a process holds it.
 
-no_rollback_reason: Caches fill again by themselves; nothing is lost but a little speed.
+no_rollback_reason: The caches fill again by themselves, and no data is lost.

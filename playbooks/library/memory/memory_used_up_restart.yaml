@@ -1,6 +1,7 @@
 metadata:
   name: memory_used_up_restart
-  version: "1.3.0"
+  version: "2.0.0"
+  summary: Restart the service that holds most of the host's memory.
   description: >
     The host's memory and swap are used up by one service that grows without end: memory percent is high,
     available memory is nearly gone, swap fills, and one process holds more than all others together, so that
@@ -32,172 +33,106 @@ metadata:
     - https://man7.org/linux/man-pages/man5/proc_pid_status.5.html
 
 parameters:
+  resource: { type: text, description: What is used up., default: memory, one_of: [memory, swap] }
   protected:
     type: text
-    description: A regular expression over units that are not restarted for the memory they hold, since it was given to
-      them, or since others live in them.
-    default: >-
-      (?i)^(postgres|pgb|pgpool|mysql|mariadb|percona|mongo|redis|valkey|keydb|memcached|elastic|opensearch|solr|cassandra|scylla|clickhouse|influx|prometheus|victoria|varnish|squid|etcd|consul|vault|kafka|zookeeper|rabbitmq|nats|ceph|minio|libvirt|qemu|kvm|containerd|docker|podman|kube|crio|k3s|slurm|hale|ssh|systemd-|dbus|user@|getty|display-manager|gdm|cron)
+    description: A regular expression for units to leave alone, besides known data stores and system services.
+    default: "^$"
   most_sockets:
     type: integer
-    description: A process with more open sockets than this may need its memory for those whom it serves.
+    description: A process with more open sockets may need its memory for its clients.
     default: 100
     min: 1
     max: 1000000
 
 diagnose:
-  - name: memory_is_short
-    measures: true
+  - name: memory_is_low
     type: metric_check
+    measures: true
     recheck: true
     series: system.memory_percent
     condition: value > 80.0
-  - name: a_service_holds_the_most
+  - name: largest_process_is_a_service
     type: command
     argv: [ps, -e, -o, "rss=,unit:200=", --sort=-rss]
-    expect: >-
-      result.stdout.matches('^ *[0-9]+ +[A-Za-z0-9_.@:-]+[.]service *\n')
+    expect: result.stdout.matches('^ *[0-9]+ +[A-Za-z0-9_.@:-]+[.]service *\n')
     timeout: 3500ms
-  - name: it_holds_more_than_the_others
+  - name: one_consumer_dominates
     type: condition
     condition: >-
       incident.top_consumers[0].resource == 'memory' && (size(incident.top_consumers) < 2 ||
       incident.top_consumers[0].amount > 2.0 * incident.top_consumers[1].amount)
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
+  - use: severity_warrants_action
+  - name: is_used_up
+    type: metric_check
+    series: system.${params.resource}_percent
+    condition: "value > (params.resource == 'swap' ? 80.0 : 90.0)"
+    max_age: 1m
     fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
+    max_wait: 30s
+  - name: usage
+    type: inspect
+    source: lines
+    path: /proc/[0-9]*/status
+    pattern: '^Vm(RSS|Swap):\s+[1-9]'
+    where: item.text.startsWith('VmSwap') == (params.resource == 'swap')
+    sort: -int(item.text.words()[1])
+    select: "{'pid': item.path.dirname().basename(), 'kb': int(item.text.words()[1])}"
+    limit: 5000
+    retries: 2
+    fail_action: escalate
+  - { name: total, type: command, argv: [grep, ^MemTotal, /proc/meminfo] }
+  - name: one_process_holds_most
     type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_is_nearly_gone
+    condition: >-
+      checks.usage.count > 0 && checks.usage.items[0].kb * 2 >
+      (params.resource == 'swap' ? sum(checks.usage.items.map(p, p.kb)) : int(checks.total.stdout.words()[1]))
+    fail_action: escalate
+  - name: unit
+    type: command
+    argv: [ps, -o, "unit:200=", -p, "${checks.usage.items[0].pid}"]
+    expect: result.stdout.trim().matches('^[A-Za-z0-9_.@:-]+[.]service$')
+    fail_action: escalate
+  - use: unit_is_not_infrastructure
+    with: { unit: "${checks.unit.stdout.trim()}", protected: "${params.protected}" }
+  - use: unit_does_not_need_its_memory
+    with: { unit: "${checks.unit.stdout.trim()}", most_sockets: "${params.most_sockets}" }
+  - name: is_still_used_up
     type: metric_check
-    series: system.memory_percent
-    condition: value > 90.0
+    series: system.${params.resource}_percent
+    condition: "value > (params.resource == 'swap' ? 80.0 : 90.0)"
     max_age: 1m
-    fail_action: wait
-    max_wait_seconds: 30
-    reason: What stops growing before that has enough.
-  - name: who_holds_how_much
-    type: command
-    argv: [ps, -e, -o, "rss=,unit:200=", --sort=-rss]
-    timeout_seconds: 10
-  - name: who_holds_most_of_it
-    type: command
-    argv:
-      - awk
-      - >-
-        BEGIN { n = split(ARGV[1], line, "\n"); ARGV[1] = "";
-        for (i = 1; i <= n; i++) { split(line[i], f, " "); held[f[2]] += f[1] } }
-        /^MemTotal:/ { for (unit in held) if (held[unit] * 2 > $2) print unit }
-      - ${checks.who_holds_how_much.stdout}
-      - /proc/meminfo
-    expect: >-
-      result.stdout.trim().matches('^[A-Za-z0-9_.@:-]+[.]service$') && !result.stdout.matches(params.protected)
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Where no single service holds most of the memory, or one that was given it, a person decides who has to go.
-  - name: what_it_is
-    type: command
-    argv: [systemctl, show, "--property=Type,ActiveState,Transient,RefuseManualStop,Restart", --, "${checks.who_holds_most_of_it.stdout.trim()}"]
-    expect: >-
-      result.stdout.contains('ActiveState=active') && result.stdout.contains('Transient=no') &&
-      result.stdout.contains('RefuseManualStop=no') && !result.stdout.contains('Type=oneshot')
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A job would lose its work; it ends by itself.
-  - name: its_process
+  - name: restart_loses_no_work
     type: systemd_unit
-    unit: ${checks.who_holds_most_of_it.stdout.trim()}
-    expect: result.main_pid > 0
-    fail_action: escalate
-  - name: it_serves_others_or_has_no_end
-    type: command
-    argv: [ss, -H, -l, -n, -p]
-    expect: >-
-      result.stdout.contains('pid=' + string(checks.its_process.main_pid) + ',') ||
-      checks.what_it_is.stdout.contains('Restart=always')
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: What listens nowhere works on something of its own, and would lose it, unless systemd is to start it again
-      even when it ended well.
-  - name: no_crowd_is_served
-    type: command
-    argv: [find, "/proc/${checks.its_process.main_pid}/fd", -lname, "socket:*", -printf, "."]
-    expect_exit: [0, 1]
-    expect: size(result.stdout) <= params.most_sockets
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: It would need as much again as soon as they are back.
-  - name: what_it_holds
-    type: command
-    argv: [awk, "/^Vm(RSS|Swap):/ { sum += $2 } END { print sum }", "/proc/${checks.its_process.main_pid}/status"]
-    timeout_seconds: 5
-  - name: it_is_at_rest
-    type: command
-    when: "!checks.it_serves_others_or_has_no_end.stdout.contains('pid=' + string(checks.its_process.main_pid) + ',')"
-    argv: [top, -b, -n, "2", -d, "0.5", -p, "${string(checks.its_process.main_pid)}"]
-    env: { LC_ALL: C }
-    expect: >-
-      result.stdout.matches('\n *' + string(checks.its_process.main_pid) + '( +[^ \n]+){6} +[A-Z] +[1-3]?[0-9][.][0-9] [^\n]*\n?$')
-    timeout_seconds: 5
-    retries: 20
-    retry_delay: 500ms
-    fail_action: escalate
-    reason: What listens nowhere and computes may be in the middle of what needs the memory.
-  - name: let_it_give_back
-    type: wait
-    duration: 1500ms
-  - name: it_gives_nothing_back
-    type: command
-    argv: [awk, "/^Vm(RSS|Swap):/ { sum += $2 } END { print sum }", "/proc/${checks.its_process.main_pid}/status"]
-    expect: int(result.stdout.trim()) * 100 >= int(checks.what_it_holds.stdout.trim()) * 99
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A peak that is passing needs no restart.
-  - name: memory_is_still_short
-    type: metric_check
-    series: system.memory_percent
-    condition: value > 90.0
-    max_age: 1m
-  - name: a_restart_loses_nothing
-    type: systemd_unit
-    unit: ${checks.who_holds_most_of_it.stdout.trim()}
+    unit: ${checks.unit.stdout.trim()}
     operation: may_restart
-    timeout_seconds: 15
     fail_action: escalate
-    reason: What it holds in a deleted file would be gone, a copy of its files torn, or it waits for the lock of another.
 
 steps:
-  - name: restart_it
+  - name: restart
     type: systemd_unit
-    unit: ${checks.who_holds_most_of_it.stdout.trim()}
+    unit: ${checks.unit.stdout.trim()}
     operation: restart
     expect_state: active
-    timeout_seconds: 90
-    fail_action: escalate
+    timeout: 90s
 
 verification:
-  - name: it_is_active
+  - name: restarted_unit_is_active
     type: systemd_unit
-    unit: ${checks.who_holds_most_of_it.stdout.trim()}
+    unit: ${checks.unit.stdout.trim()}
     expect_state: active
     retries: 10
     retry_delay: 500ms
     hold: 2s
-  - name: memory_is_available
+  - { use: service_is_healthy, when: "service.?unit.orValue('') == checks.unit.stdout.trim()" }
+  - name: is_available_again
     type: metric_check
-    series: system.memory_percent
-    condition: value < 90.0
+    series: system.${params.resource}_percent
+    condition: "value < (params.resource == 'swap' ? 80.0 : 90.0)"
     max_age: 1m
     retries: 20
     retry_delay: 500ms
 
-no_rollback_reason: A restarted service can't be un-restarted; it runs as it did before it grew.
+no_rollback_reason: A restart cannot be undone.

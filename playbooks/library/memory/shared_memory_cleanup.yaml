@@ -1,12 +1,13 @@
 metadata:
   name: shared_memory_cleanup
-  version: "1.2.0"
+  version: "2.0.0"
+  summary: Delete abandoned segments and test files of zeros from /dev/shm.
   description: >
-    /dev/shm is full: "could not resize shared memory segment: No space left on device", bus errors,
-    parallel queries or workers fail, since programs that were killed left their shared memory segments
-    behind, or since somebody tried how much fits with a file of zeros and left it there. Removes segments that a runtime
-    made for itself and large files of zeros that no process has open or mapped any more; what is in use,
-    databases' own segments and semaphores stay.
+    /dev/shm is full: "could not resize shared memory segment: No space left on device", bus errors, parallel queries
+    or workers fail, since programs that were killed left their shared memory segments behind, or since somebody tried
+    how much fits with a file of zeros and left it there. Removes segments that a runtime made for itself and large
+    files of zeros that no process has open or mapped any more; what is in use, databases' own segments and semaphores
+    stay.
   tags: [shared-memory, shm, tmpfs, leftover, disk]
   impact: change
   idempotent: true
@@ -32,129 +33,118 @@ metadata:
     - https://docs.python.org/3/library/multiprocessing.shared_memory.html
 
 parameters:
-  # Python, PyTorch, NCCL, Open MPI, MPICH, Chromium, Firefox. They make up a new name each time, so that nobody asks
-  # for an old one again. PostgreSQL's may be needed while no process has them mapped, as may semaphores.
-  names:
-    type: text_list
-    description: What find takes for a segment that a runtime made for itself.
-    default: ["(", "-name", "psm_*", "-o", "-name", "torch_*", "-o", "-name", "nccl-*", "-o", "-name", "vader_segment.*", "-o", "-name", "sm_segment.*",
-      "-o", "-name", "mpich_shar_tmp*", "-o", "-name", ".org.chromium.*", "-o", "-name", "org.chromium.*", "-o", "-name", "org.mozilla.ipc.*", ")"]
-    pattern: "[()!]|-o|-name|[A-Za-z0-9_.*-]+"
-  # A program may make room for itself, fill it with zeros and open it again later: only the name tells the two apart.
-  measuring:
-    type: text
-    description: A regular expression over paths of files that somebody made to try how much there is room for.
-    default: "/dev/shm/(.*[/_.-])?(fill(er)?|junk|dummy|garbage|chaos|leftovers?|ballast|zeros?|(big|test|large).?file|(disk|mem|memory|shm|speed|dd).?(full|test|hog))([/_.0-9-].*)?"
-    pattern: "/dev/shm/.{1,1000}"
-  only_zeros:
-    type: text
-    description: A Perl program that succeeds only if it has read a file to its end and found nothing but zeros.
-    default: >-
-      open F, "<:raw", $ARGV[0] or exit 1; while (1) { $n = sysread F, $b, 1048576; exit 1 if !defined $n; exit 0 if !$n;
-      exit 1 if $b =~ tr/\0//c }
   minutes:
     type: integer
-    description: >-
-      A segment that was written to within so many minutes stays, unless it is one of Python's and no process runs
-      that could have made it or could ask for it.
+    description: A segment that was written more recently is kept, unless it is Python's and no process could use it.
     default: 60
     min: 10
     max: 100000
+  names: { obsolete: true }
+  measuring: { obsolete: true }
+  only_zeros: { obsolete: true }
+
+target: { path: /dev/shm }
 
 diagnose:
-  - name: it_is_shared_memory
+  - name: shared_memory_is_affected
     type: condition
     condition: >-
-      incident.labels.?mount.orValue('') == '/dev/shm' || incident.events.exists(e,
-      e.message.matches('(?i)(shared memory.*no space left|/dev/shm)'))
-  # That `fuser` sees the first process run proves that it is there and may look at others: in some containers
-  # not even root may. Else nothing counts as left behind.
-  - name: some_are_left_behind
-    type: command
+      incident.labels.?mount.orValue('') == '/dev/shm'
+      || incident.events.exists(e, e.message.matches('(?i)(shared memory.*no space left|/dev/shm)'))
+  - name: files_look_abandoned
+    type: inspect
     recheck: true
-    argv: [find, /dev/shm, -xdev, -regextype, posix-extended, -type, f, "(", -mmin, "+${params.minutes}", "${params.names}", -o, -name, "psm_*", -o,
-      -mmin, "-60", -size, "+8M", -links, "1", -iregex, "${params.measuring}", -exec, cmp, -s, "--bytes=8388608", "{}", /dev/zero, ";", ")",
-      -exec, fuser, --silent, /proc/1/exe, ";", "!", -exec, fuser, --silent, "{}", ";", -print, -quit]
-    expect: result.stdout != ''
+    source: files
+    path: /dev/shm/*
+    pattern: >-
+      (?ix) /( psm_ | torch_ | nccl- | (vader|sm)_segment | mpich_ | [.]?org[.](chromium|mozilla) )
+      | fill | junk | dummy | garbage | chaos | leftover | ballast | zero | file | full | test | hog
+    where: >-
+      item.type == 'file' && !item.is_open && (item.name.startsWith('psm_') || item.age_seconds > params.minutes * 60
+      || item.size_bytes > 8388608 && item.text.matches('^\\x00+$'))
+    select: item.path
+    first: 1
+    expect: result.count > 0
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: it_is_full
-    type: file
+  - use: severity_warrants_action
+  - { name: is_full, type: condition, condition: facts.disk.used_percent > 80 }
+  - { name: runs_as_root, type: condition, condition: facts.host.is_root, fail_action: escalate }
+  - { name: can_see_other_processes, type: command, argv: [fuser, --silent, /proc/1/exe], fail_action: escalate }
+  - { name: let_writers_finish, type: wait, duration: 12s, reason: Only files that are this old are deleted. }
+  - name: mapped
+    type: inspect
+    source: lines
+    path: /proc/[0-9]*/maps
+    pattern: ' /dev/shm/\S+$'
+    select: item.text.capture('\\S+$')
+    limit: 5000
+    retries: 2
+    fail_action: escalate
+  - name: python_users
+    type: inspect
+    source: lines
+    path: /proc/[0-9]*/maps
+    # A Python that uses shared memory has loaded this module. In other builds than the system's, it may be built in.
+    pattern: >-
+      (?x) _posixshmem
+      | /(app|data|home|mnt|nix|opt|root|snap|srv|tmp|usr/local|var|[^/\s]*conda[^/\s]*)/.*(python|pypy)[^/]*$
+    select: item.path
+    first: 1
+    retries: 2
+    fail_action: escalate
+  - name: segments
+    type: inspect
+    source: files
     path: /dev/shm/*
-    operation: stat
-    expect: result.used_percent != null && result.used_percent > 80.0
-    reason: Where there is room nothing has to go.
-  - name: others_processes_can_be_seen
-    type: command
-    argv: [id, -u]
-    expect: result.stdout.trim() == '0'
-    timeout_seconds: 5
+    # These runtimes never reuse a name. PostgreSQL's segments and semaphores may be needed even while unmapped.
+    pattern: '/(psm_|torch_|nccl-|(vader|sm)_segment[.]|mpich_shar_tmp|[.]?org[.]chromium[.]|org[.]mozilla[.]ipc[.])'
+    where: >-
+      item.type == 'file' && !item.is_open && !(item.path in checks.mapped.items) && item.age_seconds >=
+      (item.name.startsWith('psm_') && checks.python_users.count == 0 ? 12 : params.minutes * 60)
+    select: item.path
+    first: 900
     fail_action: escalate
-    reason: Only root sees what all processes have mapped.
-  # Whoever has made or opened one has this module in memory; in a Python that is not the distribution's it may be
-  # built in.
-  - name: who_shares_memory_in_python
-    type: command
-    argv: [find, /proc, -mindepth, "2", -maxdepth, "2", -path, "/proc/[0-9]*/maps", -exec, grep, -slE,
-      "_posixshmem|/(app|data|home|mnt|nix|opt|root|snap|srv|tmp|usr/local|var|[^/ ]*conda[^/ ]*)/.*(python|pypy)[^/]*$", "{}", "+"]
-    expect_exit: [0, 1]
-    timeout_seconds: 20
+  - name: reserved
+    type: inspect
+    source: files
+    path: /dev/shm
+    depth: 8
+    where: item.size_bytes > 8388608 && item.disk_bytes < item.size_bytes && item.age_seconds < 3600
+    select: item.path
     fail_action: escalate
-  # A program that will use its memory later has its size set, but no room taken yet.
-  - name: what_is_only_reserved
-    type: command
-    argv: [find, /dev/shm, -xdev, -type, f, -mmin, "-60", -size, "+8M", -links, "1", "!", "${params.names}", -exec, cmp, -s, "--bytes=8388608", "{}", /dev/zero, ";", -printf, "taken=%S "]
-    timeout_seconds: 20
+    reason: A sparse file shows that a program reserves memory here, so files of zeros may be needed.
+  - name: test_files
+    type: inspect
+    source: files
+    path: /dev/shm/*
+    pattern: >-
+      (?ix) ^/dev/shm/(.*[_.-])? ( fill(er)? | junk | dummy | garbage | chaos | leftovers? | ballast | zeros?
+      | (big|test|large).?file | (disk|mem|memory|shm|speed|dd).?(full|test|hog) ) ([_.0-9-].*)?$
+    where: >-
+      checks.reserved.count == 0 && item.type == 'file' && item.links == 1 && item.size_bytes > 8388608
+      && item.age_seconds < 3600 && !item.is_open
+    select: item.path
+    limit: 100
     fail_action: escalate
-  - name: some_are_left_behind_now
-    type: command
-    argv: [find, /dev/shm, -xdev, -regextype, posix-extended, -type, f, "(", -mmin, "+${params.minutes}", "${params.names}", -o,
-      -mmin, "+${checks.who_shares_memory_in_python.stdout == '' ? '0.2' : string(params.minutes)}", -name, "psm_*", -o,
-      -mmin, "+0.2", -mmin, "-60", -size, "+${checks.what_is_only_reserved.stdout.contains('taken=0') ? '9000000000' : '8'}M", -links, "1", -iregex, "${params.measuring}",
-      -exec, cmp, -s, "--bytes=8388608", "{}", /dev/zero, ";", -exec, perl, -e, "${params.only_zeros}", "{}", ";", ")",
-      -exec, fuser, --silent, /proc/1/exe, ";", "!", -exec, fuser, --silent, "{}", ";", -print, -quit]
-    expect: result.stdout != ''
-    timeout: 1m
-    retries: 8
-    retry_delay: 2s
+  - { use: unused_files_of_zeros, with: { paths: "${checks.test_files.items}" } }
+  - name: abandoned
+    type: value
+    values: { paths: checks.segments.items + checks.zeros.paths }
+    expect: size(result.paths) > 0
     fail_action: escalate
-    reason: What fills it is in use, or nobody can tell whose it is.
+    reason: The files are in use, or their purpose is unknown.
+  - { name: none_is_in_use, type: command, argv: [fuser, -s, "${checks.abandoned.paths}"], expect_exit: 1,
+      fail_action: escalate }
 
 steps:
-  - name: remove_what_nobody_uses
+  - name: delete
     type: command
-    argv: [find, /dev/shm, -xdev, -regextype, posix-extended, -type, f, "(", -mmin, "+${params.minutes}", "${params.names}", -o,
-      -mmin, "+${checks.who_shares_memory_in_python.stdout == '' ? '0.2' : string(params.minutes)}", -name, "psm_*", -o,
-      -mmin, "+0.2", -mmin, "-60", -size, "+${checks.what_is_only_reserved.stdout.contains('taken=0') ? '9000000000' : '8'}M", -links, "1", -iregex, "${params.measuring}",
-      -exec, cmp, -s, "--bytes=8388608", "{}", /dev/zero, ";", -exec, perl, -e, "${params.only_zeros}", "{}", ";", ")",
-      -exec, fuser, --silent, /proc/1/exe, ";", "!", -exec, fuser, --silent, "{}", ";", -printf, "%u %s %p\\n", -delete]
-    timeout: 3m
-    fail_action: escalate
-    reason: The record names what went, and whose it was.
+    argv: [find, "${checks.abandoned.paths}", -maxdepth, "0", -type, f, -mmin, "+0.2", -delete]
+    reason: The `file` step does not act below /dev.
 
 verification:
-  - name: there_is_room
-    type: file
-    path: /dev/shm/*
-    operation: stat
-    expect: result.used_percent == null || result.used_percent < 90.0
-    retries: 3
-    retry_delay: 1s
-    hold: 2s
-    fail_action: escalate
-    reason: If it is still full, something that is in use fills it.
+  - { use: disk_has_room, with: { below_percent: 90 } }
 
-no_rollback_reason: No process had them open or mapped, and who made them has ended or wrote nothing but zeros.
+no_rollback_reason: Deleted files cannot be restored. No process had them open or mapped.

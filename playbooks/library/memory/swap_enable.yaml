@@ -1,6 +1,7 @@
 metadata:
   name: swap_enable
-  version: "1.2.0"
+  version: "2.0.0"
+  summary: Turn on the swap space that /etc/fstab lists.
   description: >
     Swap that is configured is not in use: `swapon --show` is empty although /etc/fstab names a swap
     device, "Failed to activate swap", "SWAP CRITICAL - Swap is either disabled, not present, or of
@@ -30,81 +31,71 @@ metadata:
     - https://man7.org/linux/man-pages/man8/swapon.8.html
 
 diagnose:
-  - name: no_swap_is_on
+  - name: swap_is_off
     type: command
     argv: [swapon, --show=NAME, --noheadings]
     expect: result.stdout == ''
-  - name: some_is_configured
+  - name: swap_is_configured
     type: command
     argv: [grep, -cE, "^[^#[:space:]]+[[:space:]]+[^[:space:]]+[[:space:]]+swap[[:space:]]", /etc/fstab]
     expect_exit: [0, 1]
     expect: result.stdout != '0'
-  - name: nobody_works_on_it
+  - name: swap_is_not_off_on_purpose
     type: process
     match: { cmdline: "^([^ ]*/)?(swapoff|mkswap|fallocate|dd|kubelet|k3s|rke2)( |$)" }
-    operation: count
     expect: "result.count == 0 ? null : false"
-    reason: It is off while it is made anew or emptied, and Kubernetes' nodes are often to have none.
+    reason: Swap is off while it is resized or emptied, and Kubernetes nodes often must not have any.
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_is_configured
+  - use: severity_warrants_action
+  - name: swap_is_still_configured
     type: command
     argv: [grep, -E, "^[^#[:space:]]+[[:space:]]+[^[:space:]]+[[:space:]]+swap[[:space:]]", /etc/fstab]
-    timeout_seconds: 5
+    timeout: 5s
     fail_action: escalate
     reason: A host without swap in /etc/fstab is meant to have none.
-  - name: it_is_off
+  - name: swap_is_still_off
     type: command
     argv: [swapon, --show=NAME, --noheadings]
     expect: result.stdout == ''
-    timeout_seconds: 5
-  - name: nobody_turned_it_off_for_now
+    timeout: 5s
+  - name: swap_is_still_not_off_on_purpose
     type: process
     match: { cmdline: "^([^ ]*/)?(swapoff|mkswap|fallocate|dd|kubelet|k3s|rke2)( |$)" }
-    operation: count
     expect: result.count == 0
     fail_action: escalate
-    reason: It is off while it is made anew or emptied, and Kubernetes' nodes are often to have none.
-  - name: files_it_is_in
-    type: command
-    argv: [awk, '$3 == "swap" && $1 ~ "^/[A-Za-z0-9_./-]+$" && $1 !~ "^/dev/" { printf "%s ", $1 }', /etc/fstab]
-    timeout_seconds: 5
+  - name: swap_files
+    type: inspect
+    source: lines
+    path: /etc/fstab
+    pattern: '^\s*/[A-Za-z0-9_./-]+\s+\S+\s+swap(\s|$)'
+    where: "!item.text.trim().startsWith('/dev/')"
+    select: item.text.words()[0]
+    timeout: 5s
     fail_action: escalate
-  - name: they_were_not_made_just_now
+  - name: swap_files_are_not_new
     type: command
-    when: checks.files_it_is_in.stdout.trim() != ''
-    argv: [env, "--split-string=find ${checks.files_it_is_in.stdout.trim()} -maxdepth 0 -mmin -15"]
+    when: checks.swap_files.count > 0
+    argv: [find, "${checks.swap_files.items}", -maxdepth, "0", -mmin, "-15"]
     expect: result.stdout == ''
-    timeout_seconds: 5
+    timeout: 5s
     fail_action: escalate
-    reason: Somebody gives it another size, and turns it on when that is done.
+    reason: An operator may be resizing a swap file.
 
 steps:
-  - name: turn_it_on
+  - name: enable_swap
     reverses: swap was turned off
     type: command
     argv: [swapon, --all]
-    timeout_seconds: 60
+    timeout: 60s
     fail_action: escalate
 
 verification:
-  - name: it_is_on
+  - name: swap_is_on
     type: command
     argv: [swapon, --show=NAME, --noheadings]
     expect: result.stdout != ''
-    timeout_seconds: 10
+    timeout: 10s
     hold: 2s
 
-no_rollback_reason: Swap that /etc/fstab names is meant to be on.
+no_rollback_reason: /etc/fstab declares that this swap space should be on.

@@ -1,6 +1,9 @@
 metadata:
   name: swap_used_up_restart
-  version: "1.2.0"
+  version: "2.0.0"
+  alias_of: memory_used_up_restart
+  replace_diagnose: true
+  summary: Restart the service that holds most of the host's swap.
   description: >
     Swap is used up by one service while memory is still available: swap percent is high, a service that
     leaks was swapped out and holds most of the swap, and the next peak would find neither swap nor memory.
@@ -26,194 +29,25 @@ metadata:
     - https://man7.org/linux/man-pages/man5/proc_pid_status.5.html
 
 parameters:
-  protected:
-    type: text
-    description: A regular expression over units that are not restarted for the memory they hold, since it was given to
-      them, or since others live in them.
-    default: >-
-      (?i)^(postgres|pgb|pgpool|mysql|mariadb|percona|mongo|redis|valkey|keydb|memcached|elastic|opensearch|solr|cassandra|scylla|clickhouse|influx|prometheus|victoria|varnish|squid|etcd|consul|vault|kafka|zookeeper|rabbitmq|nats|ceph|minio|libvirt|qemu|kvm|containerd|docker|podman|kube|crio|k3s|slurm|jupyter|rstudio|rserver|code-server|vnc|xrdp|x2go|neo4j|couch|mssql|oracle|hale|ssh|systemd-|dbus|user@|getty|display-manager|gdm|cron)
-  most_sockets:
-    type: integer
-    description: A process with more open sockets than this may need its memory for those whom it serves.
-    default: 100
-    min: 1
-    max: 1000000
+  resource: { default: swap }
 
 diagnose:
   - name: swap_is_nearly_full
-    measures: true
     type: metric_check
+    measures: true
     recheck: true
     series: system.swap_percent
     condition: value > 80.0
-  - name: memory_is_not_short
+  - name: memory_is_neither_low_nor_free
     type: metric_check
     series: system.memory_percent
     condition: value >= 50.0 && value <= 80.0
-  - name: one_service_holds_most_of_it
-    type: command
-    argv:
-      - find
-      - /proc
-      - -mindepth
-      - "2"
-      - -maxdepth
-      - "2"
-      - -path
-      - "/proc/[0-9]*/status"
-      - -exec
-      - awk
-      - >-
-        BEGIN { for (i = 1; i < ARGC; i++) { swap = 0; while ((getline line < ARGV[i]) > 0) if (line ~ /^VmSwap:/) {
-        split(line, f, " "); swap = f[2] } close(ARGV[i]); if (!swap) continue; all += swap; unit = "-"; group = ARGV[i];
-        sub(/status$/, "cgroup", group); while ((getline line < group) > 0) if (match(line, /[^\/]+[.]service/))
-        unit = substr(line, RSTART, RLENGTH); close(group); held[unit] += swap }
-        for (unit in held) if (held[unit] * 2 > all) print unit }
-      - "{}"
-      - +
-    expect_exit: [0, 1]
-    expect: result.stdout.trim().matches('^[A-Za-z0-9_.@:-]+[.]service$') && !result.stdout.matches(params.protected)
+  - name: one_process_holds_most_swap
+    type: inspect
+    source: lines
+    path: /proc/[0-9]*/status
+    pattern: '^VmSwap:\s+[1-9]'
+    select: int(item.text.words()[1])
+    limit: 5000
+    expect: result.count > 0 && max(result.items) * 2 > sum(result.items)
     timeout: 3500ms
-
-pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_is_nearly_full
-    type: metric_check
-    series: system.swap_percent
-    condition: value > 80.0
-    max_age: 1m
-  - name: who_holds_most_of_it
-    type: command
-    argv:
-      - find
-      - /proc
-      - -mindepth
-      - "2"
-      - -maxdepth
-      - "2"
-      - -path
-      - "/proc/[0-9]*/status"
-      - -exec
-      - awk
-      - >-
-        BEGIN { for (i = 1; i < ARGC; i++) { swap = 0; while ((getline line < ARGV[i]) > 0) if (line ~ /^VmSwap:/) {
-        split(line, f, " "); swap = f[2] } close(ARGV[i]); if (!swap) continue; all += swap; unit = "-"; group = ARGV[i];
-        sub(/status$/, "cgroup", group); while ((getline line < group) > 0) if (match(line, /[^\/]+[.]service/))
-        unit = substr(line, RSTART, RLENGTH); close(group); held[unit] += swap }
-        for (unit in held) if (held[unit] * 2 > all) print unit }
-      - "{}"
-      - +
-    expect_exit: [0, 1]
-    expect: result.stdout.trim().matches('^[A-Za-z0-9_.@:-]+[.]service$') && !result.stdout.matches(params.protected)
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Where no single service holds most of the swap, or one that was given its memory, a person decides who has
-      to go.
-  - name: what_it_is
-    type: command
-    argv: [systemctl, show, "--property=Type,ActiveState,Transient,RefuseManualStop,Restart", --, "${checks.who_holds_most_of_it.stdout.trim()}"]
-    expect: >-
-      result.stdout.contains('ActiveState=active') && result.stdout.contains('Transient=no') &&
-      result.stdout.contains('RefuseManualStop=no') && !result.stdout.contains('Type=oneshot')
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A job would lose its work; it ends by itself.
-  - name: its_process
-    type: systemd_unit
-    unit: ${checks.who_holds_most_of_it.stdout.trim()}
-    expect: result.main_pid > 0
-    fail_action: escalate
-  - name: it_serves_others_or_has_no_end
-    type: command
-    argv: [ss, -H, -l, -n, -p]
-    expect: >-
-      result.stdout.contains('pid=' + string(checks.its_process.main_pid) + ',') ||
-      checks.what_it_is.stdout.contains('Restart=always')
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: What listens nowhere works on something of its own, and would lose it, unless systemd is to start it again
-      even when it ended well.
-  - name: no_crowd_is_served
-    type: command
-    argv: [find, "/proc/${checks.its_process.main_pid}/fd", -lname, "socket:*", -printf, "."]
-    expect_exit: [0, 1]
-    expect: size(result.stdout) <= params.most_sockets
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: It would need as much again as soon as they are back.
-  - name: what_it_holds
-    type: command
-    argv: [awk, "/^Vm(RSS|Swap):/ { sum += $2 } END { print sum }", "/proc/${checks.its_process.main_pid}/status"]
-    timeout_seconds: 5
-  - name: it_is_at_rest
-    type: command
-    when: "!checks.it_serves_others_or_has_no_end.stdout.contains('pid=' + string(checks.its_process.main_pid) + ',')"
-    argv: [top, -b, -n, "2", -d, "0.5", -p, "${string(checks.its_process.main_pid)}"]
-    env: { LC_ALL: C }
-    expect: >-
-      result.stdout.matches('\n *' + string(checks.its_process.main_pid) + '( +[^ \n]+){6} +[A-Z] +[1-3]?[0-9][.][0-9] [^\n]*\n?$')
-    timeout_seconds: 5
-    retries: 20
-    retry_delay: 500ms
-    fail_action: escalate
-    reason: What listens nowhere and computes may be in the middle of what needs the memory.
-  - name: let_it_give_back
-    type: wait
-    duration: 1500ms
-  - name: it_gives_nothing_back
-    type: command
-    argv: [awk, "/^Vm(RSS|Swap):/ { sum += $2 } END { print sum }", "/proc/${checks.its_process.main_pid}/status"]
-    expect: int(result.stdout.trim()) * 100 >= int(checks.what_it_holds.stdout.trim()) * 99
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A peak that is passing needs no restart.
-  - name: swap_is_still_full
-    type: metric_check
-    series: system.swap_percent
-    condition: value > 80.0
-    max_age: 1m
-  - name: a_restart_loses_nothing
-    type: systemd_unit
-    unit: ${checks.who_holds_most_of_it.stdout.trim()}
-    operation: may_restart
-    timeout_seconds: 15
-    fail_action: escalate
-    reason: What it holds in a deleted file would be gone, a copy of its files torn, or it waits for the lock of another.
-
-steps:
-  - name: restart_it
-    type: systemd_unit
-    unit: ${checks.who_holds_most_of_it.stdout.trim()}
-    operation: restart
-    expect_state: active
-    timeout_seconds: 90
-    fail_action: escalate
-
-verification:
-  - name: it_is_active
-    type: systemd_unit
-    unit: ${checks.who_holds_most_of_it.stdout.trim()}
-    expect_state: active
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
-  - name: there_is_swap_again
-    type: metric_check
-    series: system.swap_percent
-    condition: value < 80.0
-    max_age: 1m
-    retries: 20
-    retry_delay: 500ms
-
-no_rollback_reason: A restarted service can't be un-restarted; it runs as it did before it grew.
