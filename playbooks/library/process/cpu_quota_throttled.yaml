@@ -1,6 +1,7 @@
 metadata:
   name: cpu_quota_throttled
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Raise a throttled unit's CPU quota until the next boot.
   description: >
     A service is throttled by its own CPU quota: nr_throttled and throttled time rise, latency grows
     and health checks time out while the host's CPU is idle, "CPU throttling high". Widens CPUQuota of
@@ -34,83 +35,72 @@ parameters:
     max: 100000
 
 diagnose:
-  - name: it_has_a_quota
+  - name: unit_has_quota
     type: command
     when: has(service.unit)
     argv: [systemctl, show, --property=CPUQuotaPerSecUSec, --value, "${service.unit}"]
     expect: result.stdout != 'infinity'
-  - name: the_host_has_cpu_to_give
+  - name: host_has_idle_cpu
     type: metric_check
     series: system.cpu_percent
     condition: value < 70.0
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_has_a_unit
+  - use: severity_warrants_action
+  - name: unit_is_known
     type: condition
     condition: has(service.unit)
     fail_action: escalate
-  - name: its_cgroup
+  - name: control_group
     type: command
     argv: [systemctl, show, --property=ControlGroup, --value, "${service.unit}"]
     expect: result.stdout.startsWith('/')
-    timeout_seconds: 10
+    timeout: 10s
     fail_action: escalate
-  - name: its_period_is_the_usual
+  - name: period_is_100_ms
     type: command
-    argv: [cut, "-d ", -f2, "/sys/fs/cgroup${checks.its_cgroup.stdout}/cpu.max"]
+    argv: [cut, "-d ", -f2, "/sys/fs/cgroup${checks.control_group.stdout}/cpu.max"]
     expect: result.stdout == '100000'
-    timeout_seconds: 5
+    timeout: 5s
     fail_action: escalate
-  - name: quota_before
+  - name: previous_quota
     type: command
-    argv: [cut, "-d ", -f1, "/sys/fs/cgroup${checks.its_cgroup.stdout}/cpu.max"]
+    argv: [cut, "-d ", -f1, "/sys/fs/cgroup${checks.control_group.stdout}/cpu.max"]
     expect: result.stdout.matches('^[0-9]{4,}$') && int(result.stdout) < params.quota_percent * 1000
-    timeout_seconds: 5
+    timeout: 5s
     fail_action: escalate
-    reason: In microseconds of each 100 ms. Without a quota something else makes it slow, and one that
-      is as wide already is not lowered.
-  - name: the_host_is_not_busy
+    reason: The value is in microseconds per 100 ms. The quota must exist and be below the new one.
+  - name: host_still_has_idle_cpu
     type: metric_check
     series: system.cpu_percent
     condition: value < 80.0
     fail_action: escalate
 
 steps:
-  - name: widen_the_quota
+  - name: raise_quota
     type: command
     argv: [systemctl, set-property, --runtime, "${service.unit}", "CPUQuota=${params.quota_percent}%"]
-    timeout_seconds: 20
+    timeout: 20s
     fail_action: rollback
 
 verification:
-  - name: it_answers
+  - name: service_responds
     type: http_check
     when: has(service.health_url)
     url: ${service.health_url}
-    timeout_seconds: 5
+    timeout: 5s
     retries: 20
     retry_delay: 1s
     hold: 2s
-  - name: the_host_bears_it
+  - name: host_is_not_overloaded
     type: metric_check
     series: system.cpu_percent
     condition: value < 95.0
 
 rollback:
-  - name: the_quota_as_it_was
+  - name: restore_quota
     type: command
-    argv: [systemctl, set-property, --runtime, "${service.unit}", "CPUQuota=${int(checks.quota_before.stdout) / 1000}%"]
-    undoes: widen_the_quota
-    timeout_seconds: 20
+    argv: [systemctl, set-property, --runtime, "${service.unit}",
+      "CPUQuota=${int(checks.previous_quota.stdout) / 1000}%"]
+    undoes: raise_quota
+    timeout: 20s

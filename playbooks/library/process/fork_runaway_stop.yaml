@@ -1,6 +1,7 @@
 metadata:
   name: fork_runaway_stop
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Pause and then end all processes of a program that forks without limit.
   description: >
     One program forks without end: hundreds of processes of the same name, "fork: retry: Resource
     temporarily unavailable", "cannot fork", the process table or the user's limit is nearly used up
@@ -34,83 +35,69 @@ metadata:
 parameters:
   process:
     type: text
-    description: The name of the processes, as in /proc/PID/comm. There is no safe guess.
+    description: The name of the processes, as in /proc/PID/comm.
     from: "has(service.process) ? service.process : incident.labels.name"
     default: ""
     pattern: "[A-Za-z0-9_.:@+-]{0,15}"
   many:
     type: integer
-    description: From so many on it is a runaway.
+    description: The number of processes from which the program counts as a runaway.
     default: 100
     min: 10
     max: 100000
   protected:
     type: text_list
-    description: Processes that may be many.
-    default: [systemd, init, hale, sshd, postgres, nginx, apache2, httpd, php-fpm, haproxy, master, smbd, containerd-shim, bash, sh]
+    description: The names of processes that are never ended.
+    default: [systemd, init, hale, sshd, postgres, nginx, apache2, httpd, php-fpm, haproxy, master, smbd,
+      containerd-shim, bash, sh]
 
 diagnose:
-  - name: there_are_hundreds_of_one_name
+  - name: many_processes_share_the_name
     type: process
     recheck: true
     match: { name: "${params.process}", limit: 1000 }
-    operation: count
     expect: params.process != '' && result.count >= params.many
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: the_culprit_is_known
+  - use: severity_warrants_action
+  - name: process_may_be_ended
     type: condition
     condition: params.process != '' && !(params.process in params.protected)
     fail_action: escalate
-    reason: Without a name, or if many are usual, a person decides.
-  - name: there_are_many
+    reason: The name is unknown, or it is normal for this program to have many processes.
+  - name: still_many_processes
     type: process
     match: { name: "${params.process}", limit: 1000 }
-    operation: count
     expect: result.count >= params.many
 
 steps:
-  - name: stop_them_all
+  - name: pause_processes
     type: process
     match: { name: "${params.process}", limit: 1000 }
     operation: signal
     signal: STOP
     fail_action: escalate
-    reason: What is stopped can't fork while the others are ended.
-  - name: end_them_all
+    reason: Paused processes cannot fork while the others are ended.
+  - name: end_processes
     type: process
     match: { name: "${params.process}", limit: 1000 }
     operation: signal
     signal: TERM
     grace: 1s
     kill_after: true
-    timeout_seconds: 30
+    timeout: 30s
     fail_action: escalate
 
 verification:
-  - name: few_are_left
+  - name: few_processes_remain
     type: process
     match: { name: "${params.process}", limit: 1000 }
-    operation: count
     expect: result.count < params.many
     retries: 5
     hold: 2s
-  - name: a_process_can_be_started
+  - name: fork_succeeds
     type: command
     argv: ["true"]
-    timeout_seconds: 5
+    timeout: 5s
 
-no_rollback_reason: Ended processes can't be brought back; their service manager starts those that
-  are meant to run.
+no_rollback_reason: Ended processes cannot be restored. Their service manager restarts those that should run.

@@ -1,6 +1,7 @@
 metadata:
   name: kernel_hung_task
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Escalate processes that hang in the kernel to an operator.
   description: >
     The kernel reports hung tasks: "INFO: task jbd2/sda1:231 blocked for more than 120 seconds",
     processes sit in uninterruptible sleep, state D, and can't be killed, load average is high while
@@ -24,8 +25,7 @@ metadata:
   proof: linted
 
 diagnose:
-  - name: processes_hang_in_the_kernel
+  - name: processes_are_uninterruptible
     type: process
     match: { cmdline: ".", state: D, min_age: 5s, limit: 1000 }
-    operation: count
     expect: result.count > 0

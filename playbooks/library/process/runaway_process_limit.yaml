@@ -1,6 +1,7 @@
 metadata:
   name: runaway_process_limit
-  version: "1.6.0"
+  version: "2.0.0"
+  summary: Give a process that uses a whole CPU the lowest priority.
   description: >
     A runaway process burns the CPU: one program uses a whole core or several for minutes, load
     average and CPU pressure rise, cpu percent is near 100, and the services on the host become
@@ -41,159 +42,94 @@ parameters:
     pattern: "[A-Za-z0-9_.:@+-]{0,15}"
   protected:
     type: text_list
-    description: Processes that keep their priority.
-    default: [systemd, init, hale, sshd, dbus-daemon, journald, postgres, mysqld, mariadbd, redis-server, nginx, haproxy, etcd, kubelet, containerd, dockerd]
-  idle:
-    type: text
-    description: Command lines that read or write much and have no work to do.
-    default: '^((/usr)?/bin/)?(yes( [a-z])?|dd if=/dev/(zero|u?random) of=/dev/null( [a-z]+=[^ ]+)*|(cat|cksum|b2sum|md5sum|sha[0-9]+sum) /dev/(zero|u?random))\s*$'
-    pattern: ".{1,1000}"
-  in_use:
-    type: text
-    description: An awk program over the kernel's lists of sockets that names one of those given which listens, or is
-      connected by TCP.
-    default: >-
-      BEGIN { n = split(ARGV[1], s, /[^0-9]+/); for (i = 1; i <= n; i++) if (s[i] != "") mine[s[i]]; ARGV[1] = "";
-      for (i = 2; i < ARGC; i++) { if ((getline line < ARGV[i]) < 0) { ARGV[i] = "" } else close(ARGV[i]) } }
-      FILENAME ~ /unix$/ { if ($4 == "00010000" && $7 in mine) { print $7; exit } next }
-      ($4 == "01" || $4 == "0A") && $10 in mine { print $10; exit }
+    description: The names of processes that keep their priority.
+    default: [systemd, init, hale, sshd, dbus-daemon, journald, postgres, mysqld, mariadbd, redis-server, nginx,
+      haproxy, etcd, kubelet, containerd, dockerd]
+  idle: { obsolete: true }
+  in_use: { obsolete: true }
 
 diagnose:
-  - name: one_process_burns_it
+  - name: one_program_uses_the_cpu
     type: process
     recheck: true
     match: { name: "${params.process}", min_cpu_percent: 50, min_age: 30s, limit: 64 }
-    operation: count
     expect: params.process != '' && result.count > 0 && result.count <= 4
     timeout: 3500ms
-  - name: it_has_full_priority
+  - name: is_small_and_has_full_priority
     type: command
     argv: [ps, -C, "${params.process}", -o, "ni=,rss=,stat="]
-    expect: "result.stdout.matches('(?m)^ *(-[0-9]+|0) +[0-9]{1,5} +R')"
-    reason: Whoever began it with a lower priority has seen to it that it is in nobody's way. A report or a model that
-      has a hundred megabytes and more in memory is at work on them.
+    expect: result.stdout.matches('(?m)^ *(-[0-9]+|0) +[0-9]{1,5} +R')
+    reason: A process with 100 MB or more in memory is probably working on that data.
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
+  - use: severity_warrants_action
+  - name: process_may_be_slowed
     type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: the_culprit_is_known
-    type: condition
-    condition: params.process != '' && !(params.process in params.protected)
+    condition: >-
+      params.process != '' && !(params.process in params.protected) && !has(service.unit) && !has(service.pid_file)
     fail_action: escalate
-    reason: Without a single process to blame, or if it is the service itself, a person decides.
-  - name: it_belongs_to_no_service
-    type: condition
-    condition: "!has(service.unit) && !has(service.pid_file)"
-    fail_action: escalate
-    reason: A configured service that is busy does its work; what it needs is for its owners to say.
-  - name: where_it_runs
+    reason: The process is unknown or protected, or it belongs to a configured service.
+  - name: units
     type: command
     argv: [ps, --sort=-pcpu, -C, "${params.process}", -o, "unit:100="]
     expect_exit: [0, 1]
-    timeout_seconds: 5
-  - name: its_unit
+  - name: is_not_a_daemon
     type: command
-    argv: [expr, "${checks.where_it_runs.stdout}", ":", '\([^ ]*[.]service\)']
-    expect_exit: [0, 1]
-    timeout_seconds: 5
-  - name: it_is_no_server_at_work
-    type: command
-    when: checks.its_unit.stdout.trim() != ''
-    argv: [systemctl, show, --property=Restart, --value, --, "${checks.its_unit.stdout.trim()}"]
+    when: checks.units.stdout.matches('^\\S+[.]service')
+    argv: [systemctl, show, --property=Restart, --value, --, "${checks.units.stdout.words()[0]}"]
     expect: result.stdout.trim() in ['no', '']
-    timeout_seconds: 5
     fail_action: escalate
-    reason: What systemd keeps running serves somebody. Many may ask for it just now, and it would be slow for good.
-  - name: it_still_runs_away
+    reason: A process that systemd keeps running serves clients, and would stay slow after the peak.
+  - name: runaway
     type: process
     match: { name: "${params.process}", min_cpu_percent: 50, min_age: 30s, limit: 64 }
-    operation: count
     expect: result.count > 0
-    timeout_seconds: 10
-    reason: A peak that is over, or a job of seconds, needs nothing.
-  - name: its_sockets
-    type: command
-    argv: [find, "${checks.it_still_runs_away.pids.map(p, '/proc/' + string(p) + '/fd')}", -lname, "socket:*", -printf, "%l "]
-    expect_exit: [0, 1]
-    timeout_seconds: 5
+  - name: has_no_sockets
+    type: inspect
+    source: files
+    path: ${checks.runaway.pids.map(p, '/proc/' + string(p) + '/fd')}
+    depth: 1
+    where: item.type == 'link' && item.target.startsWith('socket:') && !(item.name in ['1', '2'])
+    select: item.path
+    expect: result.count == 0
     fail_action: escalate
-  - name: nobody_is_served_by_it
-    type: command
-    when: checks.its_sockets.stdout != ''
-    argv: [awk, "${params.in_use}", "${checks.its_sockets.stdout}",
-      "${checks.it_still_runs_away.pids.map(p, '/proc/' + string(p) + '/net/tcp')}",
-      "${checks.it_still_runs_away.pids.map(p, '/proc/' + string(p) + '/net/tcp6')}",
-      "${checks.it_still_runs_away.pids.map(p, '/proc/' + string(p) + '/net/unix')}"]
-    expect_exit: [0, 2]
-    expect: result.stdout == ''
-    timeout_seconds: 5
+    reason: It may be working for others. Its standard output and error may be sockets of the journal.
+  - name: io_before
+    type: inspect
+    source: lines
+    path: ${checks.runaway.pids.map(p, '/proc/' + string(p) + '/io')}
+    pattern: "^[rw]char:"
+    select: int(item.text.words()[1])
     fail_action: escalate
-    reason: What listens or has connections open is at work for others, however its unit is written. Many visitors
-      are no fault of it.
-  - name: it_has_no_data
-    type: process
-    match: { name: "${params.process}", cmdline: "${params.idle}", limit: 64 }
-    operation: count
-    timeout_seconds: 5
-    fail_action: warn
-  - name: what_it_read_and_wrote
-    type: command
-    when: checks.?it_has_no_data.?count.orValue(0) == 0
-    argv: [awk, '/^[rw]char:/ { n += $2 } END { printf "%.0f", n }', "${checks.it_still_runs_away.pids.map(p, '/proc/' + string(p) + '/io')}"]
-    timeout_seconds: 5
-    fail_action: warn
-  - name: let_it_go_on
-    type: wait
-    when: checks.?what_it_read_and_wrote.?stdout.orValue('').matches('^[0-9]+$')
-    duration: 1s
-  - name: it_moves_no_data
-    type: command
-    when: checks.?what_it_read_and_wrote.?stdout.orValue('').matches('^[0-9]+$')
-    argv: [awk, '/^[rw]char:/ { n += $2 } END { printf "%.0f", n }', "${checks.it_still_runs_away.pids.map(p, '/proc/' + string(p) + '/io')}"]
-    expect_exit: [0, 2]
-    expect: int('0' + result.stdout) - int(checks.what_it_read_and_wrote.stdout) < 1000000
-    timeout_seconds: 5
+  - { name: watch, type: wait, duration: 1s }
+  - name: moves_little_data
+    type: inspect
+    source: lines
+    path: ${checks.runaway.pids.map(p, '/proc/' + string(p) + '/io')}
+    pattern: "^[rw]char:"
+    select: int(item.text.words()[1])
+    expect: sum(result.items) - sum(checks.io_before.items) < 1000000
     fail_action: escalate
-    reason: What reads or writes so much is at work, a backup or an import, and its owner knows how soon it has to be done.
+    reason: It may be a backup or an import that has a deadline.
 
 steps:
-  - name: lower_its_priority
+  - name: lower_priority
     type: process
     match: { name: "${params.process}", min_cpu_percent: 25, limit: 64 }
     operation: renice
     nice: 19
-    timeout_seconds: 10
 
 verification:
-  - name: it_has_the_lowest_priority
+  - name: has_lowest_priority
     type: command
     argv: [ps, -o, "ni=", -C, "${params.process}"]
     expect: result.stdout.contains('19')
-    timeout_seconds: 5
     hold: 2s
-  - name: others_are_not_starved
-    type: metric_check
-    series: system.psi_cpu_some_avg10
-    condition: value < 60.0
-    max_age: 1m
-    retries: 1
-    retry_delay: 5s
-    fail_action: warn
 
 rollback:
-  - name: give_it_its_priority_back
+  - name: restore_priority
     type: process
     match: { name: "${params.process}", limit: 64 }
     operation: renice
     nice: 0
-    undoes: lower_its_priority
+    undoes: lower_priority
