@@ -1,6 +1,7 @@
 metadata:
   name: ceph_capacity_rebalance
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Lower the weights of the fullest Ceph OSDs by a small step.
   description: >
     Single Ceph OSDs fill up while others have room: OSD_NEARFULL, OSD_BACKFILLFULL, "nearfull osd(s)",
     utilization of the OSDs is uneven. Once a person agrees, looks at what a reweight by utilization
@@ -32,63 +33,53 @@ metadata:
 parameters:
   overload_percent:
     type: integer
-    description: An OSD fuller than this share of the mean is lowered.
+    description: The utilization, in percent of the mean, above which an OSD is reweighted.
     default: 115
     min: 105
     max: 150
   max_osds:
     type: integer
-    description: At most so many at a time.
+    description: The most OSDs to reweight in one run.
     default: 4
     min: 1
     max: 32
 
 diagnose:
-  - name: some_are_nearly_full
+  - name: osds_are_nearly_full
     type: command
     argv: [ceph, --connect-timeout, "4", health, detail]
     expect: "result.stdout.matches('OSD_(NEARFULL|BACKFILLFULL)') && !result.stdout.contains('OSD_FULL')"
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: nothing_is_full_and_all_are_there
+  - use: severity_warrants_action
+  - name: no_osd_is_full_or_down
     type: command
     argv: [ceph, --connect-timeout, "10", health, detail]
-    expect: "result.stdout.matches('OSD_(NEARFULL|BACKFILLFULL)') && !result.stdout.contains('OSD_FULL') && !result.stdout.contains('OSD_DOWN') && !result.stdout.contains('POOL_FULL')"
+    expect: >-
+      result.stdout.matches('OSD_(NEARFULL|BACKFILLFULL)') && !result.stdout.matches('OSD_FULL|OSD_DOWN|POOL_FULL')
     timeout: 20s
     fail_action: escalate
-  - name: what_it_would_do
+  - name: dry_run_succeeds
     type: command
     argv: [ceph, osd, test-reweight-by-utilization, "${params.overload_percent}", "0.05", "${params.max_osds}"]
     timeout: 30s
     fail_action: escalate
 
 steps:
-  - name: lower_the_fullest
+  - name: reweight
     type: command
     argv: [ceph, osd, reweight-by-utilization, "${params.overload_percent}", "0.05", "${params.max_osds}"]
     timeout: 1m
     fail_action: escalate
-    reason: By at most 0.05 each, so that little data moves at a time.
+    reason: A change of at most 0.05 per OSD limits the data that moves.
 
 verification:
-  - name: nothing_is_full
+  - name: cluster_stays_available
     type: command
     argv: [ceph, --connect-timeout, "10", health, detail]
     expect: "!result.stdout.contains('OSD_FULL') && !result.stdout.contains('PG_AVAILABILITY')"
     timeout: 20s
     hold: 1m
 
-no_rollback_reason: Weights can be raised again by `ceph osd reweight`; data that moved stays where it is.
+no_rollback_reason: Restoring the weights would move the data a second time. Use `ceph osd reweight` if that is needed.

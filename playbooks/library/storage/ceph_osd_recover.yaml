@@ -1,6 +1,7 @@
 metadata:
   name: ceph_osd_recover
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Start a Ceph OSD that is down, with `noout` set meanwhile.
   description: >
     A Ceph OSD of this host is down while the cluster still has enough replicas: OSD_DOWN, "1 osds
     down", degraded placement groups, the ceph-osd daemon crashed or was killed. Keeps the cluster
@@ -33,73 +34,62 @@ metadata:
 parameters:
   osd:
     type: text
-    description: The number of the OSD.
+    description: The ID of the OSD.
     from: service.osd
     pattern: "[0-9]{1,6}"
 
 diagnose:
-  - name: its_daemon_does_not_run
+  - name: daemon_is_down
     type: systemd_unit
     unit: ceph-osd@${params.osd}.service
     expect: result.active_state != 'active'
-  - name: the_cluster_says_so
+  - name: cluster_reports_osd_down
     type: command
     argv: [ceph, --connect-timeout, "4", health, detail]
     expect: result.stdout.contains('OSD_DOWN') && !result.stdout.contains('PG_AVAILABILITY')
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: the_monitors_answer
+  - use: severity_warrants_action
+  - name: cluster_is_available
     type: command
     argv: [ceph, --connect-timeout, "10", health, detail]
-    expect: result.stdout.contains('OSD_DOWN') && !result.stdout.contains('PG_AVAILABILITY') && !result.stdout.contains('OSD_FULL')
+    expect: result.stdout.contains('OSD_DOWN') && !result.stdout.matches('PG_AVAILABILITY|OSD_FULL')
     timeout: 20s
     fail_action: escalate
-    reason: With inactive placement groups or a full OSD a person decides.
-  - name: nobody_set_noout
+    reason: Inactive placement groups or a full OSD need an operator.
+  - name: noout_is_not_set
     type: command
     argv: [ceph, --connect-timeout, "10", osd, dump, --format, plain]
     expect: "!result.stdout.matches('(?m)^flags .*noout')"
     timeout: 20s
     fail_action: escalate
-    reason: Whoever set it works on the cluster, and it would be taken away at the end.
+    reason: An operator set the flag for maintenance, and this playbook would clear it.
 
 steps:
-  - name: hold_the_data_where_it_is
+  - name: set_noout
     type: command
     argv: [ceph, osd, set, noout]
     timeout: 30s
-  - name: forget_its_failures
+  - name: reset_failed
     type: systemd_unit
     unit: ceph-osd@${params.osd}.service
     operation: reset_failed
     timeout: 30s
     fail_action: warn
-  - name: start_it
+  - name: start_osd
     type: systemd_unit
     unit: ceph-osd@${params.osd}.service
     operation: start
     expect_state: active
     timeout: 3m
-  - name: let_data_move_again
+  - name: unset_noout
     type: command
     argv: [ceph, osd, unset, noout]
     timeout: 30s
 
 verification:
-  - name: it_is_up
+  - name: osd_is_up
     type: command
     argv: [ceph, osd, dump, --format, plain]
     expect: "result.stdout.matches('(?m)^osd\\\\.' + params.osd + ' up +in ')"
@@ -109,8 +99,8 @@ verification:
     hold: 30s
 
 rollback:
-  - name: do_not_leave_the_flag
+  - name: clear_noout
     type: command
     argv: [ceph, osd, unset, noout]
-    undoes: hold_the_data_where_it_is
+    undoes: set_noout
     timeout: 30s

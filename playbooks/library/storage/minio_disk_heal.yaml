@@ -1,6 +1,7 @@
 metadata:
   name: minio_disk_heal
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Heal the objects of a MinIO cluster after a drive or node was offline.
   description: >
     MinIO has drives offline or objects that lack redundancy after a drive or node was away: "drive is
     offline", "Write quorum could not be met", drives offline are above zero, healing is pending.
@@ -35,47 +36,36 @@ metadata:
 parameters:
   alias:
     type: text
-    description: The alias under which `mc` knows this cluster.
+    description: The cluster's alias in `mc`.
     from: service.mc_alias
     pattern: "[A-Za-z][A-Za-z0-9_-]*"
   url:
     type: text
-    description: The server's address.
+    description: The URL of the server.
     from: service.url
     default: http://127.0.0.1:9000
     pattern: "https?://[A-Za-z0-9_.:-]+"
 
 diagnose:
-  - name: writes_have_their_quorum
+  - name: has_write_quorum
     type: http_check
     url: ${params.url}/minio/health/cluster
     timeout: 3500ms
-  - name: this_server_lives
+  - name: server_is_live
     type: http_check
     url: ${params.url}/minio/health/live
     timeout: 3500ms
     weight: weak
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: the_cluster_can_write
+  - use: severity_warrants_action
+  - name: still_has_write_quorum
     type: http_check
     url: ${params.url}/minio/health/cluster
     timeout: 10s
     retries: 3
     fail_action: escalate
-    reason: Without a write quorum nothing can be healed.
+    reason: Healing needs a write quorum.
 
 steps:
   - name: heal
@@ -92,10 +82,10 @@ verification:
     timeout: 30s
     retries: 5
     retry_delay: 5s
-  - name: it_stays_healthy
+  - name: cluster_stays_healthy
     type: http_check
     url: ${params.url}/minio/health/cluster
     timeout: 10s
     hold: 10s
 
-no_rollback_reason: Healing only writes what was missing.
+no_rollback_reason: Healing only rewrites missing or damaged parts of objects.

@@ -1,6 +1,7 @@
 metadata:
   name: nfs_mount_recover
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Detach a stale NFS mount and mount it again.
   description: >
     An NFS mount is gone or hangs although its server is there again: "nfs: server not responding,
     still trying", "Stale file handle" (ESTALE), the file system does not answer, processes wait in
@@ -34,8 +35,9 @@ metadata:
 parameters:
   mount:
     type: text
-    description: Where it is mounted.
-    from: "has(service.mount) ? service.mount : incident.events.filter(e, e.kind == 'filesystem_unresponsive')[0].origin"
+    description: The mount point.
+    from: >-
+      has(service.mount) ? service.mount : incident.events.filter(e, e.kind == 'filesystem_unresponsive')[0].origin
     pattern: "/[A-Za-z0-9_.@/-]+"
   server:
     type: text
@@ -44,13 +46,13 @@ parameters:
     pattern: "[A-Za-z0-9_.:-]+"
 
 diagnose:
-  - name: the_server_answers
+  - name: server_responds
     type: command
     argv: [rpcinfo, -T, tcp, "${params.server}", nfs, "4"]
     expect_exit: [0, 1]
     expect: result.exit == 0
     timeout: 3500ms
-  - name: it_is_an_nfs_mount
+  - name: is_nfs_mount
     type: command
     argv: [findmnt, --noheadings, --types=nfs,nfs4, --output=TARGET, --mountpoint, "${params.mount}"]
     expect_exit: [0, 1]
@@ -58,40 +60,29 @@ diagnose:
     weight: weak
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: server_is_there
+  - use: severity_warrants_action
+  - name: server_still_responds
     type: command
     argv: [rpcinfo, -T, tcp, "${params.server}", nfs, "4"]
     timeout: 15s
     retries: 3
     retry_delay: 5s
     fail_action: escalate
-    reason: While the server is away, mounting anew only hangs elsewhere.
-  - name: fstab_knows_it
+    reason: A new mount would also hang while the server is down.
+  - name: is_in_fstab
     type: command
     argv: [findmnt, --fstab, --noheadings, --output=SOURCE, --target, "${params.mount}"]
     expect: result.stdout != ''
     fail_action: escalate
 
 steps:
-  - name: detach_the_dead_mount
+  - name: detach
     type: command
     argv: [nsenter, --target, "1", --mount, --, umount, -f, -l, "${params.mount}"]
     expect_exit: [0, 32]
     timeout: 1m
-    reason: Who still has files open there keeps an error; new openings go to the new mount.
-  - name: mount_it_anew
+    reason: Files that are already open keep failing. Files opened later use the new mount.
+  - name: mount
     type: command
     argv: [nsenter, --target, "1", --mount, --, mount, "${params.mount}"]
     timeout: 2m
@@ -100,20 +91,21 @@ steps:
     fail_action: escalate
 
 verification:
-  - name: it_can_be_listed
+  - name: file_system_responds
     type: command
     argv: [nsenter, --target, "1", --mount, --, stat, --file-system, "${params.mount}"]
     timeout: 10s
     retries: 3
     hold: 2s
-  - name: it_is_mounted
+  - name: is_mounted
     type: command
-    argv: [nsenter, --target, "1", --mount, --, findmnt, --noheadings, --output=TARGET, --mountpoint, "${params.mount}"]
+    argv: [nsenter, --target, "1", --mount, --,
+      findmnt, --noheadings, --output=TARGET, --mountpoint, "${params.mount}"]
     expect: result.stdout != ''
-  - name: the_service_answers
+  - name: service_responds
     type: http_check
     when: has(service.health_url)
     url: ${service.health_url}
     retries: 10
 
-no_rollback_reason: The mount that was detached was dead; there is nothing to go back to.
+no_rollback_reason: A detached mount cannot be reattached, and it was unusable.

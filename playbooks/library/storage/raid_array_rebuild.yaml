@@ -1,6 +1,7 @@
 metadata:
   name: raid_array_rebuild
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Add a healthy device to a degraded md array.
   description: >
     A Linux software RAID (md) array is degraded: a member was kicked out or is missing, mdadm reports
     DegradedArray or Fail, /proc/mdstat shows [U_]. Once a person agrees and the member's device is
@@ -31,67 +32,56 @@ metadata:
 parameters:
   array:
     type: text
-    description: The array.
+    description: The device of the array.
     from: service.array
     pattern: "/dev/md[A-Za-z0-9_/-]+"
   member:
     type: text
-    description: The device that is put in again, or the spare.
+    description: The device to add, either the former member or a spare.
     from: service.array_member
     pattern: "/dev/[A-Za-z0-9_/-]+"
 
 diagnose:
-  - name: an_array_is_degraded
+  - name: array_is_degraded
     type: command
     argv: [cat, /proc/mdstat]
     expect: "result.stdout.matches('\\\\[U*_[U_]*\\\\]')"
-  - name: it_is_not_rebuilding_yet
+  - name: is_not_rebuilding
     type: command
     argv: [cat, /proc/mdstat]
     expect: "!result.stdout.matches('recovery|resync')"
     weight: weak
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: it_is_degraded_and_clean
+  - use: severity_warrants_action
+  - name: array_can_be_rebuilt
     type: command
     argv: [mdadm, --detail, "${params.array}"]
-    expect: result.stdout.contains('degraded') && !result.stdout.contains('FAILED') && !result.stdout.contains('recovering')
+    expect: result.stdout.contains('degraded') && !result.stdout.matches('FAILED|recovering')
     fail_action: escalate
-  - name: the_member_is_sound
+  - name: member_is_healthy
     type: command
     argv: [smartctl, -H, "${params.member}"]
     expect_exit: [0, 4]
     expect: result.stdout.contains('PASSED') || result.stdout.contains('OK')
     fail_action: escalate
-    reason: A device that predicts its failure is replaced, not put in again.
+    reason: A device that fails its SMART check must be replaced.
 
 steps:
-  - name: remove_the_failed_member
+  - name: remove_member
     type: command
     argv: [mdadm, "${params.array}", --remove, "${params.member}"]
     expect_exit: [0, 1]
     timeout: 30s
-    reason: One that was kicked out has to be removed before it can come back; a spare is not in it.
-  - name: put_it_in_again
+    reason: A failed member must be removed before it can be added. For a spare, mdadm exits with 1.
+  - name: add_member
     type: command
     argv: [mdadm, "${params.array}", --add, "${params.member}"]
     timeout: 1m
     fail_action: escalate
 
 verification:
-  - name: the_rebuild_goes_on_or_is_done
+  - name: is_rebuilding_or_clean
     type: command
     argv: [mdadm, --detail, "${params.array}"]
     expect: "result.stdout.contains('recovering') || result.stdout.matches('State : (clean|active)\\\\s*\\n')"
@@ -99,4 +89,4 @@ verification:
     retry_delay: 3s
     hold: 10s
 
-no_rollback_reason: A rebuild that has begun goes on; the member can be failed and removed again by hand.
+no_rollback_reason: A rebuild overwrites the added device, and stopping it would leave the array degraded.

@@ -1,6 +1,7 @@
 metadata:
   name: stale_fuse_mount_remount
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Detach a FUSE mount whose daemon has crashed and mount it again.
   description: >
     A FUSE mount is dead because its daemon crashed: "Transport endpoint is not connected" when
     files below it are opened, for sshfs, s3fs, gcsfuse, rclone, GlusterFS or CephFS clients. Detaches
@@ -28,56 +29,44 @@ metadata:
 parameters:
   mount:
     type: text
-    description: Where it is mounted.
+    description: The mount point.
     from: service.mount
     pattern: "/[A-Za-z0-9_.@/-]+"
 
 diagnose:
-  - name: it_is_not_connected
+  - name: is_disconnected
     type: command
     argv: [stat, "${params.mount}"]
     expect_exit: [0, 1]
     expect: result.exit == 1 && result.stderr.contains('not connected')
-  - name: it_is_a_fuse_mount
+  - name: is_fuse_mount
     type: command
     argv: [findmnt, --noheadings, --output=FSTYPE, --mountpoint, "${params.mount}"]
     expect_exit: [0, 1]
     expect: result.stdout.startsWith('fuse')
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: it_is_dead
+  - use: severity_warrants_action
+  - name: is_still_disconnected
     type: command
     argv: [stat, "${params.mount}"]
     expect_exit: [0, 1]
     expect: result.exit == 1 && result.stderr.contains('not connected')
-    reason: A mount that answers is left alone.
 
 steps:
-  - name: detach_it
+  - name: detach
     type: command
     argv: [nsenter, --target, "1", --mount, --, umount, -l, "${params.mount}"]
     timeout: 30s
     fail_action: escalate
-  - name: restart_its_unit
+  - name: restart_unit
     type: systemd_unit
     when: has(service.unit)
     unit: ${service.unit}
     operation: restart
     timeout: 1m
     fail_action: escalate
-  - name: mount_it
+  - name: mount
     type: command
     when: "!has(service.unit)"
     argv: [nsenter, --target, "1", --mount, --, mount, "${params.mount}"]
@@ -85,15 +74,16 @@ steps:
     fail_action: escalate
 
 verification:
-  - name: it_answers
+  - name: file_system_responds
     type: command
     argv: [nsenter, --target, "1", --mount, --, stat, --file-system, "${params.mount}"]
     timeout: 10s
     retries: 10
     hold: 2s
-  - name: it_is_mounted
+  - name: is_mounted
     type: command
-    argv: [nsenter, --target, "1", --mount, --, findmnt, --noheadings, --output=FSTYPE, --mountpoint, "${params.mount}"]
+    argv: [nsenter, --target, "1", --mount, --,
+      findmnt, --noheadings, --output=FSTYPE, --mountpoint, "${params.mount}"]
     expect: result.stdout.startsWith('fuse')
 
-no_rollback_reason: The mount that was detached was dead; there is nothing to go back to.
+no_rollback_reason: A detached mount cannot be reattached, and it was unusable.

@@ -1,6 +1,7 @@
 metadata:
   name: zfs_pool_recover
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Clear a ZFS pool's errors and bring a device back online.
   description: >
     A ZFS pool is DEGRADED or SUSPENDED after a device was away for a while: zpool status shows a
     vdev OFFLINE, UNAVAIL, REMOVED or with read and write errors, "One or more devices are faulted in
@@ -32,41 +33,30 @@ metadata:
 parameters:
   pool:
     type: text
-    description: The pool.
+    description: The name of the pool.
     from: service.pool
     pattern: "[A-Za-z][A-Za-z0-9_.:-]*"
   device:
     type: text
-    description: The device that has come back, as zpool status names it.
+    description: The device that is available again, as `zpool status` names it.
     from: service.pool_device
     pattern: "[A-Za-z0-9_.:/-]+"
 
 diagnose:
-  - name: the_pool_is_not_online
+  - name: pool_is_not_online
     type: command
     argv: [zpool, list, -H, -o, health, "${params.pool}"]
     expect: "result.stdout in ['DEGRADED', 'SUSPENDED', 'FAULTED', 'UNAVAIL']"
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: it_is_degraded_or_suspended
+  - use: severity_warrants_action
+  - name: pool_is_degraded_or_suspended
     type: command
     argv: [zpool, list, -H, -o, health, "${params.pool}"]
     expect: "result.stdout in ['DEGRADED', 'SUSPENDED']"
     fail_action: escalate
-    reason: A pool that is FAULTED or UNAVAIL lacks more than one device.
+    reason: A pool that is FAULTED or UNAVAIL has too few devices to recover this way.
   - name: no_file_is_damaged
     type: command
     argv: [zpool, status, -v, "${params.pool}"]
@@ -74,29 +64,29 @@ pre_execution_checks:
     fail_action: escalate
 
 steps:
-  - name: clear_the_errors
+  - name: clear_errors
     type: command
     argv: [zpool, clear, "${params.pool}"]
     timeout: 1m
     fail_action: escalate
-    reason: A suspended pool goes on only after that.
-  - name: bring_the_device_online
+    reason: A suspended pool resumes only after this.
+  - name: bring_device_online
     type: command
     argv: [zpool, online, "${params.pool}", "${params.device}"]
     timeout: 1m
     fail_action: escalate
 
 verification:
-  - name: it_is_online_or_resilvers
+  - name: is_online_or_resilvering
     type: command
     argv: [zpool, status, "${params.pool}"]
     expect: "result.stdout.contains('state: ONLINE') || result.stdout.contains('resilver in progress')"
     retries: 10
     retry_delay: 3s
     hold: 10s
-  - name: no_file_is_damaged_afterwards
+  - name: still_no_file_is_damaged
     type: command
     argv: [zpool, status, -v, "${params.pool}"]
     expect: "!result.stdout.contains('Permanent errors')"
 
-no_rollback_reason: Counters that were cleared count again by themselves; a device can be taken offline by hand.
+no_rollback_reason: Error counters cannot be restored, and taking the device offline would degrade the pool again.
