@@ -1,21 +1,19 @@
 metadata:
   name: redis_append_file_repair
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Cut trailing zeros off Redis's append-only file and start the server.
   description: >
-    Redis does not start since a power cut or a crash of the host tore the end of its append-only file:
-    "Bad file format reading the append only file appendonly.aof.1.incr.aof: make a backup of your AOF
-    file, then use ./redis-check-aof --fix", "Unrecoverable error reading the append only file", while
-    connections are refused. Where nothing but zeros and a half-written command stand behind the last
-    good one, keeps a copy of that, cuts it off and starts Redis with all of its data. A file that is
-    damaged further up is left to a person.
+    Redis does not start since a power cut or a crash of the host tore the end of its append-only file: "Bad file
+    format reading the append only file appendonly.aof.1.incr.aof: make a backup of your AOF file, then use
+    ./redis-check-aof --fix", "Unrecoverable error reading the append only file", while connections are refused. Where
+    nothing but zeros and a half-written command stand behind the last good one, keeps a copy of that, cuts it off and
+    starts Redis with all of its data. A file that is damaged further up is left to a person.
   tags: [redis, aof, append-only, corrupt, power cut]
   impact: change
   idempotent: true
   services: [redis, valkey]
   aliases: [keydb]
-  not_when:
-    - Redis is loading the dataset in memory
-    - short read or wrong signature of the RDB file
+  not_when: [Redis is loading the dataset in memory, short read or wrong signature of the RDB file]
   signature:
     series:
       - { metric: health.up, direction: below }
@@ -30,156 +28,96 @@ metadata:
   scope: service
   max_duration: 15m
   proof: proven
-  references:
-    - https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
+  references: [https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/]
 
 parameters:
-  connect:
-    type: text_list
-    description: How redis-cli reaches the server.
-    from: "has(service.redis_connect) ? service.redis_connect : ['-h', service.?host.orValue('127.0.0.1'), '-p', string(service.port)]"
-    default: ["-h", "127.0.0.1", "-p", "6379"]
+  connect: { type: text_list, from: service.redis_connect, default: [], description: The options of redis-cli. }
   directory:
     type: text
-    description: Its data directory.
+    description: The server's data directory.
     from: service.data_dir
     default: /var/lib/redis
     pattern: "/[A-Za-z0-9_./@-]+"
 
+target: { redis_connect: "${params.connect}" }
 diagnose:
-  - name: it_does_not_answer
-    type: command
-    argv: [timeout, "1", redis-cli, "${params.connect}", --raw, PING]
-    expect_exit: [0, 1, 124]
-    expect: result.exit == 1
-    timeout_seconds: 3
-  - name: its_append_file_ends_in_zeros
-    type: command
-    argv: [find, "${params.directory}", -maxdepth, "2", -type, f, -name, "*.aof", "!", -name, "*.base.aof", "!", -name, "temp-*", -exec, tail, --bytes=16, "{}", ";"]
-    expect: "result.stdout.matches('\\\\x00$')"
-    reason: The file had grown on disk, and what belongs there was not written yet when the power went.
+  - name: refuses_connections
+    type: condition
+    condition: "has(facts.redis) ? facts.redis.state == 'refused' : size(facts.service.pids) == 0"
+  - name: file_ends_in_zeros
+    type: inspect
+    source: lines
+    path: ["${params.directory}/*.aof", "${params.directory}/*/*.incr.aof"]
+    tail: 1MiB
+    pattern: '\x00{16}$'
+    select: item.path
+    first: 1
+    expect: result.count == 1
+    reason: The file had grown on disk, but its new content was not written before the power failed.
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: it_is_this_software
-    type: condition
-    condition: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey|keydb)')"
-    reason: Configure `software` of this service if it is the one.
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_has_a_unit
-    type: condition
-    condition: has(service.unit)
-    fail_action: escalate
-    reason: Configure `unit` of this service.
-  - name: nobody_stopped_it_on_purpose
-    type: command
-    argv: [systemctl, show, "--property=ActiveState,UnitFileState", --, "${service.unit}"]
-    expect: "!result.stdout.contains('ActiveState=active') && (!result.stdout.contains('ActiveState=inactive') || !result.stdout.matches('UnitFileState=(disabled|masked)'))"
-    timeout_seconds: 5
+  - { use: service_is_product, with: { names: redis|valkey|keydb } }
+  - use: severity_warrants_action
+  - use: may_start_after_repair
+  - name: files
+    type: inspect
+    source: files
+    path: ${params.directory}
+    depth: 2
+    where: item.type == 'file' && item.name.endsWith('.aof') && !item.name.matches('^temp-|[.]base[.]aof$')
+    select: "{'path': item.path, 'owner': item.owner, 'is_open': item.is_open}"
+    expect: result.count == 1 && !result.items[0].is_open
     retries: 5
     fail_action: escalate
-    reason: A unit that is started again and again is active for a moment each time.
-  - name: its_append_file
+    reason: With several files, it is not known which one is the last.
+  - name: analysis
     type: command
-    argv: [find, "${params.directory}", -maxdepth, "2", -type, f, -name, "*.aof", "!", -name, "*.base.aof", "!", -name, "temp-*"]
-    expect: "result.stdout.matches('^/[A-Za-z0-9_./@-]+$')"
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: Of several files it would have to be known which one is the last.
-  - name: nobody_has_it_open
-    type: command
-    argv: [fuser, -s, "${checks.its_append_file.stdout}"]
+    argv: [redis-check-aof, "${checks.files.items[0].path}"]
     expect_exit: 1
-    timeout_seconds: 10
-    retries: 5
-    fail_action: escalate
-  - name: how_far_it_is_good
-    type: command
-    argv: [redis-check-aof, "${checks.its_append_file.stdout}"]
-    expect_exit: 1
-    expect: "result.stdout.contains('ok_up_to=')"
+    expect: result.stdout.matches('ok_up_to=[1-9]')
     timeout: 3m
     fail_action: escalate
-    reason: A file that is valid does not keep it from starting.
-  - name: good_bytes
+  - name: aof
+    type: value
+    values:
+      path: checks.files.items[0].path
+      owner: checks.files.items[0].owner
+      valid_bytes: int(checks.analysis.stdout.capture('ok_up_to=([0-9]+)'))
+  - name: at_most_one_partial_command_follows
     type: command
-    argv: [expr, "${checks.how_far_it_is_good.stdout}", ":", '.*ok_up_to=\([0-9]*\)']
-    expect: "result.stdout.matches('^[0-9]{1,15}$')"
-    timeout_seconds: 5
+    argv: [dd, "if=${checks.aof.path}", iflag=skip_bytes, "skip=${checks.aof.valid_bytes}",
+      bs=4096, count=1, status=none]
+    expect: result.stdout.matches('^([*][^\\x00]*)?\\x00+$') && !result.stdout.matches('\\n[*][0-9]')
     fail_action: escalate
-    reason: Where nothing is good there is nothing to keep.
-  - name: a_half_written_command_at_most
+    reason: Otherwise, acknowledged commands would be lost.
+  - name: the_rest_is_zeros
     type: command
-    argv: [dd, "if=${checks.its_append_file.stdout}", iflag=skip_bytes, "skip=${checks.good_bytes.stdout}", bs=4096, count=1, status=none]
-    expect: "result.stdout.matches('^([*][^\\\\x00]*)?\\\\x00+$') && !result.stdout.matches('\\\\n[*][0-9]')"
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: With anything else, commands that were acknowledged would be lost; a person has to weigh that.
-  - name: and_nothing_but_zeros
-    type: command
-    argv: [cmp, "--ignore-initial=${int(checks.good_bytes.stdout) + 4095}:0", "${checks.its_append_file.stdout}", /dev/zero]
+    argv: [cmp, "--ignore-initial=${checks.aof.valid_bytes + 4095}:0", "${checks.aof.path}", /dev/zero]
+    env: { LC_ALL: C }
     expect_exit: 1
-    expect: "result.stderr.contains('EOF on')"
+    expect: result.stderr.contains('EOF on')
     timeout: 2m
     fail_action: escalate
-    reason: Whatever stands behind the zeros was written, and must not be thrown away.
 
+# The file's owner makes the changes, so that a link in its directory cannot redirect root.
 steps:
-  - name: let_nobody_start_it_meanwhile
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: stop
-    timeout_seconds: 60
-    fail_action: escalate
-  - name: keep_what_is_cut_off
+  - { name: stop_restart_attempts, type: service, operation: stop, timeout: 60s }
+  - name: keep_partial_command
     type: command
-    argv: [dd, "if=${checks.its_append_file.stdout}", "of=${checks.its_append_file.stdout}.cut", iflag=skip_bytes, "skip=${checks.good_bytes.stdout}", bs=4096, count=1, status=none]
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: cut_it_off
+    argv: [runuser, -u, "${checks.aof.owner}", --, dd, "if=${checks.aof.path}", "of=${checks.aof.path}.cut",
+      iflag=skip_bytes, "skip=${checks.aof.valid_bytes}", bs=4096, count=1, status=none]
+  - name: truncate_file
     type: command
-    argv: [truncate, --no-create, "--size=${checks.good_bytes.stdout}", "${checks.its_append_file.stdout}"]
-    timeout_seconds: 30
-    fail_action: escalate
-  - name: forget_its_failures
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: reset_failed
-    timeout_seconds: 30
-    fail_action: warn
-  - name: start_it
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: start
-    timeout: 5m
-    fail_action: escalate
+    argv: [runuser, -u, "${checks.aof.owner}", --, truncate, --no-create, "--size=${checks.aof.valid_bytes}",
+      "${checks.aof.path}"]
+  - { name: start, type: service, operation: start, timeout: 5m }
 
 verification:
-  - name: it_answers
-    type: command
-    argv: [timeout, "3", redis-cli, "${params.connect}", --raw, PING]
-    expect_exit: [0, 1, 124]
-    expect: "result.stdout.matches('PONG|NOAUTH|NOPERM')"
-    timeout_seconds: 5
+  - name: has_loaded_its_data
+    type: condition
+    condition: "!has(facts.redis) || facts.redis.state in ['ready', 'denied']"
     retries: 60
     retry_delay: 5s
-    hold: 2s
-    reason: It says LOADING until its data is in memory.
-  - name: its_unit_is_active
-    type: systemd_unit
-    unit: ${service.unit}
-    expect_state: active
-    retries: 10
-    retry_delay: 500ms
+  - use: service_is_healthy
 
-no_rollback_reason: Zeros and half a command are no data; the latter is kept beside the file.
+no_rollback_reason: Only zeros and a partial command are removed. The latter is kept beside the file, as `.cut`.

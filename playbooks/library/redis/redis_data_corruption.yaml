@@ -1,6 +1,7 @@
 metadata:
   name: redis_data_corruption
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Escalate when Redis cannot load its damaged data files.
   description: >
     Redis finds its saved data damaged and does not start: "Bad file format reading the append only file",
     "Unrecoverable error reading the append only file", "Short read or OOM loading DB", "Wrong signature trying to
@@ -24,12 +25,24 @@ metadata:
       - "internal error in RDB reading"
       - "redis-check-(aof|rdb)"
   max_route: escalate
-  references:
-    - https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
+  references: [https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/]
 
 diagnose:
-  - name: more_than_zeros_stands_at_the_end
-    type: command
-    argv: [find, "${service.?data_dir.orValue('/var/lib/redis')}", -maxdepth, "2", -type, f, -name, "*.aof", "!", -name, "*.base.aof", "!", -name, "temp-*", -exec, tail, --bytes=16, "{}", ";"]
-    expect: "result.stdout == '' ? null : !result.stdout.matches('\\\\x00$')"
-    reason: An end that was never written can be cut off without a loss.
+  - name: has_more_damage_than_trailing_zeros
+    type: inspect
+    source: lines
+    path:
+      - ${service.?data_dir.orValue('/var/lib/redis')}/*.aof
+      - ${service.?data_dir.orValue('/var/lib/redis')}/*/*.incr.aof
+    tail: 1MiB
+    pattern: '\x00{16}$'
+    select: item.path
+    first: 1
+    expect: "result.count == 0 ? null : false"
+    reason: redis_append_file_repair removes trailing zeros without loss.
+  - name: damage_is_reported
+    type: condition
+    when: >-
+      incident.events.exists(e,
+      e.message.matches('(?i)reading the append only file|loading DB|load DB|RDB (checksum|read)'))
+    condition: "!has(facts.redis) || facts.redis.state != 'ready'"

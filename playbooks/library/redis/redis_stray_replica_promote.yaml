@@ -1,18 +1,17 @@
 metadata:
   name: redis_stray_replica_promote
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: End the replication of a Redis master that was left following a test server.
   description: >
-    Redis refuses every write with "READONLY You can't write against a read only replica", though by its
-    configuration it is a master: somebody tried replication with REPLICAOF and a second server on this host, which is
-    gone, and forgot to end it. master_link_status is down and "Error condition on socket for SYNC: Connection refused"
-    is logged. Makes it the master again that its configuration describes, with the data that it has.
+    Redis refuses every write with "READONLY You can't write against a read only replica", though by its configuration
+    it is a master: somebody tried replication with REPLICAOF and a second server on this host, which is gone, and
+    forgot to end it. master_link_status is down and "Error condition on socket for SYNC: Connection refused" is
+    logged. Makes it the master again that its configuration describes, with the data that it has.
   tags: [redis, readonly, replica, replicaof, test]
   impact: change
   idempotent: true
   services: [redis, valkey]
-  not_when:
-    - a failover by Sentinel is in progress
-    - master replication ID changed
+  not_when: [a failover by Sentinel is in progress, master replication ID changed]
   signature:
     series:
       - { metric: health.up, direction: below }
@@ -31,123 +30,74 @@ metadata:
     - https://redis.io/docs/latest/operate/oss_and_stack/management/replication/
 
 parameters:
-  connect:
-    type: text_list
-    description: How redis-cli reaches the server.
-    from: "has(service.redis_connect) ? service.redis_connect : ['-h', service.?host.orValue('127.0.0.1'), '-p', string(service.port)]"
-    default: ["-h", "127.0.0.1", "-p", "6379"]
+  connect: { type: text_list, from: service.redis_connect, default: [], description: The options of redis-cli. }
 
+target: { redis_connect: "${params.connect}" }
 diagnose:
-  - name: it_follows_a_server_of_this_host_that_is_gone
-    type: command
-    when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"
-    argv: [timeout, "1", redis-cli, "${params.connect}", --raw, INFO, replication]
-    expect_exit: [0, 1, 124]
-    expect: "result.stdout.contains('role:') ? result.stdout.contains('role:slave') && result.stdout.contains('master_link_down_since_seconds:-1') && result.stdout.matches('(?m)^master_host:(localhost|127[.][0-9.]+|::1)\\r?$') : null"
-    timeout_seconds: 2
-  - name: its_settings_know_of_no_master
-    type: command
-    argv: [grep, -rhsiE, "^[ \\t]*(replicaof|slaveof)[ \\t]", /etc/redis, /etc/redis.conf, /etc/valkey]
-    expect_exit: [0, 1, 2]
-    expect: result.stdout == ''
-    timeout_seconds: 2
+  - name: follows_a_local_server_it_never_reached
+    type: redis_command
+    argv: [INFO, replication]
+    expect: >-
+      result.info.?master_link_down_since_seconds.orValue(0) == -1 &&
+      result.info.master_host.matches('^(localhost|127[.][0-9.]+|::1)$')
+  - name: configuration_names_no_master
+    type: inspect
+    source: lines
+    path: [/etc/redis.conf, /etc/redis/*.conf, /etc/valkey/*.conf]
+    pattern: '(?i)^\s*(replicaof|slaveof)\s'
+    select: item.path
+    expect: result.count == 0
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
+  - use: severity_warrants_action
+  - name: replica
+    type: redis_command
+    argv: [INFO]
+    expect: >-
+      result.info.?master_link_down_since_seconds.orValue(0) == -1 &&
+      result.info.master_host.matches('^(localhost|127[.][0-9.]+|::1)$')
+    fail_action: escalate
+    reason: A remote master is planned or an intrusion. A server that was ever connected holds its master's data.
+  - name: takes_no_part_in_replication
     type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: its_master_is_gone
-    type: command
-    argv: [timeout, "5", redis-cli, "${params.connect}", --raw, INFO, replication]
-    expect: "result.stdout.contains('role:slave') && result.stdout.contains('master_link_status:down') && result.stdout.contains('master_sync_in_progress:0') && result.stdout.contains('connected_slaves:0') && result.stdout.contains('master_link_down_since_seconds:-1') && !result.stdout.matches('master_failover_state:(waiting|failover)') && result.stdout.matches('(?m)^master_host:(localhost|127[.][0-9.]+|::1)\\r?$')"
-    timeout_seconds: 10
+    condition: >-
+      checks.replica.info.master_sync_in_progress == 0 && checks.replica.info.connected_slaves == 0 &&
+      checks.replica.info.?master_failover_state.orValue('no-failover') == 'no-failover'
     fail_action: escalate
-    reason: One that follows another host, or is followed, has its place in a plan, or somebody broke in. One that
-      was ever connected has the other's data, and what came since may lie there. A person has to look.
-  - name: port_of_its_master
-    type: command
-    argv: [awk, '/^master_port:[0-9]+/ { sub(/^master_port:/, ""); sub(/[^0-9].*/, ""); printf "%s", $0; exit }']
-    stdin: ${checks.its_master_is_gone.stdout}
-    expect: result.stdout.matches('^[1-9][0-9]{0,4}$')
-    timeout_seconds: 5
+  - name: has_data_and_a_configuration
+    type: condition
+    condition: facts.redis.info.keys > 0 && checks.replica.info.config_file.startsWith('/')
     fail_action: escalate
-  - name: nobody_listens_there
+    reason: An empty server may have lost its data. Without a configuration, its intended role is unknown.
+  - name: nothing_listens_on_the_master_port
     type: command
-    argv: [ss, -H, -l, -t, -n, sport, "=", ":${checks.port_of_its_master.stdout}"]
+    argv: [ss, -Hltn, sport, "=", ":${checks.replica.info.master_port}"]
     expect: result.stdout == ''
-    timeout_seconds: 5
     fail_action: escalate
-    reason: Its master is there, or something before it that leads to one elsewhere.
-  - name: nobody_is_meant_to_listen_there
+  - name: nothing_is_configured_for_that_port
     type: command
-    argv: [grep, -rlsE, "(^|[^0-9])${checks.port_of_its_master.stdout}([^0-9]|$)", /etc/redis, /etc/redis.conf, /etc/valkey, /etc/systemd/system, /etc/stunnel, /etc/haproxy]
+    argv: [grep, -rlsE, "(^|[^0-9])${checks.replica.info.master_port}([^0-9]|$)", /etc/redis, /etc/redis.conf,
+      /etc/valkey, /etc/systemd/system, /etc/stunnel, /etc/haproxy]
     expect_exit: [1, 2]
     expect: result.stdout == ''
-    timeout_seconds: 10
     fail_action: escalate
-    reason: A server or a tunnel that is configured comes back, and would find two masters.
-  - name: where_its_settings_are
+    reason: A configured server or tunnel will come back, and there would be two masters.
+  - name: is_configured_as_a_master
     type: command
-    argv: [timeout, "5", redis-cli, "${params.connect}", --raw, INFO, server]
-    expect: "result.stdout.matches('(?m)^config_file:/[A-Za-z0-9_.@/-]+\\r?$')"
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: Without a configuration nobody knows what it is meant to be.
-  - name: its_file
-    type: command
-    argv: [awk, '/^config_file:/ { sub(/^config_file:/, ""); sub(/[^A-Za-z0-9_.@\/-].*/, ""); printf "%s", $0; exit }']
-    stdin: ${checks.where_its_settings_are.stdout}
-    expect: result.stdout.startsWith('/')
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: by_its_settings_it_is_a_master
-    type: command
-    argv: [grep, -iE, "^[ \\t]*(replicaof|slaveof|cluster-enabled[ \\t]+yes|include)([ \\t]|$)", "${checks.its_file.stdout}"]
+    argv: [grep, -iqE, '^\s*(replicaof|slaveof|cluster-enabled\s+yes|include)(\s|$)',
+      "${checks.replica.info.config_file}"]
     expect_exit: 1
-    timeout_seconds: 5
     fail_action: escalate
-  - name: no_sentinel_watches_it
-    type: command
-    argv: [timeout, "5", redis-cli, "${params.connect}", --raw, CLIENT, LIST]
-    expect: "result.stdout.contains('addr=') && !result.stdout.contains('name=sentinel')"
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: Sentinel says who is a master.
-  - name: it_has_its_data_still
-    type: command
-    argv: [timeout, "5", redis-cli, "${params.connect}", --raw, INFO, keyspace]
-    expect: "result.stdout.matches('(?m)^db[0-9]+:keys=[1-9]')"
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: An empty one took over an empty test server's data, and a person has to look for a copy before anybody writes.
+  - use: redis_has_no_sentinel
 
 steps:
-  - name: end_the_replication
+  - name: end_replication
+    type: redis_command
     reverses: the server was made a replica
-    type: command
-    argv: [timeout, "5", redis-cli, "${params.connect}", --raw, REPLICAOF, "NO", ONE]
-    expect: result.stdout.contains('OK')
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: It keeps its data.
+    writes: true
+    argv: [REPLICAOF, "NO", ONE]
 
 verification:
-  - name: it_takes_writes
-    type: command
-    argv: [timeout, "2", redis-cli, "${params.connect}", --raw, PERSIST, "hale:there-is-no-such-key"]
-    expect: result.stdout.trim() == '0'
-    timeout_seconds: 5
-    retries: 5
-    retry_delay: 500ms
-    hold: 3s
+  - use: redis_accepts_writes
 
-no_rollback_reason: The server that it followed is gone; to follow it again would only refuse writes again.
+no_rollback_reason: Following the old address again could discard the writes that the server has accepted since.

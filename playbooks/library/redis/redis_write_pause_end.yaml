@@ -1,6 +1,7 @@
 metadata:
   name: redis_write_pause_end
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: End a CLIENT PAUSE that was left behind on Redis.
   description: >
     Redis takes no writes and refuses none: reads and PING are answered at once, while every SET hangs until its
     client times out, "redis: timed out" is logged, sessions and orders can't be stored. Its writes are paused by
@@ -10,18 +11,14 @@ metadata:
   impact: change
   idempotent: true
   services: [redis, valkey]
-  not_when:
-    - Redis is loading the dataset in memory
-    - connection refused
+  not_when: [Redis is loading the dataset in memory, connection refused]
   signature:
     series:
       - { metric: health.up, direction: below }
       - { metric: health.latency_seconds, direction: above }
       - { metric: check.state, direction: above }
       - { metric: log.errors, direction: above }
-    logs:
-      - "redis.*(timed out|timeout|no answer)"
-      - "(timed out|timeout|no answer).*redis"
+    logs: ["redis.*(timed out|timeout|no answer)", "(timed out|timeout|no answer).*redis"]
   max_route: ask
   scope: service
   max_duration: 3m
@@ -32,68 +29,46 @@ metadata:
 parameters:
   connect:
     type: text_list
-    description: How redis-cli reaches the server.
-    from: "has(service.redis_connect) ? service.redis_connect : ['-h', service.?host.orValue('127.0.0.1'), '-p', string(service.port)]"
-    default: ["-h", "127.0.0.1", "-p", "6379"]
+    description: The options of redis-cli.
+    from: >-
+      has(service.redis_connect) ? service.redis_connect
+      : ['-h', service.?host.orValue('127.0.0.1'), '-p', string(service.port)]
+    default: [-h, 127.0.0.1, -p, "6379"]
 
+target: { redis_connect: "${params.connect}" }
+# Redis 7 does not report a pause. PERSIST of a missing key changes nothing, but waits like any write.
 diagnose:
-  - name: it_answers_and_only_writes_hang
+  - use: redis_is_ready
+  - name: only_writes_hang
     type: command
-    when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(redis|valkey)') || service.?port.orValue(0) == 6379 || has(service.redis_connect)"
+    when: has(facts.redis) && facts.redis.state == 'ready'
     argv: [timeout, "1", redis-cli, "${params.connect}", --raw]
-    stdin: "PING\nPERSIST hale:there-is-no-such-key\n"
+    stdin: "PING\nPERSIST hale:no-such-key\n"
     expect_exit: [0, 1, 124]
     expect: result.exit == 124 && result.stdout.trim() == 'PONG'
-    timeout_seconds: 2
-    reason: A write that changes nothing waits all the same where writes are paused.
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: only_writes_hang_and_still_do
+  - use: severity_warrants_action
+  - name: writes_still_hang
     type: command
     argv: [timeout, "5", redis-cli, "${params.connect}", --raw]
-    stdin: "PING\nPERSIST hale:there-is-no-such-key\n"
-    expect_exit: [0, 1, 124]
-    expect: result.exit == 124 && result.stdout.trim() == 'PONG'
-    timeout_seconds: 10
-    reason: A switch-over that works pauses them for some seconds.
-  - name: it_is_no_replica_and_has_none
-    type: command
-    argv: [timeout, "5", redis-cli, "${params.connect}", --raw, INFO, replication]
-    expect: result.stdout.contains('role:master') && result.stdout.contains('connected_slaves:0') && !result.stdout.matches('master_failover_state:(waiting|failover)')
-    timeout_seconds: 10
+    stdin: "PING\nPERSIST hale:no-such-key\n"
+    expect_exit: 124
+    expect: result.stdout.trim() == 'PONG'
+    reason: A working switchover pauses writes for a few seconds.
+  - name: takes_no_part_in_replication
+    type: redis_command
+    argv: [INFO, replication]
+    expect: >-
+      result.info.role == 'master' && result.info.connected_slaves == 0 &&
+      result.info.?master_failover_state.orValue('no-failover') == 'no-failover'
     fail_action: escalate
-    reason: Where another server follows it, that one may be about to take over.
+    reason: A replica may be about to take over.
 
 steps:
-  - name: let_writes_go_on
-    reverses: writes were paused
-    type: command
-    argv: [timeout, "5", redis-cli, "${params.connect}", --raw, CLIENT, UNPAUSE]
-    expect: result.stdout.contains('OK')
-    timeout_seconds: 10
-    fail_action: escalate
+  - { name: end_pause, type: redis_command, reverses: writes were paused, writes: true, argv: [CLIENT, UNPAUSE] }
 
 verification:
-  - name: writes_are_answered
-    type: command
-    argv: [timeout, "2", redis-cli, "${params.connect}", --raw]
-    stdin: "PING\nPERSIST hale:there-is-no-such-key\n"
-    expect: result.stdout.matches('PONG\\s+0')
-    timeout_seconds: 5
-    retries: 5
-    retry_delay: 500ms
-    hold: 3s
+  - use: redis_accepts_writes
 
-no_rollback_reason: Writes that were answered can't be taken back; `CLIENT PAUSE` would hold the next ones again.
+no_rollback_reason: The waiting writes are applied at once and cannot be taken back.
