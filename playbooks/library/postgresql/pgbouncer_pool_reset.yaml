@@ -1,19 +1,17 @@
 metadata:
   name: pgbouncer_pool_reset
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Resume PgBouncer's pools and replace its server connections.
   description: >
-    PgBouncer holds broken or stale server connections, or its pool was paused and never resumed:
-    clients wait in the queue, cl_waiting and maxwait rise, "query_wait_timeout",
-    "server conn crashed?", "no more connections allowed (max_client_conn)" or "server_login_retry"
-    is logged while PostgreSQL itself has free slots. Resumes the pool and lets PgBouncer replace
-    its server connections one by one as they are released.
+    PgBouncer holds broken or stale server connections, or its pool was paused and never resumed: clients wait in the
+    queue, cl_waiting and maxwait rise, "query_wait_timeout", "server conn crashed?", "no more connections allowed
+    (max_client_conn)" or "server_login_retry" is logged while PostgreSQL itself has free slots. Resumes the pool and
+    lets PgBouncer replace its server connections one by one as they are released.
   tags: [postgresql, pgbouncer, pool, connections]
   impact: change
   idempotent: true
   services: [pgbouncer]
-  not_when:
-    - PostgreSQL itself is down or has no free slots
-    - all server connections are busy with real work
+  not_when: [PostgreSQL itself is down or has no free slots, all server connections are busy with real work]
   signature:
     series:
       - { metric: "pgbouncer_pools_client_waiting_connections*", direction: above }
@@ -30,69 +28,54 @@ metadata:
   max_route: ask
   scope: service
   max_duration: 3m
-  references:
-    - https://www.pgbouncer.org/usage.html#admin-console
+  references: [https://www.pgbouncer.org/usage.html#admin-console]
 
 parameters:
   console:
     type: text_list
-    description: How psql reaches PgBouncer's admin console, as one of its admin_users.
+    description: The options with which psql reaches the admin console, as one of PgBouncer's `admin_users`.
     from: service.pgbouncer_console
-    default: ["-h", "/var/run/postgresql", "-p", "6432", "-U", "pgbouncer", "-d", "pgbouncer"]
+    default: [-h, /var/run/postgresql, -p, "6432", -U, pgbouncer, -d, pgbouncer]
   database:
     type: text_list
-    description: How psql reaches a database through PgBouncer as an application does.
+    description: The options with which psql reaches a database through PgBouncer.
     from: service.pgbouncer_client
-    default: ["-h", "/var/run/postgresql", "-p", "6432", "-d", "postgres"]
+    default: [-h, /var/run/postgresql, -p, "6432", -d, postgres]
 
+# `sql_query` cannot reach the admin console, which has no transactions or prepared statements.
 diagnose:
-  - name: clients_wait
+  - name: clients_are_waiting
     type: command
-    argv: [psql, "${params.console}", --no-psqlrc, --no-align, --tuples-only, -c, "SHOW POOLS"]
-    expect: result.stdout.matches("(?m)^[^|]*[|][^|]*[|][0-9]+[|][1-9][0-9]*[|]")
+    argv: [psql, "${params.console}", -XAtw, -c, SHOW POOLS]
+    # The fourth column is cl_waiting.
+    expect: result.stdout.matches('(?m)^[^|]*[|][^|]*[|][0-9]+[|][1-9]')
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: incident_is_grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: its_console_answers
+  - use: severity_warrants_action
+  - name: console_responds
     type: command
-    argv: [psql, "${params.console}", --no-psqlrc, -c, "SHOW POOLS"]
-    timeout_seconds: 10
+    argv: [psql, "${params.console}", -XAtw, -c, SHOW POOLS]
     fail_action: escalate
 
 steps:
-  - name: resume_paused_pools
-    reverses: the pools were paused
+  - name: resume_pools
     type: command
-    argv: [psql, "${params.console}", --no-psqlrc, -c, RESUME]
+    reverses: the pools were paused
+    argv: [psql, "${params.console}", -XAtw, -c, RESUME]
     expect_exit: [0, 1]
-    timeout_seconds: 10
-    reason: It fails where nothing is paused, and nothing is lost by that.
+    reason: The command exits with 1 if nothing is paused.
   - name: replace_server_connections
     type: command
-    argv: [psql, "${params.console}", --no-psqlrc, -v, ON_ERROR_STOP=1, -c, RECONNECT]
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: Each server connection is closed when it is released; no running query is cut.
+    argv: [psql, "${params.console}", -XAtw, -c, RECONNECT]
+    reason: Each connection is closed when it is released, so no query is interrupted.
 
 verification:
-  - name: a_client_is_served
+  - name: client_is_served
     type: command
-    argv: [psql, "${params.database}", --no-psqlrc, --tuples-only, -c, "SELECT 1"]
-    timeout_seconds: 10
+    argv: [psql, "${params.database}", -XAtw, -c, SELECT 1]
+    timeout: 10s
     retries: 10
-    retry_delay: 1s
     hold: 2s
 
-no_rollback_reason: PgBouncer opens new server connections by itself as clients need them.
+no_rollback_reason: Closed connections cannot be restored, and PgBouncer opens new ones as clients need them.

@@ -1,11 +1,12 @@
 metadata:
   name: postgres_replication_slot_cleanup
-  version: "1.2.0"
+  version: "2.0.0"
+  summary: Drop inactive PostgreSQL replication slots that retain too much WAL.
   description: >
-    PostgreSQL keeps WAL for a replication slot that nobody uses: a standby or a logical consumer
-    went away and its inactive slot holds back restart_lsn, pg_wal grows, the WAL size and the disk
-    usage of the database volume rise although archiving works. Drops inactive slots that hold
-    back more than a limit, after a person agreed: their consumer has to be set up anew.
+    PostgreSQL keeps WAL for a replication slot that nobody uses: a standby or a logical consumer went away and its
+    inactive slot holds back restart_lsn, pg_wal grows, the WAL size and the disk usage of the database volume rise
+    although archiving works. Drops inactive slots that hold back more than a limit, after a person agreed: their
+    consumer has to be set up anew.
   tags: [postgresql, wal, replication, slot, disk]
   impact: change
   idempotent: true
@@ -22,7 +23,8 @@ metadata:
       - { metric: "pg_replication_slots_*", direction: above }
       - { metric: "pg_wal_size_bytes*", direction: above }
     logs:
-      - "replication slot .*(inactive|not active|invalidated|max_slot_wal_keep_size)|terminating process [0-9<*>]+ to release replication slot"
+      - "replication slot .*(inactive|not active|invalidated|max_slot_wal_keep_size)\
+        |terminating process [0-9<*>]+ to release replication slot"
       - "invalidating (obsolete replication )?slot"
       - "slots? .*(retain|hold|keep)"
       - "inactive (replication )?slot"
@@ -36,162 +38,82 @@ metadata:
 parameters:
   retained_bytes:
     type: integer
-    description: A slot that holds back more than this is dropped.
+    description: How much WAL an inactive slot may retain.
     default: 1073741824
     min: 0
     max: 109951162777600
-  slots:
-    type: text
-    description: A regular expression over the names of slots that may be dropped.
-    default: "."
+  slots: { type: text, default: ".", description: A regular expression for the slots that may be dropped. }
   pressing:
     type: boolean
-    description: Whether a check complains of WAL or slots, or the disk fills. The slot that holds back the most then counts from two segments on.
+    description: Whether a check reports WAL or slots, or the disk fills. The oldest slot may then keep 2 segments.
     from: >-
-      incident.events.exists(e, e.kind == 'check_failed' && e.message.matches('(?i)(slot|[^a-z]wal[^a-z])')) ||
-      incident.anomalies.exists(a, a.metric.startsWith('system.disk_')) && incident.anomalies.exists(a, a.metric.contains('wal_size'))
+      incident.events.exists(e, e.kind == 'check_failed' && e.message.matches('(?i)slot|[^a-z]wal[^a-z]')) ||
+      ['system.disk_', 'wal_size'].all(m, incident.anomalies.exists(a, a.metric.contains(m)))
     default: false
   user:
     type: text
-    description: The user that the server runs as, who does what Hale's role may not.
+    description: The system user that the server runs as.
     from: service.user
     default: postgres
     pattern: "[a-z_][a-z0-9_-]*"
 
+target: { user: "${params.user}" }
+
 diagnose:
-  - name: an_inactive_slot_holds_wal_back
-    type: sql_query
-    query: >
-      SELECT count(*) AS slots FROM pg_replication_slots
-      WHERE NOT active AND NOT temporary AND restart_lsn IS NOT NULL AND slot_name::text ~ $2::text
-        AND pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn()
-                                 ELSE pg_current_wal_lsn() END, restart_lsn)
-            > CASE WHEN $3::boolean AND restart_lsn <= ALL (SELECT restart_lsn FROM pg_replication_slots WHERE restart_lsn IS NOT NULL)
-                   THEN least($1::float8, 2 * pg_size_bytes(current_setting('wal_segment_size'))) ELSE $1::float8 END
-    bind:
-      - ${params.retained_bytes}
-      - ${params.slots}
-      - ${params.pressing}
-    expect: result.rows[0].slots > 0
+  - use: postgres_unused_slots
+    name: inactive_slot_retains_wal
+    with: { bytes: "${params.retained_bytes}", names: "${params.slots}", urgent: "${params.pressing}" }
     recheck: true
-  - name: archiving_does_not_fail
+  - name: archiving_works
     type: sql_query
-    query: >
-      SELECT current_setting('archive_mode') = 'off' OR last_failed_time IS NULL
-          OR coalesce(last_archived_time > last_failed_time, false) AS fine
-      FROM pg_stat_archiver
-    expect: result.rows[0].fine
     weight: weak
+    query: >
+      SELECT 1 FROM pg_stat_archiver
+      WHERE current_setting('archive_mode') <> 'off' AND last_failed_time > coalesce(last_archived_time, '-infinity')
+    expect: result.row_count == 0
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: incident_is_grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: database_answers
+  - use: severity_warrants_action
+  - use: postgres_unused_slots
+    name: unused_slots
+    with: { bytes: "${params.retained_bytes}", names: "${params.slots}", urgent: "${params.pressing}" }
+  - { name: slots, type: value, values: { names: "checks.unused_slots.rows.map(s, s.name)" } }
+  - name: role
     type: sql_query
-    query: SELECT 1
-    expect_rows: 1
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A database that does not answer has another problem.
-  - name: slots_in_the_way
-    type: sql_query
-    query: >
-      SELECT count(*) AS slots,
-             coalesce(string_agg(slot_name::text, ', ' ORDER BY slot_name), '') AS names
-      FROM pg_replication_slots
-      WHERE NOT active AND NOT temporary AND restart_lsn IS NOT NULL AND slot_name::text ~ $2::text
-        AND pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn()
-                                 ELSE pg_current_wal_lsn() END, restart_lsn)
-            > CASE WHEN $3::boolean AND restart_lsn <= ALL (SELECT restart_lsn FROM pg_replication_slots WHERE restart_lsn IS NOT NULL)
-                   THEN least($1::float8, 2 * pg_size_bytes(current_setting('wal_segment_size'))) ELSE $1::float8 END
-    bind:
-      - ${params.retained_bytes}
-      - ${params.slots}
-      - ${params.pressing}
-    expect_rows: 1
-    expect: result.rows[0].slots > 0
-    timeout_seconds: 5
-    reason: What holds WAL back otherwise is not a forgotten slot.
-  - name: server
-    type: sql_query
-    query: >
-      SELECT current_setting('port') AS port, extract(epoch FROM pg_postmaster_start_time())::text AS started,
-             rolsuper OR rolreplication AS may
-      FROM pg_roles WHERE rolname = current_user
-    expect_rows: 1
-    timeout_seconds: 5
-  - name: its_own_user_reaches_it
-    type: command
-    when: "!checks.server.rows[0].may"
-    argv: [runuser, -u, "${params.user}", --, env, "PGDATABASE=postgres", "PGOPTIONS=-c search_path=pg_catalog -c role=none",
-      psql, -XqAtw, --set=ON_ERROR_STOP=1, "--port=${checks.server.rows[0].port}"]
-    stdin: SELECT extract(epoch FROM pg_postmaster_start_time())
-    expect: result.stdout.trim() == checks.server.rows[0].started
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: Hale's role lacks the right, and on a server of another host it has to be granted.
+    query: SELECT rolsuper OR rolreplication AS may_drop FROM pg_roles WHERE rolname = current_user
+  - { use: postgres_psql_reaches_server, when: "!checks.role.rows[0].may_drop" }
 
+# The server refuses to drop a slot that has become active.
 steps:
-  - name: drop_unused_slots
+  - name: drop_slots
     type: sql_query
-    when: checks.server.rows[0].may
+    when: checks.role.rows[0].may_drop
     writes: true
-    query: SELECT pg_drop_replication_slot(slot)::text AS done FROM unnest(string_to_array($1::text, ', ')) AS slot
-    bind: ["${checks.slots_in_the_way.rows[0].names}"]
-    timeout_seconds: 30
-    fail_action: escalate
-    reason: The server refuses to drop a slot that has become active meanwhile.
-  - name: let_wal_be_removed
+    query: SELECT pg_drop_replication_slot(name) FROM unnest($1::text[]) AS name
+    bind: ["${checks.slots.names}"]
+  - name: checkpoint
     type: sql_query
-    when: "checks.server.rows[0].may"
+    when: checks.role.rows[0].may_drop
     writes: true
     query: CHECKPOINT
-    timeout_seconds: 300
+    timeout: 4m
     fail_action: warn
-    reason: Otherwise the files stay until the next checkpoint; it needs pg_checkpoint or a superuser.
-  - name: do_both_as_its_own_user
-    type: command
-    when: "!checks.server.rows[0].may"
-    argv: [runuser, -u, "${params.user}", --, env, "PGDATABASE=postgres", "PGOPTIONS=-c search_path=pg_catalog -c role=none",
-      psql, -XqAtw, --set=ON_ERROR_STOP=1, "--port=${checks.server.rows[0].port}", "--set=slots=${checks.slots_in_the_way.rows[0].names}"]
-    stdin: |
-      SELECT pg_drop_replication_slot(slot) FROM unnest(string_to_array(:'slots', ', ')) AS slot;
-      CHECKPOINT;
-    timeout_seconds: 300
-    fail_action: escalate
+    reason: Without the privilege, the next scheduled checkpoint removes the files.
+  - use: postgres_psql
+    name: drop_slots_as_superuser
+    when: "!checks.role.rows[0].may_drop"
+    with:
+      sql: SELECT pg_drop_replication_slot(name) FROM unnest(string_to_array(:'slots', ',')) AS name; CHECKPOINT
+      options: ["--port=${checks.server.rows[0].port}", "--set=slots=${checks.slots.names.join(',')}"]
+    timeout: 4m
 
 verification:
-  - name: they_are_gone
+  - name: slots_are_gone
     type: sql_query
-    query: SELECT slot_name::text FROM pg_replication_slots WHERE slot_name::text = ANY (string_to_array($1::text, ', '))
-    bind: ["${checks.slots_in_the_way.rows[0].names}"]
+    query: SELECT 1 FROM pg_replication_slots WHERE slot_name::text = ANY ($1)
+    bind: ["${checks.slots.names}"]
     expect_rows: 0
-    timeout_seconds: 5
-  - name: test_new_connection
-    type: sql_query
-    new_connection: true
-    query: SELECT 1
-    expect_rows: 1
-    timeout_seconds: 5
-  - name: the_check_is_content
-    type: metric_check
-    when: "incident.events.exists(e, e.kind == 'check_failed')"
-    series: >-
-      check.state{check="${incident.events.filter(e, e.kind == 'check_failed')[0].origin}"}
-    condition: value == 0.0
-    max_age: 10m
-    retries: 60
-    retry_delay: 1s
+  - { name: test_new_connection, type: sql_query, new_connection: true, query: SELECT 1, timeout: 5s }
+  - use: check_passes
 
-no_rollback_reason: A dropped slot can be created again, but not at its old position; that is why a
-  person is asked.
+no_rollback_reason: A slot cannot be created again at its old position, which is why the playbook needs approval.

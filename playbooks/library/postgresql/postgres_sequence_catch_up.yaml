@@ -1,31 +1,27 @@
 metadata:
   name: postgres_sequence_catch_up
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Advance a PostgreSQL sequence that is behind its column.
   description: >
-    New rows can't be stored in PostgreSQL since rows were imported or restored with their own numbers
-    and the sequence was left behind: every INSERT fails with "duplicate key value violates unique
-    constraint" on the primary key, "Key (id)=(1001) already exists". Sets each sequence whose next
-    number is taken to the highest number of its column. No row is touched, and no sequence is ever
-    set back.
+    New rows can't be stored in PostgreSQL since rows were imported or restored with their own numbers and the
+    sequence was left behind: every INSERT fails with "duplicate key value violates unique constraint" on the primary
+    key, "Key (id)=(1001) already exists". Sets that key's sequence, if its next number is taken, to the highest
+    number of its column. No row is touched, and no sequence is ever set back.
   tags: [postgresql, sequence, import, duplicate-key]
   impact: change
   idempotent: true
   proof: proven
   services: [postgresql]
-  not_when:
-    - the application itself chooses the key
-    - the sequence has reached its maximum value
+  not_when: [the application itself chooses the key, the sequence has reached its maximum value]
   signature:
     series:
       - { metric: check.state, direction: above }
       - { metric: log.errors, direction: above }
-    logs:
-      - "duplicate key value violates unique constraint"
+    logs: ["duplicate key value violates unique constraint"]
   max_route: execute
   scope: service
   max_duration: 5m
-  references:
-    - https://www.postgresql.org/docs/current/functions-sequence.html
+  references: [https://www.postgresql.org/docs/current/functions-sequence.html]
 
 parameters:
   owner:
@@ -36,98 +32,102 @@ parameters:
     pattern: "[a-z_][a-z0-9_-]*"
   connect:
     type: text_list
-    description: How psql reaches the database as that user.
-    from: "has(service.psql_connect) ? service.psql_connect : ['-p', string(service.port), '-d', 'postgres']"
-    default: ["-d", "postgres"]
-  behind:
-    type: text
-    description: A query for the sequences that are behind the column they belong to, and for its highest number.
-    default: >-
-      WITH owned AS (SELECT s.seqrelid::regclass AS sequence, c.relname, a.attname, d.refobjid::regclass AS belongs_to,
-      coalesce(pg_sequence_last_value(s.seqrelid), s.seqstart - 1) AS last, s.seqmax
-      FROM pg_sequence AS s JOIN pg_depend AS d ON d.classid = 'pg_class'::regclass AND d.objid = s.seqrelid
-      AND d.refclassid = 'pg_class'::regclass AND d.deptype IN ('a', 'i')
-      JOIN pg_class AS c ON c.oid = d.refobjid AND c.relkind IN ('r', 'p')
-      JOIN pg_attribute AS a ON a.attrelid = d.refobjid AND a.attnum = d.refobjsubid AND a.atttypid IN (20, 21, 23)
-      WHERE s.seqincrement = 1 AND NOT s.seqcycle AND EXISTS (SELECT FROM pg_index AS i
-      WHERE i.indrelid = d.refobjid AND i.indisunique AND i.indnatts = 1 AND i.indkey[0] = a.attnum)),
-      seen AS (SELECT owned.*, query_to_xml(format('SELECT max(%1$I) AS highest, count(*) AS taken, bool_or(%1$I = %2$s) AS next
-      FROM %3$s WHERE %1$I > %4$s', attname, last + 1, belongs_to, last), true, false, '') AS x FROM owned),
-      found AS (SELECT sequence, last, seqmax, (xpath('//highest/text()', x))[1]::text::bigint AS highest,
-      (xpath('//taken/text()', x))[1]::text::bigint AS taken, (xpath('//next/text()', x))[1]::text AS next FROM seen)
-      SELECT sequence, highest FROM found WHERE next = 'true' AND highest < seqmax / 10 * 9 AND taken * 2 >= highest - last
-  # Each refused row is rolled back, so that its database is among these.
-  databases:
-    type: text_list
-    description: A script of psql that runs a query in the database that it is in, and in the four where most was rolled back.
-    default:
-      - ":query ;"
-      - >-
-        SELECT coalesce(max(datname) FILTER (WHERE n = 1), current_database()) AS first,
-        coalesce(max(datname) FILTER (WHERE n = 2), current_database()) AS second,
-        coalesce(max(datname) FILTER (WHERE n = 3), current_database()) AS third,
-        coalesce(max(datname) FILTER (WHERE n = 4), current_database()) AS fourth
-        FROM (SELECT datname, row_number() OVER (ORDER BY s.xact_rollback DESC) AS n FROM pg_stat_database AS s JOIN pg_database AS d USING (datname)
-        WHERE d.datallowconn AND NOT d.datistemplate AND datname <> current_database() AND s.xact_rollback > 0) AS ranked \gset
-      - '\connect :"first"'
-      - ":query ;"
-      - '\connect :"second"'
-      - ":query ;"
-      - '\connect :"third"'
-      - ":query ;"
-      - '\connect :"fourth"'
-      - ":query ;"
+    description: The options with which psql reaches the server as that user.
+    from: "has(service.psql_connect) ? service.psql_connect : ['-p', string(service.port)]"
+    default: []
+  behind: { obsolete: true }
+  databases: { obsolete: true }
+
+target: { user: "${params.owner}", psql_connect: "${params.connect}" }
 
 diagnose:
-  - name: the_next_number_is_taken
-    measures: true
-    type: command
-    argv: [runuser, -u, "${params.owner}", --, psql, --no-psqlrc, -qAt, "${params.connect}", -v, "query=${params.behind}"]
-    env: { PGOPTIONS: "-c statement_timeout=3s -c search_path=pg_catalog" }
-    stdin: ${params.databases}
-    expect: result.stdout.trim() != ''
-    timeout: 3500ms
-
-pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
+  - name: duplicate_key_is_reported
     type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: a_sequence_is_behind
+    condition: incident.events.exists(e, e.message.matches('violates unique constraint "[A-Za-z0-9_]+"'))
+
+# The log only says where to look. The catalog and the table decide whether the sequence is behind.
+pre_execution_checks:
+  - use: severity_warrants_action
+  - name: reported
+    type: value
+    values:
+      lines: incident.events.map(e, e.message).filter(m, m.contains('violates unique constraint'))
+      key: result.lines[0].capture('violates unique constraint "([A-Za-z0-9_]+)"')
+    expect: result.key != ''
+  - use: postgres_psql
+    name: database
+    with:
+      sql: SELECT datname FROM pg_stat_database WHERE datname ~ '^[\w-]+$' ORDER BY xact_rollback DESC LIMIT 1
+    fail_action: escalate
+    reason: The failing statements are most likely in the database with the most rollbacks.
+  - name: key
     type: command
-    argv: [runuser, -u, "${params.owner}", --, psql, --no-psqlrc, -qAt, "${params.connect}", -v, "query=${params.behind}"]
-    env: { PGOPTIONS: "-c statement_timeout=30s -c search_path=pg_catalog" }
-    stdin: ${params.databases}
-    expect: result.stdout.trim() != ''
-    timeout_seconds: 40
+    argv: [runuser, -u, "${params.owner}", --, psql, -XqAtw, "${params.connect}",
+      "--dbname=${checks.database.stdout}", "--set=key=${checks.reported.key}"]
+    env: { PGOPTIONS: -c search_path=pg_catalog }
+    stdin: >-
+      SELECT conrelid::regclass, attname FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid
+      WHERE conname = :'key' AND conkey = ARRAY[attnum] AND atttypid IN (20, 21, 23)
+    expect: result.stdout.matches('^[\\w."]+[|]\\w+$')
+    fail_action: escalate
+    reason: The key must be one column of the type bigint, smallint or integer.
+  - name: column
+    type: value
+    values: { table: "checks.key.stdout.split('|')[0]", name: "checks.key.stdout.split('|')[1]" }
+  - name: owned
+    type: command
+    argv: [runuser, -u, "${params.owner}", --, psql, -XqAtw, "${params.connect}", "--dbname=${checks.database.stdout}",
+      "--set=table=${checks.column.table}", "--set=column=${checks.column.name}"]
+    env: { PGOPTIONS: -c search_path=pg_catalog }
+    stdin: >-
+      SELECT seqrelid::regclass, seqmax FROM pg_sequence
+      WHERE seqrelid = pg_get_serial_sequence(:'table', :'column')::regclass AND seqincrement = 1 AND NOT seqcycle
+    expect: result.stdout.matches('^[\\w."]+[|]\\d+$')
+    fail_action: escalate
+    reason: Without a plain ascending sequence, the application chooses the keys.
+  - name: sequence
+    type: value
+    values: { name: "checks.owned.stdout.split('|')[0]", limit: "int(checks.owned.stdout.split('|')[1])" }
+  - use: postgres_psql
+    name: next
+    with:
+      database: ${checks.database.stdout}
+      sql: SELECT last_value + is_called::int FROM ${checks.sequence.name}
+    fail_action: escalate
+  - use: postgres_psql
+    name: rows_ahead
+    with:
+      database: ${checks.database.stdout}
+      options: ["--set=c=${checks.column.name}", "--set=next=${checks.next.stdout}"]
+      sql: SELECT min(:"c"), max(:"c"), count(*) FROM ${checks.column.table} WHERE :"c" >= :next
+      prints: ^\d+\|\d+\|\d+$
+    reason: If no row is ahead of the sequence, the duplicates have another cause.
+  - name: taken
+    type: value
+    values:
+      numbers: checks.rows_ahead.stdout.split('|').map(n, int(n))
+      highest: result.numbers[1]
+      includes_next: result.numbers[0] == int(checks.next.stdout)
+      is_dense: result.numbers[2] * 2 > result.highest - result.numbers[0]
+    expect: result.includes_next && result.is_dense && result.highest < checks.sequence.limit / 10 * 9
+    fail_action: escalate
+    reason: A few rows with very high numbers would use up the sequence.
 
 steps:
-  - name: let_them_catch_up
-    type: command
-    argv: [runuser, -u, "${params.owner}", --, psql, --no-psqlrc, -qAt, "${params.connect}", -v, ON_ERROR_STOP=1, -v, "query=SELECT sequence, setval(sequence, highest) FROM (${params.behind}) AS behind"]
-    env: { PGOPTIONS: "-c statement_timeout=30s -c search_path=pg_catalog" }
-    stdin: ${params.databases}
-    timeout_seconds: 40
-    fail_action: escalate
-    reason: Numbers that are left out harm nobody.
+  - use: postgres_psql
+    name: advance_sequence
+    with:
+      database: ${checks.database.stdout}
+      options: ["--set=sequence=${checks.sequence.name}"]
+      sql: SELECT setval(:'sequence', greatest(last_value, ${checks.taken.highest})) FROM :sequence
 
 verification:
-  - name: none_is_behind
-    type: command
-    argv: [runuser, -u, "${params.owner}", --, psql, --no-psqlrc, -qAt, "${params.connect}", -v, ON_ERROR_STOP=1, -v, "query=${params.behind}"]
-    env: { PGOPTIONS: "-c statement_timeout=30s -c search_path=pg_catalog" }
-    stdin: ${params.databases}
-    expect: result.stdout.trim() == ''
-    timeout_seconds: 40
-    retries: 3
-    retry_delay: 1s
+  - use: postgres_psql
+    name: sequence_is_ahead
+    with:
+      database: ${checks.database.stdout}
+      options: ["--set=c=${checks.column.name}", "--set=sequence=${checks.sequence.name}"]
+      sql: SELECT max(:"c") <= (SELECT last_value FROM :sequence) FROM ${checks.column.table}
+      prints: ^t$
 
-no_rollback_reason: A sequence that was set back would give out numbers that are taken.
+no_rollback_reason: A sequence that was set back would issue numbers that are already taken.

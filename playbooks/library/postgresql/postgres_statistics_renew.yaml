@@ -1,21 +1,20 @@
 metadata:
   name: postgres_statistics_renew
-  version: "1.3.0"
+  version: "2.0.0"
+  summary: Analyze the PostgreSQL tables whose planner statistics are outdated.
   description: >
-    A query or report of PostgreSQL that took milliseconds takes seconds or minutes since a table was loaded, imported or
-    changed at large: "canceling statement due to statement timeout", "takes longer than", nobody waits for a lock. The
-    planner's statistics are those from before, since autovacuum did not come to the table or is switched off for it, and
-    it chooses a nested loop over what it takes for a few rows. Analyzes the tables that changed since, and no others.
+    A query or report of PostgreSQL that took milliseconds takes seconds or minutes since a table was loaded, imported
+    or changed at large: "canceling statement due to statement timeout", "takes longer than", nobody waits for a lock.
+    The planner's statistics are those from before, since autovacuum did not come to the table or is switched off for
+    it, and it chooses a nested loop over what it takes for a few rows. Analyzes the tables that changed since, and no
+    others.
   tags: [postgresql, analyze, statistics, planner, slow, import]
   impact: change
   idempotent: true
   proof: proven
   services: [postgresql]
   aliases: [timescaledb, enterprisedb]
-  not_when:
-    - waiting for a lock
-    - connection refused
-    - the disk is full
+  not_when: [waiting for a lock, connection refused, the disk is full]
   signature:
     series:
       - { metric: check.state, direction: above }
@@ -36,101 +35,81 @@ metadata:
 parameters:
   connect:
     type: text_list
-    description: How psql reaches the server.
-    from: "has(service.port) ? ['-p', string(service.port)] : ['-p', '5432']"
-    default: ["-p", "5432"]
+    description: The options with which psql reaches the server.
+    from: "['-p', string(service.port)]"
+    default: [-p, "5432"]
   user:
     type: text
-    description: The user that the server runs as.
+    description: The system user that the server runs as.
     from: service.user
     default: postgres
     pattern: "[a-z_][a-z0-9_-]*"
 
+target: { user: "${params.user}", psql_connect: "${params.connect}" }
+
+# A table counts as changed if 1,000 rows and a fifth of its size were modified since it was analyzed.
 diagnose:
-  # In the database to which most was written. Its users may have put functions there for a superuser to step on.
-  - name: a_table_changed_since_it_was_analyzed
+  - name: busiest_database_has_a_changed_table
     type: command
-    argv: [runuser, -u, "${params.user}", --, psql, --no-psqlrc, --quiet, --tuples-only, --no-align, --no-password, --set=ON_ERROR_STOP=1, "${params.connect}"]
-    stdin: |
-      SELECT datname AS busiest FROM pg_stat_database WHERE datname NOT LIKE 'template%'
-      ORDER BY tup_inserted + tup_updated + tup_deleted DESC LIMIT 1 \gset
-      \connect :"busiest"
-      SET search_path = pg_catalog;
-      SELECT count(*) FROM pg_stat_user_tables WHERE n_mod_since_analyze > 1000 + n_live_tup / 5;
-    expect: >-
-      result.stdout.trim() != '0' &&
-      (incident.events.exists(e, e.kind == 'check_failed' && !e.message.matches('FATAL|connection to server')) || has(service.health_url))
+    argv: [runuser, -u, "${params.user}", --, psql, -XqAtw, --set=ON_ERROR_STOP=1, "${params.connect}"]
+    env: { PGOPTIONS: -c search_path=pg_catalog }
+    stdin: |-
+      SELECT datname FROM pg_stat_database WHERE datname ~ '^\w+$' ORDER BY tup_inserted+tup_updated DESC LIMIT 1 \gset
+      \c :datname
+      SELECT max(n_mod_since_analyze - n_live_tup/5) FROM pg_stat_user_tables
+    expect: result.stdout != '' && int(result.stdout) > 1000
     timeout: 3500ms
-  # Who gave up waiting is in no list any more.
-  - name: nobody_waits_for_a_lock
+  - name: slowness_is_observed
+    type: condition
+    when: >-
+      !has(service.health_url) &&
+      !incident.events.exists(e, e.kind == 'check_failed' && !e.message.matches('FATAL|connection to server'))
+    condition: has(service.health_url)
+    reason: Without a check that reaches the server, nothing would show whether new statistics help.
+  - name: locks_are_not_the_cause
     type: sql_query
     query: >
-      SELECT count(*) AS n FROM pg_stat_activity a WHERE wait_event_type = 'Lock' OR xact_start < clock_timestamp() - interval '1s'
-        AND EXISTS (SELECT 1 FROM pg_locks l WHERE l.pid = a.pid AND l.locktype = 'relation' AND l.mode = 'AccessExclusiveLock')
-    expect: "result.rows[0].n == 0 && !incident.events.exists(e, e.message.matches('(?i)lock timeout|could not obtain lock')) ? null : false"
+      SELECT pid FROM pg_stat_activity WHERE wait_event_type = 'Lock' OR xact_start < now() - interval '1s'
+        AND pid IN (SELECT pid FROM pg_locks WHERE locktype = 'relation' AND mode = 'AccessExclusiveLock')
+    expect: >-
+      result.row_count > 0 || incident.events.exists(e, e.message.matches('(?i)lock timeout|could not obtain lock'))
+      ? false : null
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
+  - use: severity_warrants_action
+  - name: result_can_be_verified
     type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: a_check_will_tell_whether_it_helped
-    type: condition
-    condition: "incident.events.exists(e, e.kind == 'check_failed') || has(service.health_url)"
+    condition: incident.events.exists(e, e.kind == 'check_failed') || has(service.health_url)
     fail_action: escalate
-  - name: tables_that_changed
-    type: command
-    argv: [runuser, -u, "${params.user}", --, psql, --no-psqlrc, --quiet, --tuples-only, --no-align, --no-password, --set=ON_ERROR_STOP=1, "${params.connect}"]
-    stdin: |
-      SELECT datname AS busiest FROM pg_stat_database WHERE datname NOT LIKE 'template%'
-      ORDER BY tup_inserted + tup_updated + tup_deleted DESC LIMIT 1 \gset
-      \connect :"busiest"
-      SET search_path = pg_catalog;
-      SELECT count(*) FROM pg_stat_user_tables WHERE n_mod_since_analyze > 1000 + n_live_tup / 5;
-    expect: result.stdout.trim() != '0'
-    timeout_seconds: 15
+  - use: postgres_psql
+    name: busiest
+    with:
+      sql: SELECT datname FROM pg_stat_database WHERE datname ~ '^\w+$' ORDER BY tup_inserted + tup_updated DESC LIMIT 1
+      prints: ^\w+$
     fail_action: escalate
-    reason: Where the planner knows its tables, something else is slow.
+  - use: postgres_psql
+    name: tables
+    with:
+      database: ${checks.busiest.stdout}
+      sql: SELECT relid::regclass FROM pg_stat_user_tables WHERE n_mod_since_analyze > 1000 + n_live_tup / 5
+      prints: \S
+    fail_action: escalate
+    reason: If the statistics are current, something else is slow.
 
 steps:
-  - name: analyze_them
-    type: command
-    argv: [runuser, -u, "${params.user}", --, psql, --no-psqlrc, --quiet, --tuples-only, --no-align, --no-password, --set=ON_ERROR_STOP=1, "${params.connect}"]
-    stdin: |
-      SELECT datname AS busiest FROM pg_stat_database WHERE datname NOT LIKE 'template%'
-      ORDER BY tup_inserted + tup_updated + tup_deleted DESC LIMIT 1 \gset
-      \connect :"busiest"
-      SET search_path = pg_catalog;
-      SELECT format('ANALYZE (SKIP_LOCKED) %I.%I', schemaname, relname)
-      FROM pg_stat_user_tables WHERE n_mod_since_analyze > 1000 + n_live_tup / 5 \gexec
+  - use: postgres_psql
+    name: analyze_tables
+    with:
+      database: ${checks.busiest.stdout}
+      sql: ANALYZE (SKIP_LOCKED) ${checks.tables.stdout.lines().join(',')}
     timeout: 15m
-    fail_action: escalate
-    reason: It reads a sample of each, beside readers and writers.
 
 verification:
-  - name: the_check_is_content
-    type: metric_check
-    when: "incident.events.exists(e, e.kind == 'check_failed')"
-    series: >-
-      check.state{check="${incident.events.filter(e, e.kind == 'check_failed')[0].origin}"}
-    condition: value == 0.0
-    max_age: 10m
-    retries: 30
-    retry_delay: 1s
-  - name: it_answers
+  - use: check_passes
+  - name: service_responds
     type: http_check
     when: has(service.health_url)
     url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 20
-    retry_delay: 500ms
+    retries: 10
 
-no_rollback_reason: Statistics only tell the planner what is there.
+no_rollback_reason: PostgreSQL does not keep the old statistics, and no data is changed.

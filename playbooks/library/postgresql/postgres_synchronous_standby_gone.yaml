@@ -1,6 +1,7 @@
 metadata:
   name: postgres_synchronous_standby_gone
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Escalate when PostgreSQL commits wait for a synchronous standby that is gone.
   description: >
     PostgreSQL reads well, and no write is ever confirmed: every COMMIT hangs and waits for a synchronous standby that
     is gone, sessions pile up in wait event SyncRep, "a write was not committed", "canceling the wait for synchronous
@@ -20,13 +21,13 @@ metadata:
       - "SyncRep"
       - "(write|insert|commit)s? .*(not committed|hangs?|timed out)"
   max_route: escalate
-  references:
-    - https://www.postgresql.org/docs/current/warm-standby.html#SYNCHRONOUS-REPLICATION
+  references: [https://www.postgresql.org/docs/current/warm-standby.html#SYNCHRONOUS-REPLICATION]
 
 diagnose:
-  - name: commits_wait_for_a_standby_that_is_gone
+  - name: commits_wait_for_missing_standby
     type: sql_query
     query: >
-      SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < clock_timestamp() - interval '1 s')
-         AND NOT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')) AS gone
-    expect: result.rows[0].gone
+      SELECT pid FROM pg_stat_activity
+      WHERE wait_event = 'SyncRep' AND query_start < now() - interval '1s'
+        AND NOT EXISTS (SELECT 1 FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))
+    expect: result.row_count > 0

@@ -1,12 +1,12 @@
 metadata:
   name: postgres_temp_file_runaway
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Cancel PostgreSQL statements whose temporary files exceed a limit.
   description: >
-    A PostgreSQL query writes huge temporary files: a sort, hash or cartesian join spills into
-    pgsql_tmp, temporary bytes soar, the disk or the temporary tablespace fills, and
-    "could not write to file base/pgsql_tmp: No space left on device" or "temporary file size
-    exceeds temp_file_limit" is logged. Cancels the statement of the session whose temporary files
-    are the largest, beyond a limit, so that its space is free again at once.
+    A PostgreSQL query writes huge temporary files: a sort, hash or cartesian join spills into pgsql_tmp, temporary
+    bytes soar, the disk or the temporary tablespace fills, and "could not write to file base/pgsql_tmp: No space left
+    on device" or "temporary file size exceeds temp_file_limit" is logged. Cancels the statement of the session whose
+    temporary files are the largest, beyond a limit, so that its space is free again at once.
   tags: [postgresql, disk, temporary, queries]
   impact: change
   idempotent: true
@@ -37,135 +37,51 @@ metadata:
 parameters:
   session_bytes:
     type: integer
-    description: A session whose temporary files are larger than this together is cancelled.
+    description: The total size of temporary files that a session may have.
     default: 10737418240
     min: 1048576
     max: 109951162777600
   spare_applications:
     type: text
-    description: A regular expression over application names that are left alone.
+    description: A regular expression for application names to leave alone.
     default: "^(hale|pg_dump|pg_dumpall|pg_restore|pgbackrest|barman)"
 
 diagnose:
-  - name: a_session_writes_huge_temporary_files
+  - use: postgres_temp_file_sessions
+    name: session_exceeds_limit
+    with: { bytes: "${params.session_bytes}" }
     measures: true
-    type: sql_query
-    query: >
-      WITH files AS (
-        SELECT (regexp_match(f.name, '^pgsql_tmp([0-9]+)'))[1]::int AS pid, f.size
-        FROM pg_tablespace t CROSS JOIN LATERAL pg_ls_tmpdir(t.oid) f
-        WHERE t.spcname <> 'pg_global'
-      )
-      SELECT coalesce(max(bytes), 0) > $1::float8 AS huge
-      FROM (SELECT coalesce(a.leader_pid, f.pid) AS pid, sum(f.size)::float8 AS bytes
-            FROM files f LEFT JOIN pg_stat_activity a ON a.pid = f.pid GROUP BY 1) AS sessions
-    bind: ["${params.session_bytes}"]
-    expect: result.rows[0].huge
-    timeout: 3s
     recheck: true
+    timeout: 3s
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: incident_is_grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: database_answers
-    type: sql_query
-    query: SELECT 1
-    expect_rows: 1
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A database that does not answer has another problem.
-  - name: the_largest
-    type: sql_query
-    query: >
-      WITH files AS (
-        SELECT (regexp_match(f.name, '^pgsql_tmp([0-9]+)'))[1]::int AS pid, f.size
-        FROM pg_tablespace t CROSS JOIN LATERAL pg_ls_tmpdir(t.oid) f
-        WHERE t.spcname <> 'pg_global'
-      ), sessions AS (
-        SELECT coalesce(a.leader_pid, f.pid) AS pid, sum(f.size)::float8 AS bytes
-        FROM files f LEFT JOIN pg_stat_activity a ON a.pid = f.pid GROUP BY 1
-      )
-      SELECT count(*) AS sessions, coalesce(max(s.bytes), 0) AS bytes
-      FROM sessions s
-      JOIN pg_stat_activity a ON a.pid = s.pid
-      JOIN pg_roles r ON r.oid = a.usesysid
-      WHERE s.bytes > $1::float8 AND a.state = 'active'
-        AND NOT r.rolsuper AND NOT r.rolreplication
-        AND a.application_name !~* $2::text
-    bind:
-      - ${params.session_bytes}
-      - ${params.spare_applications}
-    expect_rows: 1
-    expect: result.rows[0].sessions > 0
-    timeout_seconds: 10
+  - use: severity_warrants_action
+  - use: postgres_temp_file_sessions
+    name: temp_file_sessions
+    with: { bytes: "${params.session_bytes}" }
     retries: 3
     fail_action: escalate
-    reason: Otherwise something else fills the disk, or a session that is not to be touched.
+  - name: runaways
+    type: sql_query
+    query: >
+      SELECT pid, concat(state_change, backend_xid) AS marker
+      FROM pg_stat_activity JOIN pg_roles ON pg_roles.oid = usesysid
+      WHERE pid = ANY ($1) AND backend_type = 'client backend' AND state = 'active'
+        AND NOT rolsuper AND NOT rolreplication AND application_name !~* $2
+    bind: ["${checks.temp_file_sessions.rows.map(s, s.pid)}", "${params.spare_applications}"]
+    expect: result.row_count > 0
+    fail_action: escalate
+    reason: Superusers, backups and idle sessions are left to an operator.
 
 steps:
-  - name: cancel_the_largest
-    type: sql_query
-    writes: true
-    query: >
-      WITH files AS (
-        SELECT (regexp_match(f.name, '^pgsql_tmp([0-9]+)'))[1]::int AS pid, f.size
-        FROM pg_tablespace t CROSS JOIN LATERAL pg_ls_tmpdir(t.oid) f
-        WHERE t.spcname <> 'pg_global'
-      ), sessions AS (
-        SELECT coalesce(a.leader_pid, f.pid) AS pid, sum(f.size)::float8 AS bytes
-        FROM files f LEFT JOIN pg_stat_activity a ON a.pid = f.pid GROUP BY 1
-      ), cancelled AS MATERIALIZED (
-        SELECT pg_cancel_backend(a.pid) AS done
-        FROM sessions s
-        JOIN pg_stat_activity a ON a.pid = s.pid
-        JOIN pg_roles r ON r.oid = a.usesysid
-        WHERE s.bytes > $1::float8 AND a.state = 'active'
-          AND a.backend_type = 'client backend' AND a.pid <> pg_backend_pid()
-          AND NOT r.rolsuper AND NOT r.rolreplication
-          AND a.application_name !~* $2::text
-      )
-      SELECT count(*) FILTER (WHERE done) AS cancelled FROM cancelled
-    bind:
-      - ${params.session_bytes}
-      - ${params.spare_applications}
-    expect_rows: 1
-    timeout_seconds: 10
-    fail_action: escalate
+  - { use: postgres_interrupt_sessions, name: cancel_statements, with: { sessions: "${checks.runaways.rows}" } }
 
 verification:
-  - name: its_files_are_gone
-    type: sql_query
-    query: >
-      WITH files AS (
-        SELECT (regexp_match(f.name, '^pgsql_tmp([0-9]+)'))[1]::int AS pid, f.size
-        FROM pg_tablespace t CROSS JOIN LATERAL pg_ls_tmpdir(t.oid) f
-        WHERE t.spcname <> 'pg_global'
-      )
-      SELECT coalesce(max(bytes), 0) <= $1::float8 AS gone
-      FROM (SELECT coalesce(a.leader_pid, f.pid) AS pid, sum(f.size)::float8 AS bytes
-            FROM files f LEFT JOIN pg_stat_activity a ON a.pid = f.pid GROUP BY 1) AS sessions
-    bind: ["${params.session_bytes}"]
-    expect_rows: 1
-    expect: result.rows[0].gone
-    timeout_seconds: 10
+  - use: postgres_temp_file_sessions
+    name: files_are_gone
+    with: { bytes: "${params.session_bytes}", exist: false }
     retries: 20
-    retry_delay: 1s
     hold: 2s
-  - name: test_new_connection
-    type: sql_query
-    new_connection: true
-    query: SELECT 1
-    expect_rows: 1
-    timeout_seconds: 5
+  - { name: test_new_connection, type: sql_query, new_connection: true, query: SELECT 1, timeout: 5s }
 
-no_rollback_reason: A cancelled query is rolled back by the server and can be sent again.
+no_rollback_reason: The server rolls back a canceled statement. Its client has to send it again.

@@ -1,12 +1,12 @@
 metadata:
   name: postgres_walreceiver_restart
-  version: "1.2.0"
+  version: "2.0.0"
+  summary: Restart the WAL receiver of a PostgreSQL standby that no longer streams.
   description: >
-    A PostgreSQL standby no longer receives WAL although its primary is up: the walreceiver is
-    gone, hangs or is stopped, "could not receive data from WAL stream", "terminating walreceiver
-    due to timeout" or no message at all, pg_stat_wal_receiver stands still and replication lag
-    grows. Lets a stopped walreceiver go on, else ends it so that the standby connects anew, reads
-    its configuration again, and checks that it streams.
+    A PostgreSQL standby no longer receives WAL although its primary is up: the walreceiver is gone, hangs or is
+    stopped, "could not receive data from WAL stream", "terminating walreceiver due to timeout" or no message at all,
+    pg_stat_wal_receiver stands still and replication lag grows. Lets a stopped walreceiver go on, else ends it so
+    that the standby connects anew, reads its configuration again, and checks that it streams.
   tags: [postgresql, replication, standby, lag, walreceiver]
   impact: change
   idempotent: true
@@ -32,170 +32,107 @@ metadata:
   max_route: execute
   scope: service
   max_duration: 5m
-  references:
-    - https://www.postgresql.org/docs/current/warm-standby.html#STREAMING-REPLICATION
+  references: [https://www.postgresql.org/docs/current/warm-standby.html#STREAMING-REPLICATION]
 
 parameters:
   process:
     type: text
-    description: A regular expression over the title of this server's walreceiver.
+    description: A regular expression for the title of this server's WAL receiver.
     from: service.walreceiver
     default: "^postgres: .*walreceiver"
   silent_seconds:
     type: duration
-    description: A receiver that has heard nothing for longer than this does not stream. An idle primary is heard every 30 seconds.
+    description: How long the receiver may go without a message. An idle primary sends one every 30 s.
     default: 35s
     min: 1
     max: 86400
   as_its_user:
     type: text_list
-    description: Options of setpriv for pg_isready. Asked by another user than its own, the server logs a failed authentication.
-    from: "service.?unit.orValue('').startsWith('postgresql@') ? ['--reuid=postgres', '--regid=postgres', '--clear-groups', '--reset-env'] : ['--']"
+    description: The options of setpriv for pg_isready. As another user, it makes the server log a failed login.
+    from: >-
+      service.?unit.orValue('').startsWith('postgresql@')
+      ? ['--reuid=postgres', '--regid=postgres', '--clear-groups', '--reset-env'] : ['--']
     default: ["--"]
 
 diagnose:
   - name: nothing_is_received
     type: sql_query
-    query: >
-      SELECT pg_is_in_recovery() AND NOT EXISTS (
-        SELECT FROM pg_stat_wal_receiver
-        WHERE status = 'streaming'
-          AND last_msg_receipt_time > clock_timestamp() - make_interval(secs => $1::float8)) AS silent
-    bind: ["${params.silent_seconds}"]
-    expect: result.rows[0].silent
     recheck: true
-  - name: all_that_came_is_replayed
-    type: sql_query
     query: >
-      SELECT pg_is_in_recovery()
-         AND coalesce(pg_last_wal_receive_lsn() <= pg_last_wal_replay_lsn(), true) AS replayed
-    expect: result.rows[0].replayed
-  - name: no_signal_holds_it_up
+      SELECT 1 WHERE pg_is_in_recovery() AND NOT EXISTS (SELECT 1 FROM pg_stat_wal_receiver
+        WHERE status = 'streaming' AND last_msg_receipt_time > now() - make_interval(secs => $1))
+    bind: ["${params.silent_seconds}"]
+    expect: result.row_count == 1
+  - name: replay_is_current
+    type: sql_query
+    query: SELECT 1 WHERE pg_is_in_recovery() AND (pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn()) IS NOT TRUE
+    expect: result.row_count == 1
+  - name: no_wal_process_is_paused
     type: process
-    operation: count
     match: { cmdline: "^postgres: ([^ ]+: )?(walreceiver|walsender|archiver)( |$)", state: T, limit: 20 }
     expect: "result.count == 0 ? null : false"
-    reason: What a signal stopped only has to go on, which postgres_wal_process_resume sees to.
+    reason: postgres_wal_process_resume treats that.
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: incident_is_grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: database_answers
-    type: sql_query
-    query: SELECT 1
-    expect_rows: 1
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A database that does not answer has another problem.
-  - name: nothing_is_lost
+  - use: severity_warrants_action
+  - name: standby_can_catch_up
     type: condition
     condition: >-
-      !incident.events.exists(e, e.message.matches("replication slot .* does not exist|requested WAL segment .* has already been removed|requested starting point .* is ahead|requested timeline .* is not"))
+      !incident.events.exists(e, e.message.matches(
+      'replication slot .* does not exist|has already been removed|starting point .* is ahead|timeline .* is not'))
     fail_action: escalate
-    reason: Such a standby has to be rebuilt or rewound, or its slot made again on the primary.
-  - name: where_its_primary_is
+    reason: The standby must be rebuilt or rewound, or its slot created again.
+  - name: receiver
     type: sql_query
     query: >
-      SELECT coalesce(substring(c from '(?:^|[[:space:]])hostaddr[[:space:]]*=[[:space:]]*''?([^''[:space:]]+)'),
-                      substring(c from '(?:^|[[:space:]])host[[:space:]]*=[[:space:]]*''?([^''[:space:]]+)'), '') AS host,
-             coalesce(substring(c from '(?:^|[[:space:]])port[[:space:]]*=[[:space:]]*''?([0-9,]+)'), '5432') AS port
-      FROM (SELECT coalesce(current_setting('primary_conninfo', true), '')) AS s (c)
+      SELECT pid, coalesce(substring(conninfo FROM '\mhostaddr\s*=\s*''?([^''\s]+)'),
+                           substring(conninfo FROM '\mhost\s*=\s*''?([^''\s]+)'), '') AS host,
+             coalesce(substring(conninfo FROM '\mport\s*=\s*''?([0-9,]+)'), '5432') AS port
+      FROM pg_stat_activity, current_setting('primary_conninfo') AS conninfo WHERE backend_type = 'walreceiver'
     expect_rows: 1
-    timeout_seconds: 5
     fail_action: escalate
-  - name: its_primary_answers
+    reason: Without a receiver, the primary is rejecting the standby's attempts to connect. The log says why.
+  - name: primary_responds
     type: command
-    when: checks.where_its_primary_is.rows[0].host != ''
-    argv: [setpriv, "${params.as_its_user}", pg_isready, --username=postgres, --timeout=2, "--host=${checks.where_its_primary_is.rows[0].host}", "--port=${checks.where_its_primary_is.rows[0].port}"]
-    timeout_seconds: 5
+    when: checks.receiver.rows[0].host != ''
+    argv: [setpriv, "${params.as_its_user}", pg_isready, --username=postgres, --timeout=2,
+      "--host=${checks.receiver.rows[0].host}", "--port=${checks.receiver.rows[0].port}"]
     retries: 3
-    retry_delay: 1s
     fail_action: escalate
-    reason: The cause is on the primary's host, or on the way to it. The standby goes on by itself as soon as it can connect.
-  - name: a_receiver_is_there
-    type: command
-    argv: [pgrep, --full, "${params.process}"]
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Without one the server tries every few seconds and is turned away, as by a wrong password; its log says why.
-  - name: it_does_not_stream
+  - name: still_silent
     type: sql_query
     query: >
-      SELECT pg_is_in_recovery() AND NOT EXISTS (
-               SELECT FROM pg_stat_wal_receiver
-               WHERE status = 'streaming'
-                 AND last_msg_receipt_time > clock_timestamp() - make_interval(secs => $1::float8)) AS silent,
-             coalesce(pg_last_wal_receive_lsn()::text, '0/0') AS at
+      SELECT 1 FROM pg_stat_wal_receiver
+      WHERE status = 'streaming' AND last_msg_receipt_time > now() - make_interval(secs => $1)
     bind: ["${params.silent_seconds}"]
-    expect_rows: 1
-    expect: result.rows[0].silent
-    timeout_seconds: 5
-    fail_action: abort
-    reason: A standby that streams is not disturbed.
+    expect_rows: 0
 
 steps:
-  - name: let_a_stopped_receiver_go_on
+  - name: resume_receiver
     type: process
-    match: { cmdline: "${params.process}", state: T, limit: 1 }
+    match: { pid: "${checks.receiver.rows[0].pid}", cmdline: "${params.process}", state: T }
     operation: signal
     signal: CONT
-    fail_action: warn
-  - name: read_the_configuration_again
+  - name: reload_configuration
     type: sql_query
-    query: SELECT pg_reload_conf() AS reloaded
-    expect_rows: 1
-    expect: result.rows[0].reloaded
-    timeout_seconds: 5
+    query: SELECT pg_reload_conf()
     fail_action: warn
-    reason: A corrected primary_conninfo takes effect by it; it needs a grant or a superuser.
-  - name: end_the_receiver
+    reason: It matters only if `primary_conninfo` was corrected, and it needs a grant.
+  - name: end_receiver
     type: process
-    match: { cmdline: "${params.process}", limit: 1 }
+    match: { pid: "${checks.receiver.rows[0].pid}", cmdline: "${params.process}" }
     operation: signal
-    signal: TERM
     grace: 10s
-    fail_action: escalate
-    reason: The server starts another at once. It is never killed - that would restart the server.
+    reason: The server starts a new one. SIGKILL would restart the whole server.
 
 verification:
-  - name: it_streams_again
+  - name: standby_streams
     type: sql_query
     query: >
-      SELECT EXISTS (SELECT FROM pg_stat_wal_receiver
-                     WHERE status = 'streaming'
-                       AND last_msg_receipt_time > clock_timestamp() - interval '30s') AS streams
+      SELECT 1 FROM pg_stat_wal_receiver WHERE status = 'streaming' AND last_msg_receipt_time > now() - interval '30s'
     expect_rows: 1
-    expect: result.rows[0].streams
-    timeout_seconds: 5
     retries: 30
-    retry_delay: 1s
     hold: 2s
-  - name: nothing_was_lost
-    type: sql_query
-    query: SELECT coalesce(pg_last_wal_receive_lsn() >= $1::text::pg_lsn, false) AS on_the_way
-    bind: ["${checks.it_does_not_stream.rows[0].at}"]
-    expect_rows: 1
-    expect: result.rows[0].on_the_way
-    timeout_seconds: 5
-    retries: 10
-  - name: the_check_is_content
-    type: metric_check
-    when: "incident.events.exists(e, e.kind == 'check_failed')"
-    series: >-
-      check.state{check="${incident.events.filter(e, e.kind == 'check_failed')[0].origin}"}
-    condition: value == 0.0
-    max_age: 10m
-    retries: 60
-    retry_delay: 1s
+  - use: check_passes
 
-no_rollback_reason: The server starts its receiver by itself; an ended one has nothing to go back to.
+no_rollback_reason: An ended receiver cannot be restored, and the server starts a new one by itself.
