@@ -1,11 +1,12 @@
 metadata:
   name: mysql_binary_log_list_repair
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Remove deleted binary logs from their index, and start MySQL or MariaDB.
   description: >
     MySQL or MariaDB does not start any more since somebody deleted its binary logs by hand, with rm, to make room:
     "File './mysql-bin.000012' not found (Errcode: 2 "No such file or directory")", "Failed to open log", "Could not
-    open log file", "Can't init tc log", "Aborting". Their list, mysql-bin.index, still names them. Takes out of the list
-    what is gone, keeps the numbers going on, and starts the server. Tables are not touched.
+    open log file", "Can't init tc log", "Aborting". Their list, mysql-bin.index, still names them. Takes out of the
+    list what is gone, keeps the numbers going on, and starts the server. Tables are not touched.
   tags: [mysql, mariadb, binlog, index, deleted]
   impact: change
   idempotent: true
@@ -37,202 +38,91 @@ metadata:
     - https://dev.mysql.com/doc/refman/8.4/en/purge-binary-logs.html
 
 parameters:
-  owner:
-    type: text
-    description: The user that the server runs as.
-    from: service.user
-    default: mysql
-    pattern: "[a-z_][a-z0-9_-]*"
-  where_they_are:
-    type: text
-    description: An awk program that reads the server's options and prints the directory of its data and that of its binary logs.
-    default: >-
-      { sub(/^--(loose[-_])?/, ""); at = index($0, "="); name = at ? substr($0, 1, at - 1) : $0; gsub(/_/, "-", name);
-      said[name] = at ? substr($0, at + 1) : "" }
-      END { data = said["datadir"] == "" ? "/var/lib/mysql" : said["datadir"]; sub(/\/+$/, "", data);
-      logs = said["log-bin"] ~ /^\// ? said["log-bin"] : data "/x"; sub(/\/+[^\/]*$/, "", logs);
-      if (said["log-bin-index"] == "" && (data logs) ~ /^[A-Za-z0-9_.@\/-]+$/) print data " " logs }
-  what_is_gone:
-    type: text
-    description: An awk program that prints the last file of a list if that is gone.
-    default: >-
-      { file = $0; if ((getline line < file) >= 0) { close(file); gone = "" } else gone = file }
-      END { if (gone ~ /^[A-Za-z0-9_.@\/-]+[.][0-9][0-9][0-9][0-9][0-9][0-9]+$/) printf "%s", gone }
-  what_is_there:
-    type: text
-    description: An awk program that writes those files of a list that are there into another.
-    default: >-
-      BEGIN { printf "" > out } { file = $0; if (file != last && (getline line < file) >= 0) { close(file); print $0 > out } }
+  owner: { type: text, from: service.user, default: mysql, pattern: "[a-z_][a-z0-9_-]*", description: The server user. }
+  where_they_are: { obsolete: true }
+  what_is_gone: { obsolete: true }
+  what_is_there: { obsolete: true }
 
 diagnose:
-  - name: it_misses_a_binary_log
-    type: command
-    when: has(service.unit)
-    argv: [find, /, -maxdepth, "0",
-      -exec, journalctl, --unit, "${service.unit}", --lines=60, --reverse, --since=-15min, --output=cat, --quiet, --no-pager, ";", ",",
-      -exec, tail, "--lines=40", "${service.?log_path.orValue('/var/log/mysql/error.log')}", ";"]
-    expect_exit: [0, 1]
-    expect: "result.stdout.matches(\"(?i)file '[^'\\n]*[.][0-9]{6,}' not found .errcode: 2\\\\b\") && result.stdout.contains(\"Can't init tc log\")"
-    timeout: 3500ms
-  - name: it_does_not_run
-    type: systemd_unit
-    when: has(service.unit)
-    unit: ${service.unit}
-    expect: result.active_state in ['failed', 'inactive'] || result.sub_state.startsWith('auto-restart')
+  - name: binary_log_is_missing
+    type: condition
+    when: has(facts.unit)
+    condition: >-
+      facts.log.lines.exists(line, line.matches('(?i)[.][0-9]{6,}. not found .errcode: 2\\b')) &&
+      facts.log.lines.exists(line, line.contains("Can't init tc log"))
+  - name: server_is_down
+    type: condition
+    when: has(facts.unit)
+    condition: facts.unit.active_state in ['failed', 'inactive'] || facts.unit.sub_state.startsWith('auto-restart')
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: it_is_the_host_s_own_server
+  - use: severity_warrants_action
+  - name: is_default_instance
     type: condition
-    condition: "service.?unit.orValue('') in ['mariadb.service', 'mysql.service', 'mysqld.service']"
+    condition: service.?unit.orValue('') in ['mariadb.service', 'mysql.service', 'mysqld.service']
     fail_action: escalate
-    reason: Where another instance keeps its logs is not known.
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
+    reason: The options of another instance are unknown.
+  - name: unit_has_failed
     type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_does_not_run_now
-    type: systemd_unit
-    unit: ${service.unit}
-    expect: result.active_state == 'failed' || result.sub_state.startsWith('auto-restart')
-    timeout_seconds: 10
+    condition: facts.unit.is_failed || facts.unit.sub_state.startsWith('auto-restart')
     retries: 5
-    reason: What runs misses nothing, and what is inactive was stopped by somebody.
-  - name: nobody_keeps_it_down
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: may_start
-    timeout_seconds: 15
+  - { name: may_start, type: systemd_unit, unit: "${service.unit}", operation: may_start, fail_action: escalate }
+  - use: mysql_binary_log_index
+    with: { owner: "${params.owner}" }
+  - name: newest_log_is_missing
+    type: condition
+    condition: "!(checks.index.newest.basename() in checks.log_files.items)"
     fail_action: escalate
-    reason: Whoever put it aside does not want it to run, and on a standby it has to stay down.
-  - name: its_options
-    type: command
-    argv: [my_print_defaults, "--mysqld"]
-    expect: "!result.stdout.matches('(?mi)^--(loose[-_])?wsrep[-_]cluster[-_]address=[^a-z0-9]*gcomm://[^a-z0-9]*$')"
-    timeout_seconds: 10
+  - name: shutdown_was_clean
+    type: inspect
+    source: files
+    path: ${checks.directories.logs}/*.state
+    where: item.type == 'file' && item.owner == params.owner
+    expect: result.count > 0
     fail_action: escalate
-    reason: With an empty address a node of Galera begins a cluster of its own, beside the one that there is.
-  - name: where_they_are
-    type: command
-    argv: [awk, "${params.where_they_are}"]
-    stdin: ${checks.its_options.stdout}
-    expect: result.stdout.trim().matches('^/[^ ]+ /[^ ]+$')
-    timeout_seconds: 5
+    reason: After a crash, only the deleted logs had the last GTID. The server would reuse GTIDs, which replicas skip.
+  - name: files_are_not_in_use
+    type: inspect
+    source: open_files
+    where: item.path.startsWith(checks.directories.data + '/') || item.path.startsWith(checks.directories.logs + '/')
+    expect: result.count == 0
     fail_action: escalate
-  - name: data_directory
-    type: command
-    argv: [awk, "{ printf \"%s\", $1 }"]
-    stdin: ${checks.where_they_are.stdout}
-    timeout_seconds: 5
-  - name: log_directory
-    type: command
-    argv: [awk, "{ printf \"%s\", $2 }"]
-    stdin: ${checks.where_they_are.stdout}
-    timeout_seconds: 5
-  - name: their_list
-    type: command
-    argv: [find, "${checks.log_directory.stdout}", -maxdepth, "1", -type, f, -name, "*.index", "!", -name, "*relay*", -user, "${params.owner}", -size, "+0", -print]
-    expect: result.stdout.trim().matches('^/[A-Za-z0-9_.@/-]+$')
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: Of several lists a person has to say which is the server's.
-  - name: the_last_that_is_gone
-    type: command
-    argv: [runuser, -u, "${params.owner}", --, awk, "${params.what_is_gone}", "${checks.their_list.stdout.trim()}"]
-    cwd: ${checks.data_directory.stdout}
-    expect: >-
-      result.stdout.startsWith(checks.log_directory.stdout + '/') ||
-      result.stdout.matches('^[.]/[^/]+$') && checks.log_directory.stdout == checks.data_directory.stdout
-    timeout_seconds: 20
-    fail_action: escalate
-    reason: The list and the logs lie in one directory, so that no missing disk looks like deleted files.
-  - name: it_noted_its_position_as_it_ended
-    type: command
-    argv: [find, "${checks.log_directory.stdout}", -maxdepth, "1", -type, f, -name, "*.state", -user, "${params.owner}", -print, -quit]
-    expect: result.stdout != ''
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: After a crash only the logs that are gone knew the last GTID. It would count from an old one again, and replicas
-      would leave out what is written until it has caught up with them.
-  - name: nobody_copies_its_data
-    type: command
-    argv: [find, /proc, -mindepth, "3", -maxdepth, "3", -path, "/proc/[0-9]*/fd/*", "(", -lname, "${checks.data_directory.stdout}/*",
-      -o, -lname, "${checks.log_directory.stdout}/*", ")", -print, -quit]
-    expect_exit: [0, 1]
-    expect: result.stdout == ''
-    timeout_seconds: 20
-    fail_action: escalate
-    reason: Whoever has its files in hand may be bringing the logs back.
+    reason: An operator may be restoring the logs.
+  - name: remaining_logs
+    type: inspect
+    source: list
+    items: ${checks.index_entries.items}
+    where: item.basename() in checks.log_files.items
+    select: item + '\n'
 
 steps:
-  - name: keep_the_old_list
-    type: command
-    argv: [runuser, -u, "${params.owner}", --, cp, --no-target-directory, --remove-destination, "${checks.their_list.stdout.trim()}", "${checks.their_list.stdout.trim()}.old"]
-    timeout_seconds: 10
-    fail_action: escalate
-  # The next log gets the number after the highest that lies there. Begun anew at 1, replicas would read the wrong one.
-  - name: let_the_numbers_go_on
-    type: command
-    argv: [runuser, -u, "${params.owner}", --, touch, "${checks.the_last_that_is_gone.stdout}"]
-    cwd: ${checks.data_directory.stdout}
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: name_only_what_is_there
-    type: command
-    argv: [runuser, -u, "${params.owner}", --, awk, -v, "out=${checks.their_list.stdout.trim()}", -v, "last=${checks.the_last_that_is_gone.stdout}",
-      "${params.what_is_there}", "${checks.their_list.stdout.trim()}.old"]
-    cwd: ${checks.data_directory.stdout}
-    timeout_seconds: 20
-    fail_action: escalate
-  - name: forget_its_failures
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: reset_failed
-    timeout_seconds: 30
-    fail_action: warn
-  - name: start_it
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: start
-    expect_state: active
-    timeout: 5m
-    fail_action: escalate
-    reason: Where a transaction was being written to a log that is gone, the server says so and a person decides.
-  - name: remove_the_empty_file
-    type: command
-    argv: [runuser, -u, "${params.owner}", --, find, "${checks.the_last_that_is_gone.stdout}", -maxdepth, "0", -type, f, -empty, -delete]
-    cwd: ${checks.data_directory.stdout}
-    timeout_seconds: 10
+  - name: create_placeholder
+    type: file
+    operation: write
+    path: ${checks.directories.logs}/${checks.index.newest.basename()}
+    content: ""
+    owner: "${params.owner}:"
+    mode: "0660"
+    reason: The next log is numbered after the highest file. If it began at 1 again, replicas would read the wrong one.
+  - name: rewrite_index
+    type: file
+    operation: write
+    path: ${checks.index.path}
+    content: ${checks.remaining_logs.items.join('')}
+  - { name: start, type: service, operation: start, timeout: 5m }
+  - name: remove_placeholder
+    type: file
+    operation: delete
+    path: ${checks.directories.logs}/${checks.index.newest.basename()}
     fail_action: warn
 
 verification:
-  - name: it_stays_up
-    type: systemd_unit
-    unit: ${service.unit}
-    expect_state: active
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
-  - name: it_answers_again
-    type: command
-    argv: ["${service.?mysql_admin.orValue('mysqladmin')}", "${has(service.mysql_connect) ? service.mysql_connect : ['--connect-timeout=3']}", ping]
-    timeout_seconds: 10
+  - name: server_responds
+    type: condition
+    condition: facts.mysql.responds
     retries: 30
-    retry_delay: 1s
     fail_action: escalate
-  - name: test_application_health
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 10
-    retry_delay: 500ms
+    reason: Once the server has started, it has added a log to the index, so the old index must not be restored.
+  - { use: service_is_healthy, fail_action: escalate }
 
-no_rollback_reason: The old list lies beside the new one, and what it names besides is gone.
+no_rollback_reason: Hale restores the index if the start fails. A server that has started needs the new index.

@@ -1,11 +1,12 @@
 metadata:
   name: mysql_blocking_read_kill
-  version: "1.3.0"
+  version: "2.0.0"
+  summary: Cancel a slow MySQL or MariaDB read that blocks writes.
   description: >
-    Writes to MySQL or MariaDB hang or fail with "Lock wait timeout exceeded; try restarting transaction" behind a slow
-    report that is still running: a SELECT with LOCK IN SHARE MODE or FOR UPDATE holds the rows, one over a MyISAM table
-    leaves them "Waiting for table level lock", or an ALTER TABLE queues behind it. Ends that statement with KILL QUERY if
-    its transaction has changed nothing; never dumps or backups.
+    Writes to MySQL or MariaDB hang or fail with "Lock wait timeout exceeded; try restarting transaction" behind a
+    slow report that is still running: a SELECT with LOCK IN SHARE MODE or FOR UPDATE holds the rows, one over a
+    MyISAM table leaves them "Waiting for table level lock", or an ALTER TABLE queues behind it. Ends that statement
+    with KILL QUERY if its transaction has changed nothing; never dumps or backups.
   tags: [mysql, mariadb, locks, report, blocking]
   impact: change
   idempotent: true
@@ -32,130 +33,93 @@ metadata:
     - https://mariadb.com/kb/en/kill/
 
 parameters:
-  connect:
-    type: text_list
-    description: How the client reaches the server, as a user that may see and end all sessions.
-    from: >-
-      has(service.mysql_connect) ? service.mysql_connect : ['--connect-timeout=3'] + (service.?port.orValue(3306) != 3306 &&
-      (service.?software.orValue('') + ' ' + service.?unit.orValue('')).matches('(?i)(mysql|mariadb|percona)') ?
-      ['--protocol=TCP', '--host=' + service.?host.orValue('127.0.0.1'), '--port=' + string(service.port)] : [])
-    default: ["--connect-timeout=3"]
+  blocking_seconds: { type: duration, default: 30s, min: 1, max: 40, description: How long a blocking read may run. }
   spare_users:
     type: text
-    description: A regular expression over users that are left alone.
-    default: "^(root|mysql|mariadb[.]sys|event_scheduler|system user|unauthenticated user|repl.*|.*backup.*|mysqldump|hale.*)$"
-    pattern: "[A-Za-z0-9_.*?+|^$()\\[\\] -]*"
-  blocking_seconds:
-    type: duration
-    description: A read that others wait for is ended once it has run for longer than this.
-    default: 30s
-    min: 1
-    max: 40
-  reads:
-    type: text
-    description: SQL for running statements `p` that only read, and wait for nobody, with their transactions `t`.
+    description: A regular expression for the users to leave alone.
     default: >-
-      information_schema.processlist p LEFT JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id
-      WHERE p.time >= 2 AND p.info NOT RLIKE '(?s)SQL_NO_CACHE|OUTFILE|WITH[[:space:]].*[)][[:space:]]*(UPDATE|DELETE)[[:space:]]'
-      AND p.info RLIKE '^([[:space:](]|/[*][^!*]*[*]/|SET STATEMENT [[:alnum:]_=., ]+ FOR)*(SELECT|WITH)[[:space:](]'
-      AND COALESCE(t.trx_rows_modified, 0) = 0 AND NOT t.trx_state <=> 'LOCK WAIT' AND COALESCE(p.state, '') NOT LIKE 'Waiting for%'
-  waited_for:
-    type: text
-    description: SQL for whether a younger statement waits at a table that `p` names, for a kind of lock that `p` has.
-    default: >-
-      EXISTS (SELECT 1 FROM information_schema.tables x, information_schema.processlist w
-      LEFT JOIN information_schema.innodb_trx v ON v.trx_mysql_thread_id = w.id
-      WHERE w.time <= p.time AND (v.trx_state = 'LOCK WAIT' AND t.trx_rows_locked > 0
-      OR w.state IN ('Waiting for table level lock', 'Waiting for table flush')
-      OR w.state = 'Waiting for table metadata lock' AND w.info RLIKE '^[[:space:]]*(ALTER TABLE|CREATE INDEX|FLUSH TABLE)')
-      AND (x.table_schema = p.db OR LOCATE(x.table_schema, p.info)) AND (x.table_schema = w.db OR LOCATE(x.table_schema, w.info))
-      AND FIND_IN_SET(x.table_name, REGEXP_REPLACE(p.info, '[^[:alnum:]_]+', ','))
-      AND FIND_IN_SET(x.table_name, REGEXP_REPLACE(w.info, '[^[:alnum:]_]+', ',')))
-  named_by_innodb:
-    type: text
-    description: What leaves out a read whose rows nobody wants; MariaDB alone can say it so.
-    from: >-
-      (service.?software.orValue('') + ' ' + service.?unit.orValue('')).matches('(?i)mariadb') ?
-      'AND (COALESCE(t.trx_rows_locked, 0) = 0 OR t.trx_id IN (SELECT blocking_trx_id FROM information_schema.innodb_lock_waits))' : ''
-    default: ""
+      ^(root|mysql|mariadb[.]sys|event_scheduler|system user|unauthenticated user|repl.*|.*backup.*|mysqldump|hale.*)$
+  connect: { type: text_list, from: service.mysql_connect, default: [], description: The client's options. }
+  reads: { obsolete: true }
+  waited_for: { obsolete: true }
+  named_by_innodb: { obsolete: true }
+
+target:
+  mysql_connect: ${params.connect}
 
 diagnose:
-  # Who gave up waiting is gone from the list until he tries again, so beside a long read it looks three times.
-  - name: others_wait_for_a_running_read
+  - name: slow_read_blocks_others
+    type: mysql_query
     measures: true
-    type: command
-    argv: [env, "${service.?mysql_client.orValue('mysql')}", "${params.connect}", --batch, --skip-column-names]
-    stdin: |
-      SELECT COUNT(*) > 0 INTO @any FROM ${params.reads} AND p.user NOT RLIKE '${params.spare_users}';
-      SELECT @found := COUNT(*) > 0 FROM ${params.reads} AND p.user NOT RLIKE '${params.spare_users}' AND ${params.waited_for} ${params.named_by_innodb} AND @any;
-      DO SLEEP(@any AND NOT @found);
-      SELECT @found := @found OR COUNT(*) > 0 FROM ${params.reads} AND p.user NOT RLIKE '${params.spare_users}' AND ${params.waited_for} ${params.named_by_innodb} AND @any;
-      DO SLEEP(@any AND NOT @found);
-      SELECT COUNT(*) > 0 FROM ${params.reads} AND p.user NOT RLIKE '${params.spare_users}' AND ${params.waited_for} ${params.named_by_innodb} AND @any;
-    expect_exit: [0, 1, 127]
-    expect: result.stdout.contains('1')
-    timeout: 5s
     recheck: true
     weight: decisive
+    # A read without an InnoDB transaction locks whole tables. A writer that timed out is no longer listed as waiting.
+    query: >
+      SELECT p.id FROM information_schema.processlist p
+      LEFT JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id
+      WHERE p.time >= 2 AND p.user NOT RLIKE ? AND COALESCE(p.state, '') NOT LIKE 'Waiting for%'
+        AND p.info RLIKE '^([[:space:](]|/[*][^!*]*[*]/)*(SELECT|WITH)[[:space:](]'
+        AND p.info NOT RLIKE 'SQL_NO_CACHE|OUTFILE'
+        AND COALESCE(t.trx_rows_modified, 0) = 0 AND NOT t.trx_state <=> 'LOCK WAIT'
+        AND (? AND (t.trx_id IS NULL OR t.trx_rows_locked > 0) OR EXISTS (
+          SELECT 1 FROM information_schema.processlist w
+          LEFT JOIN information_schema.innodb_trx v ON v.trx_mysql_thread_id = w.id
+          WHERE w.time <= p.time AND w.db <=> p.db
+            AND (w.state LIKE 'Waiting for table%' OR v.trx_state = 'LOCK WAIT' AND t.trx_rows_locked > 0)))
+    bind: ["${params.spare_users}", "${incident.events.exists(e, e.message.matches('(?i)lock wait timeout'))}"]
+    expect: result.row_count > 0
+    timeout: 5s
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: incident_is_grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: such_a_read_runs
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", --batch, --skip-column-names]
-    stdin: SELECT COUNT(*) > 0 FROM ${params.reads}
-    expect: result.stdout.startsWith('1')
-    timeout_seconds: 10
-  - name: it_stays_in_their_way
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", --batch, --skip-column-names]
-    stdin: |
-      SELECT CONCAT('KILL QUERY ', p.id, ';') FROM ${params.reads} AND p.user NOT RLIKE '${params.spare_users}' AND ${params.waited_for} ${params.named_by_innodb}
-      AND p.time > ${params.blocking_seconds};
-    expect: result.stdout.matches('^(KILL QUERY [0-9]+;\\s*)+$')
-    timeout_seconds: 10
+  - use: severity_warrants_action
+  - use: mysql_server
+  - name: read_is_still_running
+    type: mysql_query
+    query: SELECT id FROM information_schema.processlist WHERE time >= 2 AND info LIKE '%SELECT%' LIMIT 1
+    expect: result.row_count > 0
+  - name: blocking_reads
+    type: mysql_query
+    # `p` is the read. `w` is a younger statement that names the same table `x` and waits for a lock that `p` can hold.
+    query: >
+      SELECT p.id FROM information_schema.processlist p
+      LEFT JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id
+      WHERE p.time > ? AND p.user NOT RLIKE ? AND COALESCE(p.state, '') NOT LIKE 'Waiting for%'
+        AND p.info RLIKE '^([[:space:](]|/[*][^!*]*[*]/)*(SELECT|WITH)[[:space:](]'
+        AND p.info NOT RLIKE '(?s)SQL_NO_CACHE|OUTFILE|WITH[[:space:]].*[)][[:space:]]*(UPDATE|DELETE)[[:space:]]'
+        AND COALESCE(t.trx_rows_modified, 0) = 0 AND NOT t.trx_state <=> 'LOCK WAIT'
+        AND (COALESCE(t.trx_rows_locked, 0) = 0 OR t.trx_id IN (SELECT blocking_trx_id FROM ??.innodb_lock_waits))
+        AND EXISTS (
+          SELECT 1 FROM information_schema.tables x, information_schema.processlist w
+          LEFT JOIN information_schema.innodb_trx v ON v.trx_mysql_thread_id = w.id
+          WHERE w.time <= p.time
+            AND (v.trx_state = 'LOCK WAIT' AND t.trx_rows_locked > 0
+              OR w.state IN ('Waiting for table level lock', 'Waiting for table flush')
+              OR w.state = 'Waiting for table metadata lock'
+                AND w.info RLIKE '^[[:space:]]*(ALTER TABLE|CREATE INDEX|FLUSH TABLE)')
+            AND (x.table_schema = p.db OR LOCATE(x.table_schema, p.info))
+            AND (x.table_schema = w.db OR LOCATE(x.table_schema, w.info))
+            AND FIND_IN_SET(x.table_name, REGEXP_REPLACE(p.info, '[^[:alnum:]_]+', ','))
+            AND FIND_IN_SET(x.table_name, REGEXP_REPLACE(w.info, '[^[:alnum:]_]+', ',')))
+    bind: ["${params.blocking_seconds}", "${params.spare_users}", "${checks.mysql_server.rows[0].lock_waits_schema}"]
+    expect: result.row_count > 0
+    timeout: 10s
     retries: 60
     retry_delay: 700ms
-    reason: A report that is only slow gets the time to end.
+    reason: A report that is only slow gets time to finish.
 
 steps:
-  - name: end_its_statement
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", --batch, --skip-column-names]
-    stdin: ${checks.it_stays_in_their_way.stdout}
-    expect_exit: [0, 1]
-    timeout_seconds: 20
+  - name: cancel_reads
+    type: mysql_query
+    writes: true
+    query: KILL QUERY ?
+    for_each: ${checks.blocking_reads.rows.map(r, r.id)}
 
 verification:
-  - name: nobody_waits_for_long
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", --batch, --skip-column-names]
-    stdin: |
-      SELECT COUNT(*) FROM information_schema.processlist w LEFT JOIN information_schema.innodb_trx v ON v.trx_mysql_thread_id = w.id
-      WHERE w.time >= 1 AND (v.trx_state = 'LOCK WAIT' OR w.state LIKE 'Waiting for table%');
-    expect: result.stdout.trim() == '0'
-    timeout_seconds: 10
+  - name: no_session_is_blocked
+    type: condition
+    condition: facts.mysql.state == 'ready' && facts.mysql.blocked_sessions == 0
     retries: 15
     hold: 1s
-  - name: the_check_is_content
-    type: metric_check
-    when: "incident.events.exists(e, e.kind == 'check_failed')"
-    series: >-
-      check.state{check="${incident.events.filter(e, e.kind == 'check_failed')[0].origin}"}
-    condition: value == 0.0
-    max_age: 10m
-    retries: 60
-    retry_delay: 1s
+  - use: check_passes
 
-no_rollback_reason: A statement that only reads has changed nothing and can be sent again.
+no_rollback_reason: A canceled read cannot be resumed. It has changed nothing, and its client can repeat it.

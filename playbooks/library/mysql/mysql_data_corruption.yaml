@@ -1,12 +1,12 @@
 metadata:
   name: mysql_data_corruption
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Escalate when MySQL or MariaDB reports damaged InnoDB data.
   description: >
-    MySQL or MariaDB finds damaged InnoDB data: "Database page corruption on disk or a failed read",
-    "page [page id: space=, page number=] is corrupted", "InnoDB: Assertion failure", "is in the
-    future", "Plugin 'InnoDB' registration as a STORAGE ENGINE failed". Restarts and forced
-    recovery can make the loss greater: the server is left as it is, and a person decides about a
-    copy, a replica or a restore.
+    MySQL or MariaDB finds damaged InnoDB data: "Database page corruption on disk or a failed read", "page [page id:
+    space=, page number=] is corrupted", "InnoDB: Assertion failure", "is in the future", "Plugin 'InnoDB'
+    registration as a STORAGE ENGINE failed". Restarts and forced recovery can make the loss greater: the server is
+    left as it is, and a person decides about a copy, a replica or a restore.
   tags: [mysql, mariadb, innodb, corruption, data-loss]
   impact: change
   idempotent: true

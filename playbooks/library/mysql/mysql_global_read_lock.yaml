@@ -1,12 +1,13 @@
 metadata:
   name: mysql_global_read_lock
-  version: "1.2.0"
+  version: "2.0.0"
+  summary: Escalate when MySQL or MariaDB writes wait for a global read lock or a backup lock.
   description: >
-    MySQL or MariaDB answers every read, and every write of every table hangs: "Waiting for global read lock", "Waiting
-    for backup lock", "Lock wait timeout exceeded" though no transaction holds a row. A backup or snapshot script took
-    FLUSH TABLES WITH READ LOCK or LOCK INSTANCE FOR BACKUP and died, hangs, or is still at work. The server does not
-    say whose session it is among those that sleep, so none is ended; a person finds the backup's session in the
-    process list and ends it, or lets the backup finish.
+    MySQL or MariaDB answers every read, and every write of every table hangs: "Waiting for global read lock",
+    "Waiting for backup lock", "Lock wait timeout exceeded" though no transaction holds a row. A backup or snapshot
+    script took FLUSH TABLES WITH READ LOCK or LOCK INSTANCE FOR BACKUP and died, hangs, or is still at work. The
+    server does not say whose session it is among those that sleep, so none is ended; a person finds the backup's
+    session in the process list and ends it, or lets the backup finish.
   tags: [mysql, mariadb, backup, snapshot, global read lock]
   impact: change
   idempotent: true
@@ -28,11 +29,11 @@ metadata:
     - https://dev.mysql.com/doc/refman/8.4/en/flush.html
 
 diagnose:
-  - name: writes_wait_for_a_global_lock
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${has(service.mysql_connect) ? service.mysql_connect : ['--connect-timeout=3']}", "--batch", "--skip-column-names", "--execute", "SELECT MAX(state RLIKE '^Waiting for (global read|backup) lock') FROM information_schema.processlist"]
-    expect: result.stdout.startsWith('1')
-    timeout: 3500ms
-    reason: Those that gave up waiting are gone from the list until they try again. Who waits for one table's
-      metadata has another trouble.
+  - name: writes_wait_for_global_lock
+    type: mysql_query
     recheck: true
+    query: >
+      SELECT id FROM information_schema.processlist WHERE state RLIKE '^Waiting for (global read|backup) lock' LIMIT 1
+    expect: result.row_count > 0
+    timeout: 3500ms
+    reason: A writer that has timed out is not listed until it tries again.

@@ -1,11 +1,12 @@
 metadata:
   name: mysql_query_log_off
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Turn off a MySQL or MariaDB general query log that fills the disk, and truncate it.
   description: >
-    The query log of MySQL or MariaDB fills the disk: somebody switched general_log on to look for a
-    slow or strange query and left it on, and the log of all queries, queries.log, general.log,
-    query.log or HOST.log in the server's directory, grows by gigabytes. Switches it off again and cuts
-    it to its last megabytes. One that the configuration asks for is left alone.
+    The query log of MySQL or MariaDB fills the disk: somebody switched general_log on to look for a slow or strange
+    query and left it on, and the log of all queries, queries.log, general.log, query.log or HOST.log in the server's
+    directory, grows by gigabytes. Switches it off again and cuts it to its last megabytes. One that the configuration
+    asks for is left alone.
   tags: [mysql, mariadb, disk, general-log, query-log]
   impact: change
   idempotent: true
@@ -30,114 +31,85 @@ metadata:
     - https://dev.mysql.com/doc/refman/8.4/en/query-log.html
 
 parameters:
-  connect:
-    type: text_list
-    description: How the client reaches the server, as a user that may change its settings.
-    from: >-
-      has(service.mysql_connect) ? service.mysql_connect : ['--connect-timeout=3'] + (service.?port.orValue(3306) != 3306 &&
-      (service.?software.orValue('') + ' ' + service.?unit.orValue('')).matches('(?i)(mysql|mariadb|percona)') ?
-      ['--protocol=TCP', '--host=' + service.?host.orValue('127.0.0.1'), '--port=' + string(service.port)] : [])
-    default: ["--connect-timeout=3"]
-  where_it_writes:
-    type: text
-    description: A query for the file that all queries are written to; nothing where they are not.
-    default: >-
-      SELECT IF(@@global.general_log = 1 AND FIND_IN_SET('FILE', @@global.log_output),
-      IF(@@global.general_log_file LIKE '/%', @@global.general_log_file, CONCAT(@@datadir, @@global.general_log_file)), '')
+  connect: { type: text_list, from: service.mysql_connect, default: [], description: The client's options. }
+  where_it_writes: { obsolete: true }
+
+target:
+  mysql_connect: ${params.connect}
 
 diagnose:
-  - name: all_queries_are_logged
+  - use: mysql_is_ready
+  - name: general_log_is_on
+    type: mysql_query
     measures: true
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "${params.where_it_writes}"]
-    expect_exit: [0, 1]
-    expect: "result.exit == 0 ? result.stdout.startsWith('/') : result.stderr.matches('ERROR 200[23] ') ? false : result.inconclusive"
+    query: SELECT @@global.general_log AND FIND_IN_SET('FILE', @@global.log_output) AS enabled
+    expect: result.rows[0].enabled == 1
     timeout: 3500ms
-    reason: Where no server can be reached none can be told to stop writing.
-  - name: its_configuration_does_not_ask_for_it
+  - name: log_is_not_configured
     type: command
-    argv: [my_print_defaults, "--mysqld"]
-    expect: "result.stdout.matches('(?m)^--(loose[-_])?(general[-_]log(=(1|on|ON|true|TRUE))?|log(=.*)?)$') ? false : null"
+    argv: [my_print_defaults, --mysqld]
+    expect: "result.stdout.matches('(?mi)^--(loose[-_])?(general[-_]log(=(1|on|true))?|log(=.*)?)$') ? false : null"
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: where_the_log_is
+  - use: severity_warrants_action
+  - name: log
+    type: mysql_query
+    query: >
+      SELECT CONCAT(IF(@@global.general_log_file LIKE '/%', '', @@datadir), @@global.general_log_file) AS path
+      FROM DUAL WHERE @@global.general_log AND FIND_IN_SET('FILE', @@global.log_output)
+    expect_rows: 1
+  - name: enabled_at_run_time
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "${params.where_it_writes}"]
-    expect: result.stdout.startsWith('/')
-    timeout_seconds: 10
-    reason: Where it is off nothing is to be done.
-  - name: somebody_switched_it_on_by_hand
-    type: command
-    argv: [my_print_defaults, "--mysqld"]
-    expect: "!result.stdout.matches('(?m)^--(loose[-_])?(general[-_]log(=(1|on|ON|true|TRUE))?|log(=.*)?)$')"
-    timeout_seconds: 10
+    argv: [my_print_defaults, --mysqld]
+    expect: "!result.stdout.matches('(?mi)^--(loose[-_])?(general[-_]log(=(1|on|true))?|log(=.*)?)$')"
     fail_action: escalate
-    reason: What the configuration asks for may be kept to prove who asked what.
-  - name: it_lies_on_the_full_disk
+    reason: A log that the configuration enables may be an audit trail.
+  - name: log_is_on_full_disk
     type: command
     when: has(incident.labels.mount)
-    argv: [stat, "--format=%m", "${checks.where_the_log_is.stdout.trim()}"]
+    argv: [stat, --format=%m, "${checks.log.rows[0].path}"]
     expect: result.stdout.trim() == incident.labels.mount
-    timeout_seconds: 10
     fail_action: escalate
-  - name: it_is_large
+  - name: log_is_large
     type: file
-    path: ${checks.where_the_log_is.stdout.trim()}
-    operation: stat
+    path: ${checks.log.rows[0].path}
     min_bytes: 64MiB
     expect: result.count == 1 && result.used_percent >= 85.0
     fail_action: wait
-    max_wait_seconds: 60
-    reason: While there is room, whoever looks for a query may go on.
-  - name: nobody_reads_it
-    type: command
-    argv: [fuser, "${checks.where_the_log_is.stdout.trim()}"]
-    expect_exit: [0, 1]
-    expect: "!result.stdout.trim().matches('[0-9]\\\\s+[0-9]')"
-    timeout_seconds: 10
+    max_wait: 60s
+    reason: While the disk has space, the operator who enabled the log may keep it.
+  - name: only_server_has_log_open
+    type: inspect
+    source: open_files
+    where: item.path == checks.log.rows[0].path
+    select: item.pid
+    expect: size(result.items.distinct()) == 1
     fail_action: escalate
-    reason: Whoever looks at it just now still needs it.
+    reason: An operator who is reading the log still needs it.
 
 steps:
-  - name: switch_it_off
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SET GLOBAL general_log = 0"]
-    timeout_seconds: 20
-    fail_action: escalate
-  - name: keep_its_end
+  - { name: turn_off_log, type: mysql_query, writes: true, query: SET GLOBAL general_log = 0 }
+  # Failures from here on escalate, because turning the log on again would fill the disk further.
+  - name: truncate_log
     type: file
-    path: ${checks.where_the_log_is.stdout.trim()}
     operation: truncate
-    keep_bytes: 16MiB
+    path: ${checks.log.rows[0].path}
     min_bytes: 64MiB
+    keep_bytes: 16MiB
     timeout: 2m
     fail_action: escalate
 
 verification:
-  - name: it_is_off
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT @@global.general_log"]
-    expect: result.stdout.startsWith('0')
-    timeout_seconds: 10
+  - name: general_log_is_off
+    type: mysql_query
+    query: SELECT @@global.general_log AS enabled
+    expect: result.rows[0].enabled == 0
+    fail_action: escalate
   - name: disk_has_room
     type: file
-    path: ${checks.where_the_log_is.stdout.trim()}
-    operation: stat
+    path: ${checks.log.rows[0].path}
     expect: result.used_percent < 95.0
     fail_action: escalate
-    reason: If it is still full, something else fills it.
 
-no_rollback_reason: Whoever still looks for a query switches the log on again; what was cut off it is gone.
+no_rollback_reason: The truncated part of the log cannot be restored.

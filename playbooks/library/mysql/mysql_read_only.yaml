@@ -1,6 +1,7 @@
 metadata:
   name: mysql_read_only
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Escalate when MySQL or MariaDB rejects writes because it is read-only.
   description: >
     MySQL or MariaDB answers and takes no writes, since it was made read-only: "The MariaDB server is running with the
     --read-only option so it cannot execute this statement", "--super-read-only", error 1290 or 1836, while reads go
@@ -25,17 +26,16 @@ metadata:
     - https://mariadb.com/kb/en/server-system-variables/#read_only
 
 diagnose:
-  - name: it_is_read_only
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${has(service.mysql_connect) ? service.mysql_connect : ['--connect-timeout=3']}", "--batch", "--skip-column-names", "--execute", "SELECT @@global.read_only"]
-    expect: "!result.stdout.matches('^(0|OFF)')"
-    timeout: 3500ms
-  - name: it_is_no_replica_that_only_lags
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${has(service.mysql_connect) ? service.mysql_connect : ['--connect-timeout=3']}", "--batch", "--execute", "SHOW REPLICA STATUS\\G"]
-    expect_exit: [0, 1]
+  - name: server_is_read_only
+    type: condition
+    when: facts.mysql.state == 'ready'
+    condition: facts.mysql.is_read_only
+  - name: is_not_a_working_replica
+    type: mysql_query
+    when: "!incident.events.exists(e, e.message.matches('(?i)read[ _-]?only'))"
+    query: SHOW REPLICA STATUS
     expect: >-
-      result.exit == 0 && result.stdout.matches('(Slave|Replica)_SQL_Running:\\s*Yes') &&
-      !incident.events.exists(e, e.message.matches('(?i)read[ _-]?only')) ? false : null
+      result.rows.exists(r, (has(r.Slave_SQL_Running) ? r.Slave_SQL_Running : r.Replica_SQL_Running) == 'Yes')
+      ? false : null
     timeout: 3500ms
-    reason: A replica takes writes from its primary alone, as it should. Only who was turned away tells of a fault.
+    reason: A replica is meant to be read-only. That is a fault only if a client's write was rejected.

@@ -1,9 +1,10 @@
 metadata:
   name: mysql_replica_behind
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Escalate when a MySQL or MariaDB replica runs but lags behind its source.
   description: >
-    A MySQL or MariaDB replica is seconds or minutes behind its primary while both of its threads run: a bulk load,
-    an import, a large UPDATE or ALTER TABLE on the primary is being applied, so that the replication lag,
+    A MySQL or MariaDB replica is seconds or minutes behind its primary while both of its threads run: a bulk load, an
+    import, a large UPDATE or ALTER TABLE on the primary is being applied, so that the replication lag,
     Seconds_Behind_Master, grows for a while and then shrinks by itself. A restart, or fetching the data anew, would
     only make it longer. A person may send the readers to the primary until the replica has caught up.
   tags: [mysql, mariadb, replication, lag, bulk load]
@@ -26,22 +27,17 @@ metadata:
     - https://mariadb.com/kb/en/show-replica-status/
 
 parameters:
-  connect:
-    type: text_list
-    description: How the client reaches the server.
-    from: >-
-      has(service.mysql_connect) ? service.mysql_connect : ['--connect-timeout=3'] + (service.?port.orValue(3306) != 3306 &&
-      (service.?software.orValue('') + ' ' + service.?unit.orValue('')).matches('(?i)(mysql|mariadb|percona)') ?
-      ['--protocol=TCP', '--host=' + service.?host.orValue('127.0.0.1'), '--port=' + string(service.port)] : [])
-    default: ["--connect-timeout=3"]
+  connect: { type: text_list, from: service.mysql_connect, default: [], description: The client's options. }
+
+target:
+  mysql_connect: ${params.connect}
 
 diagnose:
-  - name: both_threads_run_and_it_is_behind
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", "SHOW REPLICA STATUS\\G"]
-    expect_exit: [0, 1]
+  - name: replica_runs_and_lags
+    type: mysql_query
+    query: SHOW REPLICA STATUS
+    # The lag of a stopped replica is NULL.
     expect: >-
-      result.exit != 0 ? result.inconclusive :
-      result.stdout.matches('(Slave|Replica)_IO_Running:\\s*Yes') && result.stdout.matches('(Slave|Replica)_SQL_Running:\\s*Yes') &&
-      result.stdout.matches('Seconds_Behind_(Master|Source):\\s*[1-9]')
+      result.rows.exists(r,
+      !((has(r.Seconds_Behind_Master) ? r.Seconds_Behind_Master : r.?Seconds_Behind_Source.orValue(0)) in [null, 0]))
     timeout: 3500ms

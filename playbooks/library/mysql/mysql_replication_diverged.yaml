@@ -1,12 +1,12 @@
 metadata:
   name: mysql_replication_diverged
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Escalate when a MySQL or MariaDB replica stops on a data conflict or a purged log.
   description: >
-    A MySQL or MariaDB replica has stopped on an error about the data: "Duplicate entry" (1062),
-    "Can't find record" (1032), HA_ERR_FOUND_DUPP_KEY, HA_ERR_KEY_NOT_FOUND, or its source has
-    purged what it needs, "Got fatal error 1236 from master when reading data from binary log".
-    Skipping the event would let the two differ silently; a person has to compare or rebuild the
-    replica.
+    A MySQL or MariaDB replica has stopped on an error about the data: "Duplicate entry" (1062), "Can't find record"
+    (1032), HA_ERR_FOUND_DUPP_KEY, HA_ERR_KEY_NOT_FOUND, or its source has purged what it needs, "Got fatal error 1236
+    from master when reading data from binary log". Skipping the event would let the two differ silently; a person has
+    to compare or rebuild the replica.
   tags: [mysql, mariadb, replication, replica, data-loss]
   impact: change
   idempotent: true
@@ -29,22 +29,16 @@ metadata:
     - https://mariadb.com/kb/en/replica-io-thread-states/
 
 parameters:
-  connect:
-    type: text_list
-    description: How the client reaches the server, as a user that may see and end all sessions.
-    from: >-
-      has(service.mysql_connect) ? service.mysql_connect : ['--connect-timeout=3'] + (service.?port.orValue(3306) != 3306 &&
-      (service.?software.orValue('') + ' ' + service.?unit.orValue('')).matches('(?i)(mysql|mariadb|percona)') ?
-      ['--protocol=TCP', '--host=' + service.?host.orValue('127.0.0.1'), '--port=' + string(service.port)] : [])
-    default: ["--connect-timeout=3"]
+  connect: { type: text_list, from: service.mysql_connect, default: [], description: The client's options. }
+
+target:
+  mysql_connect: ${params.connect}
 
 diagnose:
-  - name: its_data_are_the_cause
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--execute", "SHOW REPLICA STATUS\\G"]
-    expect_exit: [0, 1]
+  - name: stopped_on_data_error
+    type: mysql_query
+    query: SHOW REPLICA STATUS
     expect: >-
-      result.exit != 0 ? result.inconclusive :
-      result.stdout.matches('Last_SQL_Errno:\\s*(1062|1032|1595|1396|1146|1054)\\s') ||
-      result.stdout.matches('Last_IO_Errno:\\s*(1236|1595|1593|13114)\\s')
+      result.rows.exists(r, r.Last_SQL_Errno in [1032, 1054, 1062, 1146, 1396, 1595] ||
+      r.Last_IO_Errno in [1236, 1593, 1595, 13114])
     timeout: 3500ms

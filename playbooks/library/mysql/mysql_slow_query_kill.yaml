@@ -1,12 +1,12 @@
 metadata:
   name: mysql_slow_query_kill
-  version: "1.2.0"
+  version: "2.0.0"
+  summary: Cancel MySQL or MariaDB reads that have run for too long.
   description: >
-    A MySQL or MariaDB query has been running for far too long: a runaway report or a join without
-    an index stands in the process list for minutes ("Sending data", "executing", "Creating sort
-    index"), slow queries and Threads_running rise, CPU is busy and other statements get slow.
-    Ends reading statements that run beyond the limit with KILL QUERY, their sessions stay; never
-    writes, dumps, backups or replication.
+    A MySQL or MariaDB query has been running for far too long: a runaway report or a join without an index stands in
+    the process list for minutes ("Sending data", "executing", "Creating sort index"), slow queries and
+    Threads_running rise, CPU is busy and other statements get slow. Ends reading statements that run beyond the limit
+    with KILL QUERY, their sessions stay; never writes, dumps, backups or replication.
   tags: [mysql, mariadb, queries, slow]
   impact: change
   idempotent: true
@@ -34,122 +34,75 @@ metadata:
     - https://dev.mysql.com/doc/refman/8.4/en/kill.html
 
 parameters:
-  connect:
-    type: text_list
-    description: How the client reaches the server, as a user that may see and end all sessions.
-    from: >-
-      has(service.mysql_connect) ? service.mysql_connect : ['--connect-timeout=3'] + (service.?port.orValue(3306) != 3306 &&
-      (service.?software.orValue('') + ' ' + service.?unit.orValue('')).matches('(?i)(mysql|mariadb|percona)') ?
-      ['--protocol=TCP', '--host=' + service.?host.orValue('127.0.0.1'), '--port=' + string(service.port)] : [])
-    default: ["--connect-timeout=3"]
-  query_seconds:
-    type: duration
-    description: A reading statement that runs for longer than this is ended.
-    default: 30m
-    min: 1
-    max: 604800
-  spare_users:
-    type: text
-    description: A regular expression over users that are left alone.
-    default: "^(root|mysql|mariadb[.]sys|event_scheduler|system user|unauthenticated user|repl.*|.*backup.*|mysqldump|hale.*)$"
-    pattern: "[A-Za-z0-9_.*?+|^$()\\[\\] -]*"
+  query_seconds: { type: duration, default: 30m, min: 1, max: 604800, description: How long a read may run. }
   reported:
     type: boolean
-    description: Whether a check calls the age of a query critical. The oldest are then ended from `reported_seconds` on,
-      if they began before the incident.
+    description: Whether a check reports a query's age as critical. The oldest reads then get only `reported_seconds`.
     from: >-
-      incident.events.exists(e, e.kind == 'check_failed' && e.fields.output.matches('CRITICAL') && !e.message.matches('WARNING.*CRITICAL') &&
-      e.message.matches('(?i)(long|slow|oldest).*(quer|statement)|(quer|statement).* (running|runs|has run)') &&
-      e.message.matches('(?i)(quer|statement)[^|]*[ =(][1-9][0-9.]* ?(s|secs?|seconds?|mins?|minutes?|h|hours?)([^a-z]|$)'))
+      incident.events.exists(e, e.kind == 'check_failed' && !e.message.contains('WARNING') &&
+      e.fields.output.matches('CRITICAL.*(?i)(quer|statement)[^|]* running for [1-9][0-9.]* ?(s|min|h)'))
     default: false
+  reported_seconds: { type: duration, default: 1m, min: 1, max: 604800, description: How long a reported read may run. }
   reported_at:
     type: text
-    description: When the complaint began, in UTC.
+    description: When the check first failed, in UTC. The shorter limit applies only to reads that began earlier.
     from: incident.opened_at
     default: "2000-01-01T00:00:00Z"
     pattern: "[0-9T:.-]{19,}Z"
-  reported_seconds:
-    type: duration
-    description: How long a query may run whatever a check says.
-    default: 1m
-    min: 1
-    max: 604800
+  spare_users:
+    type: text
+    description: A regular expression for the users to leave alone.
+    default: >-
+      ^(root|mysql|mariadb[.]sys|event_scheduler|system user|unauthenticated user|repl.*|.*backup.*|mysqldump|hale.*)$
+  connect: { type: text_list, from: service.mysql_connect, default: [], description: The client's options. }
+
+target:
+  mysql_connect: ${params.connect}
 
 diagnose:
-  - name: a_read_runs_too_long
+  - use: mysql_runaway_reads
+    name: read_runs_too_long
     measures: true
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time > LEAST(${params.query_seconds}, (SELECT GREATEST(${params.reported ? params.reported_seconds : params.query_seconds}, TIMESTAMPDIFF(SECOND, LEFT('${params.reported_at}', 19), UTC_TIMESTAMP()), FLOOR(0.9 * MAX(time))) FROM information_schema.processlist WHERE command IN ('Query', 'Execute'))) AND id <> CONNECTION_ID() AND user NOT RLIKE '${params.spare_users}' AND info RLIKE '^[[:space:](]*(SELECT|WITH)[[:space:](]' AND info NOT LIKE '%SQL_NO_CACHE%' AND COALESCE(state, '') NOT LIKE 'Waiting for%lock%'"]
-    expect: result.stdout.startsWith('1')
-    timeout: 3500ms
     recheck: true
+    with:
+      seconds: ${params.query_seconds}
+      oldest_seconds: "${params.reported ? params.reported_seconds : params.query_seconds}"
+      since: ${params.reported_at}
+      spare_users: ${params.spare_users}
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: incident_is_grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_answers
-    type: command
-    argv: ["${service.?mysql_admin.orValue('mysqladmin')}", "${params.connect}", ping]
-    expect: result.stdout.contains('alive')
-    timeout_seconds: 10
-    retries: 10
-    retry_delay: 1s
-    fail_action: escalate
-    reason: While every slot is taken one more is kept for an administrator; it may be in use for a moment.
-  - name: a_read_still_runs_too_long
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time > LEAST(${params.query_seconds}, (SELECT GREATEST(${params.reported ? params.reported_seconds : params.query_seconds}, TIMESTAMPDIFF(SECOND, LEFT('${params.reported_at}', 19), UTC_TIMESTAMP()), FLOOR(0.9 * MAX(time))) FROM information_schema.processlist WHERE command IN ('Query', 'Execute'))) AND id <> CONNECTION_ID() AND user NOT RLIKE '${params.spare_users}' AND info RLIKE '^[[:space:](]*(SELECT|WITH)[[:space:](]' AND info NOT LIKE '%SQL_NO_CACHE%' AND COALESCE(state, '') NOT LIKE 'Waiting for%lock%'"]
-    expect: result.stdout.startsWith('1')
-    timeout_seconds: 10
-    reason: What has ended meanwhile, a write, a dump or a schema change is nothing to be ended.
+  - use: severity_warrants_action
+  - use: mysql_server
+  - use: mysql_runaway_reads
+    timeout: 10s
+    with:
+      seconds: ${params.query_seconds}
+      oldest_seconds: "${params.reported ? params.reported_seconds : params.query_seconds}"
+      since: ${params.reported_at}
+      spare_users: ${params.spare_users}
 
 steps:
-  - name: find_runaways
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SET SESSION group_concat_max_len = 100000; SELECT COALESCE(GROUP_CONCAT('KILL QUERY ', id SEPARATOR '; '), 'DO 0') FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time > LEAST(${params.query_seconds}, (SELECT GREATEST(${params.reported ? params.reported_seconds : params.query_seconds}, TIMESTAMPDIFF(SECOND, LEFT('${params.reported_at}', 19), UTC_TIMESTAMP()), FLOOR(0.9 * MAX(time))) FROM information_schema.processlist WHERE command IN ('Query', 'Execute'))) AND id <> CONNECTION_ID() AND user NOT RLIKE '${params.spare_users}' AND info RLIKE '^[[:space:](]*(SELECT|WITH)[[:space:](]' AND info NOT LIKE '%SQL_NO_CACHE%' AND COALESCE(state, '') NOT LIKE 'Waiting for%lock%'"]
-    expect: result.stdout.matches('^(DO 0|KILL QUERY [0-9]+(; KILL QUERY [0-9]+)*)\\s*$')
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: end_their_statements
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "${steps.find_runaways.stdout}", --force]
-    expect_exit: [0, 1]
-    timeout_seconds: 20
-    fail_action: escalate
+  - name: cancel_reads
+    type: mysql_query
+    writes: true
+    query: KILL QUERY ?
+    for_each: ${checks.mysql_runaway_reads.rows.map(r, r.id)}
 
 verification:
-  - name: no_runaway_is_left
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", "--batch", "--skip-column-names", "--execute", "SELECT COUNT(*) = 0 FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time > ${params.query_seconds} AND id <> CONNECTION_ID() AND user NOT RLIKE '${params.spare_users}' AND info RLIKE '^[[:space:](]*(SELECT|WITH)[[:space:](]' AND info NOT LIKE '%SQL_NO_CACHE%' AND COALESCE(state, '') NOT LIKE 'Waiting for%lock%'"]
-    expect: result.stdout.startsWith('1')
-    timeout_seconds: 10
+  - name: reads_have_ended
+    type: mysql_query
+    query: SELECT id FROM information_schema.processlist WHERE id IN (?) AND command <> 'Sleep' AND time >= ?
+    bind:
+      - ${checks.mysql_runaway_reads.rows.map(r, r.id)}
+      - ${min(checks.mysql_runaway_reads.rows.map(r, r.time))}
+    expect: result.row_count == 0
     retries: 20
-    retry_delay: 1s
-    hold: 2s
-  - name: test_application_health
+  - name: application_responds
     type: http_check
     when: has(service.health_url)
     url: ${service.health_url}
-    timeout_seconds: 5
+    timeout: 5s
     retries: 5
-  - name: the_check_is_content
-    type: metric_check
-    when: "incident.events.exists(e, e.kind == 'check_failed')"
-    series: >-
-      check.state{check="${incident.events.filter(e, e.kind == 'check_failed')[0].origin}"}
-    condition: value == 0.0
-    max_age: 10m
-    retries: 60
-    retry_delay: 1s
+  - use: check_passes
 
-no_rollback_reason: A statement that only reads has changed nothing and can be sent again.
+no_rollback_reason: A canceled read cannot be resumed. It has changed nothing, and its client can repeat it.

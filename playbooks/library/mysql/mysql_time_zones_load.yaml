@@ -1,11 +1,12 @@
 metadata:
   name: mysql_time_zones_load
-  version: "1.2.0"
+  version: "2.0.0"
+  summary: Load the empty time zone tables of MySQL or MariaDB from the host's zoneinfo.
   description: >
-    MySQL or MariaDB knows no time zone by its name: "Unknown or incorrect time zone: 'Europe/Berlin'" (1298), CONVERT_TZ
-    gives NULL, "Are time zone definitions for your database installed?", while other queries work. The tables of time
-    zones are empty since the server was set up anew, moved to another host, or its own database was restored. Fills them from the
-    host's own zoneinfo. A table that has zones already is left as it is.
+    MySQL or MariaDB knows no time zone by its name: "Unknown or incorrect time zone: 'Europe/Berlin'" (1298),
+    CONVERT_TZ gives NULL, "Are time zone definitions for your database installed?", while other queries work. The
+    tables of time zones are empty since the server was set up anew, moved to another host, or its own database was
+    restored. Fills them from the host's own zoneinfo. A table that has zones already is left as it is.
   tags: [mysql, mariadb, time-zone, tzinfo]
   impact: change
   idempotent: true
@@ -33,89 +34,85 @@ metadata:
 parameters:
   connect:
     type: text_list
-    description: How the client reaches the server, as an administrator.
+    description: The client's options.
     from: >-
-      has(service.mysql_connect) ? service.mysql_connect : ['--connect-timeout=3'] + (service.?port.orValue(3306) != 3306 &&
-      (service.?software.orValue('') + ' ' + service.?unit.orValue('')).matches('(?i)(mysql|mariadb|percona)') ?
-      ['--protocol=TCP', '--host=' + service.?host.orValue('127.0.0.1'), '--port=' + string(service.port)] : [])
-    default: ["--connect-timeout=3"]
-  known:
-    type: text
-    description: A query for how many time zones the server knows, and whether it may be written to.
-    default: SELECT IF(@@global.read_only, 'read-only', 'writable'), COUNT(*) FROM mysql.time_zone_name
+      has(service.mysql_connect) ? service.mysql_connect : service.?port.orValue(3306) == 3306 ? [] :
+      ['--protocol=TCP', '--host=' + service.?host.orValue('127.0.0.1'), '--port=' + string(service.port)]
+    default: []
+  known: { obsolete: true }
+
+# The list is never empty, so that the queries reach the same server as the client that loads the tables.
+target:
+  mysql_connect: ${params.connect + ['--connect-timeout=3']}
 
 diagnose:
-  - name: somebody_misses_a_time_zone
+  - name: client_needs_time_zone
     type: condition
     condition: incident.events.exists(e, e.message.matches('(?i)(time ?zone|CONVERT_TZ|ERROR 1298\\b)'))
-    reason: Most servers know none, and are well.
-  - name: it_knows_no_time_zone
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", --batch, --skip-column-names, -e, "${params.known}"]
-    expect: result.stdout.trim().matches('^writable\\s+0$')
+    reason: Empty time zone tables are normal on most servers.
+  - name: tables_are_empty
+    type: mysql_query
+    query: SELECT COUNT(*) AS zones, @@global.read_only AS read_only FROM mysql.time_zone_name
+    expect: result.rows[0].zones == 0 && result.rows[0].read_only in [0, 'OFF']
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_still_knows_none
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", --batch, --skip-column-names, -e, "${params.known}"]
-    expect: result.stdout.trim().matches('^writable\\s+0$')
-    timeout_seconds: 10
+  - use: severity_warrants_action
+  - name: tables_are_still_empty
+    type: mysql_query
+    query: SELECT COUNT(*) AS zones, @@global.read_only AS read_only FROM mysql.time_zone_name
+    expect: result.rows[0].zones == 0 && result.rows[0].read_only in [0, 'OFF']
     fail_action: escalate
-    reason: Where it knows some, the name itself is wrong, and a replica gets them from its source.
-  - name: the_host_knows_them
-    type: command
-    argv: [test, -f, /usr/share/zoneinfo/Europe/Berlin]
-    timeout_seconds: 5
+    reason: If the server has zones, the client's name for one is wrong. A replica gets them from its source.
+  - name: host_has_zoneinfo
+    type: inspect
+    source: files
+    path: /usr/share/zoneinfo/Europe/Berlin
+    expect: result.count == 1
     fail_action: escalate
     reason: Install the package tzdata.
 
 steps:
-  - name: write_them_down
+  - name: generate_sql
     type: command
-    argv: [systemd-run, --quiet, --wait, --collect, "--property=StandardOutput=truncate:/run/hale-time-zones.sql",
-      "--property=UMask=0077", mysql_tzinfo_to_sql, /usr/share/zoneinfo]
-    timeout_seconds: 60
-    fail_action: escalate
-    reason: They are too many to be handed over in another way.
-  - name: load_them
+    argv:
+      - systemd-run
+      - --quiet
+      - --wait
+      - --collect
+      - --property=StandardOutput=truncate:/run/hale-time-zones.sql
+      - --property=UMask=0077
+      - mysql_tzinfo_to_sql
+      - /usr/share/zoneinfo
+    timeout: 60s
+    reason: The output is too large to pass between steps, so systemd writes it to a file.
+  - name: load_tables
     type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", --batch, --skip-column-names, --database=mysql, -e, "source /run/hale-time-zones.sql"]
+    argv:
+      - ${service.?mysql_client.orValue('mysql')}
+      - ${target.mysql_connect}
+      - --batch
+      - --database=mysql
+      - --execute=source /run/hale-time-zones.sql
     timeout: 2m
-    fail_action: escalate
-  - name: tidy_up
-    type: command
-    argv: [rm, --force, /run/hale-time-zones.sql]
-    timeout_seconds: 5
-    fail_action: warn
+  - { name: remove_sql, type: file, operation: delete, path: /run/hale-time-zones.sql, fail_action: warn }
 
 verification:
-  - name: it_knows_them
-    type: command
-    argv: ["${service.?mysql_client.orValue('mysql')}", "${params.connect}", --batch, --skip-column-names, -e, "SELECT CONVERT_TZ('2024-07-01 12:00:00', 'UTC', 'Europe/Berlin')"]
-    expect: result.stdout.contains('14:00:00')
-    timeout_seconds: 10
+  - name: converts_time_zones
+    type: mysql_query
+    query: SELECT HOUR(CONVERT_TZ('2024-07-01 12:00:00', 'UTC', 'Europe/Berlin')) AS hour
+    expect: result.rows[0].hour == 14
     retries: 5
-  - name: the_check_is_content
-    type: metric_check
-    when: "incident.events.exists(e, e.kind == 'check_failed' && e.fields.output.matches('(?i)time zone'))"
-    series: >-
-      check.state{check="${incident.events.filter(e, e.kind == 'check_failed' && e.fields.output.matches('(?i)time zone'))[0].origin}"}
-    condition: value == 0.0
-    max_age: 10m
-    retries: 30
-    retry_delay: 10s
+  - use: check_passes
+    retry_delay: 4s
+    fail_action: escalate
+    reason: The tables are correct by now, and clients may already rely on them.
 
-no_rollback_reason: The tables were empty, and say what the host says.
+rollback:
+  - { name: discard_sql, type: file, operation: delete, path: /run/hale-time-zones.sql, undoes: generate_sql }
+  - name: empty_tables
+    type: mysql_query
+    undoes: load_tables
+    writes: true
+    query: TRUNCATE TABLE mysql.??
+    for_each: ${['time_zone_name', 'time_zone', 'time_zone_transition', 'time_zone_transition_type']}

@@ -1,0 +1,21 @@
+summary: Find the MySQL statements that only read and have run for too long. Dumps and waiting statements are left out.
+parameters:
+  seconds: { type: duration, description: The limit. }
+  oldest_seconds: { type: duration, description: A lower limit for the oldest statements that began before `since`. }
+  since: { type: text, description: A time in UTC. }
+  spare_users: { type: text, description: A regular expression for the users to leave alone. }
+steps:
+  - name: mysql_runaway_reads
+    type: mysql_query
+    query: >
+      SELECT id, time FROM information_schema.processlist
+      WHERE command IN ('Query', 'Execute') AND id <> CONNECTION_ID() AND user NOT RLIKE ?
+        AND info RLIKE '^[[:space:](]*(SELECT|WITH)[[:space:](]'
+        AND info NOT RLIKE '(?s)SQL_NO_CACHE|WITH[[:space:]].*[)][[:space:]]*(UPDATE|DELETE)[[:space:]]'
+        AND COALESCE(state, '') NOT LIKE 'Waiting for%lock%'
+        AND time > LEAST(?, (
+          SELECT GREATEST(?, TIMESTAMPDIFF(SECOND, LEFT(?, 19), UTC_TIMESTAMP()), FLOOR(0.9 * MAX(time)))
+          FROM information_schema.processlist WHERE command IN ('Query', 'Execute')))
+    bind: ["${with.spare_users}", "${with.seconds}", "${with.oldest_seconds}", "${with.since}"]
+    expect: result.row_count > 0
+    timeout: 3500ms
