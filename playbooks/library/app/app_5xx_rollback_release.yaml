@@ -1,11 +1,12 @@
 metadata:
   name: app_5xx_rollback_release
-  version: "1.2.0"
+  version: "2.0.0"
+  summary: Roll back a recent release of an application that returns server errors.
   description: >
-    An application answers with many 5xx errors since it was deployed: the error rate rises right
-    after a release, exceptions that were never seen before are logged, health checks fail on the
-    new version while the host and its dependencies are well. Goes back to the previous release with
-    the configured command, restarts the service, and watches the error rate and the health check.
+    An application answers with many 5xx errors since it was deployed: the error rate rises right after a release,
+    exceptions that were never seen before are logged, health checks fail on the new version while the host and its
+    dependencies are well. Goes back to the previous release with the configured command, restarts the service, and
+    watches the error rate and the health check.
   tags: [application, 5xx, errors, release, deploy, rollback]
   impact: change
   idempotent: true
@@ -37,27 +38,22 @@ metadata:
 parameters:
   release_link:
     type: text
-    description: The link to the current release, by which it shows how long that has been in use.
+    description: The symbolic link to the current release. Its age is the age of the release.
     from: service.release_link
     default: none
     pattern: "none|/[A-Za-z0-9_./@-]+"
-  within_minutes:
-    type: integer
-    description: A release that is older than this is not taken for the cause.
-    default: 120
-    min: 1
-    max: 10080
+  within_minutes: { type: integer, default: 120, min: 1, max: 10080, description: An older release is not the cause. }
 
 diagnose:
-  - name: probe_it_can_be_rolled_back
+  - name: rollback_is_configured
     type: condition
     condition: has(service.rollback_command) && params.release_link != 'none'
-  - name: probe_it_was_released_lately
+  - name: release_is_recent
     type: command
     when: params.release_link != 'none'
     argv: [find, "${params.release_link}", -maxdepth, "0", -mmin, "-${params.within_minutes}", -print]
     expect: result.stdout != ''
-  - name: it_answers_with_errors
+  - name: returns_server_errors
     type: http_check
     when: has(service.health_url)
     url: ${service.health_url}
@@ -65,73 +61,48 @@ diagnose:
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_can_be_rolled_back
+  - use: severity_warrants_action
+  - name: can_roll_back
     type: condition
     condition: has(service.rollback_command) && params.release_link != 'none'
     fail_action: escalate
-    reason: Configure `rollback_command` and `release_link` of this service.
-  - name: it_was_released_lately
+    reason: Configure the service's `rollback_command` and `release_link`.
+  - name: release_is_still_recent
     type: command
     argv: [find, "${params.release_link}", -maxdepth, "0", -mmin, "-${params.within_minutes}", -print]
     expect: result.stdout != ''
-    timeout_seconds: 5
     fail_action: escalate
-    reason: Errors of a release that was well for long have another cause.
-  - name: it_can_be_verified
+    reason: If the release has worked for long, the errors have another cause.
+  - name: can_verify
     type: condition
     condition: has(service.health_url) || has(service.unit)
     fail_action: escalate
-    reason: Configure `health_url` or `unit` of this service; without them nothing tells whether it helped.
-  - name: a_restart_loses_nothing
+    reason: Configure the service's `health_url` or `unit`.
+  - name: restart_loses_nothing
     type: systemd_unit
     when: has(service.unit)
     unit: ${service.unit}
     operation: may_restart
-    timeout_seconds: 15
     fail_action: escalate
-    reason: What it holds in a deleted file would be gone, a copy of its files torn, or it waits for the lock of another.
+    reason: The guard before the restart would object only after the release has been switched.
 
 steps:
-  - name: roll_back
-    type: command
-    argv: ["${service.rollback_command}"]
-    timeout: 10m
-    fail_action: escalate
-  - name: restart_the_unit
-    type: systemd_unit
-    when: has(service.unit)
-    unit: ${service.unit}
-    operation: restart
-    expect_state: active
-    timeout_seconds: 120
-    fail_action: escalate
+  - { name: roll_back_release, type: command, argv: ["${service.rollback_command}"], timeout: 10m }
+  - { name: restart, type: service, when: has(service.unit), operation: restart, timeout: 2m }
 
 verification:
-  - name: it_answers
+  - name: application_responds
     type: http_check
     when: has(service.health_url)
     url: ${service.health_url}
-    timeout_seconds: 5
+    timeout: 5s
     retries: 40
-    retry_delay: 1s
     hold: 30s
-  - name: its_unit_stays_active
+  - name: unit_stays_active
     type: systemd_unit
     when: has(service.unit)
     unit: ${service.unit}
     expect_state: active
     hold: 10s
 
-no_rollback_reason: It is a rollback itself; the newer release is deployed again by whoever corrects it.
+no_rollback_reason: Hale has no command that deploys the newer release again.

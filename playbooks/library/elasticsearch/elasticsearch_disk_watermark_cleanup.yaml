@@ -1,11 +1,12 @@
 metadata:
   name: elasticsearch_disk_watermark_cleanup
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Delete expendable Elasticsearch indices and remove the read-only block.
   description: >
-    Elasticsearch has run into its disk watermarks: "flood stage disk watermark [95%] exceeded on",
-    "high disk watermark exceeded", indices are blocked with "FORBIDDEN/12/index read-only / allow
-    delete (api)" or cluster_block_exception, and writes are rejected. Deletes the indices that the
-    operator has named as expendable, and takes the read-only block away once there is room.
+    Elasticsearch has run into its disk watermarks: "flood stage disk watermark [95%] exceeded on", "high disk
+    watermark exceeded", indices are blocked with "FORBIDDEN/12/index read-only / allow delete (api)" or
+    cluster_block_exception, and writes are rejected. Deletes the indices that the operator has named as expendable,
+    and takes the read-only block away once there is room.
   tags: [elasticsearch, disk, watermark, read-only, indices]
   impact: change
   idempotent: true
@@ -35,106 +36,90 @@ metadata:
 parameters:
   url:
     type: text
-    description: Where this node's HTTP interface is.
+    description: The address of this node's HTTP API.
     from: service.url
     default: http://127.0.0.1:9200
     pattern: "https?://[A-Za-z0-9.:_-]+"
   curl:
     type: text_list
-    description: How curl reaches it; add `--netrc-file` and `--cacert` where security is on.
+    description: The options of curl. Add `--netrc-file` and `--cacert` if security is enabled.
     from: service.curl_options
-    default: ["--silent", "--show-error", "--fail", "--max-time", "20"]
+    default: [--silent, --show-error, --fail, --max-time, "20"]
   expendable:
     type: text
-    description: The indices that may go, by their full names and joined by commas. None, only the
-      block is lifted.
+    description: The full names of the indices to delete, separated by commas. Without any, only the block is removed.
     from: service.expendable_indices
     default: ""
     pattern: "|[a-z0-9][a-z0-9._-]*(,[a-z0-9][a-z0-9._-]*){0,49}"
 
 diagnose:
-  - name: an_index_is_blocked
+  - name: index_is_blocked
     type: command
-    when: "!has(service.url) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(elastic|opensearch)') || service.?port.orValue(0) == 9200"
-    argv: [curl, "${params.curl}", --max-time, "4", "${params.url}/_all/_settings/index.blocks.read_only_allow_delete?flat_settings=true&expand_wildcards=all"]
+    when: >-
+      !has(service.url) || service.?port.orValue(0) == 9200 ||
+      facts.service.names.exists(name, name.matches('(?i)elastic|opensearch'))
+    argv: [curl, "${params.curl}", --max-time, "4",
+      "${params.url}/_all/_settings/index.blocks.read_only_allow_delete?flat_settings=true&expand_wildcards=all"]
     expect: result.stdout.contains('"true"')
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_answers
+  - use: severity_warrants_action
+  - name: cluster_responds
     type: command
     argv: [curl, "${params.curl}", "${params.url}/_cluster/health?filter_path=status,number_of_nodes"]
     expect: result.stdout.contains('status')
-    timeout_seconds: 25
     fail_action: escalate
-  - name: it_is_over_its_watermark
+  - name: fullest_node_exceeds_watermark
     type: command
     argv: [curl, "${params.curl}", "${params.url}/_cat/allocation?h=disk.percent&s=disk.percent:desc"]
     expect: result.stdout.matches('^ *(8[5-9]|9[0-9]|100)')
-    timeout_seconds: 25
-    reason: The fullest node comes first; below 85 percent there is nothing to do.
-  - name: blocks_before
+  - name: record_blocks
     type: command
-    argv: [curl, "${params.curl}", "${params.url}/_all/_settings/index.blocks.read_only_allow_delete?flat_settings=true&expand_wildcards=all"]
-    timeout_seconds: 25
-
-steps:
-  - name: look_at_what_goes
+    argv: [curl, "${params.curl}",
+      "${params.url}/_all/_settings/index.blocks.read_only_allow_delete?flat_settings=true&expand_wildcards=all"]
+  - name: expendable_indices_exist
     type: command
     when: params.expendable != ''
-    argv: [curl, "${params.curl}", "${params.url}/_cat/indices/${params.expendable}?h=index,docs.count,store.size&expand_wildcards=none"]
-    timeout_seconds: 25
+    argv: [curl, "${params.curl}",
+      "${params.url}/_cat/indices/${params.expendable}?h=index,docs.count,store.size&expand_wildcards=none"]
     fail_action: escalate
-    reason: All of them must exist; what they held is kept in the record.
-  - name: delete_what_is_expendable
+    reason: The audit record keeps their sizes.
+
+steps:
+  - name: delete_expendable_indices
     type: command
     when: params.expendable != ''
     argv: [curl, "${params.curl}", -X, DELETE, "${params.url}/${params.expendable}?expand_wildcards=none"]
     timeout: 2m
-    fail_action: escalate
-  - name: wait_for_room
+  - name: wait_for_free_space
     type: command
     argv: [curl, "${params.curl}", "${params.url}/_cat/allocation?h=disk.percent&s=disk.percent:desc"]
     expect: "!result.stdout.matches('^ *(9[0-9]|100)')"
-    timeout_seconds: 25
     retries: 20
     retry_delay: 10s
-    fail_action: escalate
-    reason: A block that is lifted on a full disk comes back at once.
-  - name: lift_the_block
+    reason: On a full disk, the block would return at once.
+  - name: remove_block
     type: command
-    argv: [curl, "${params.curl}", -X, PUT, -H, "Content-Type: application/json", -d, '{"index.blocks.read_only_allow_delete":null}', "${params.url}/_all/_settings?expand_wildcards=all"]
+    argv: [curl, "${params.curl}", -X, PUT, -H, "Content-Type: application/json",
+      -d, '{"index.blocks.read_only_allow_delete":null}', "${params.url}/_all/_settings?expand_wildcards=all"]
     timeout: 1m
-    fail_action: escalate
 
 verification:
   - name: no_index_is_blocked
     type: command
-    argv: [curl, "${params.curl}", "${params.url}/_all/_settings/index.blocks.read_only_allow_delete?flat_settings=true&expand_wildcards=all"]
+    argv: [curl, "${params.curl}",
+      "${params.url}/_all/_settings/index.blocks.read_only_allow_delete?flat_settings=true&expand_wildcards=all"]
     expect: "!result.stdout.contains('\"true\"')"
-    timeout_seconds: 25
     retries: 5
     retry_delay: 5s
     hold: 40s
-    reason: Elasticsearch looks at its disks every 30 seconds and would block again.
-  - name: the_cluster_is_not_red
+    reason: Elasticsearch checks its disks every 30 s.
+  - name: cluster_is_not_red
     type: command
     argv: [curl, "${params.curl}", "${params.url}/_cluster/health?filter_path=status"]
     expect: "!result.stdout.contains('red')"
-    timeout_seconds: 25
     retries: 10
     retry_delay: 5s
 
-no_rollback_reason: A deleted index is gone, which is why it has to be named and approved.
+no_rollback_reason: A deleted index cannot be restored. Elasticsearch sets the block again if a disk fills up.

@@ -1,12 +1,12 @@
 metadata:
   name: kafka_under_replicated_repair
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Restart a Kafka broker whose replicas do not catch up.
   description: >
-    Kafka partitions stay under-replicated although all brokers run: UnderReplicatedPartitions
-    is above zero, "Shrinking ISR", a replica fetcher of this broker died or hangs and its
-    replicas do not catch up. Restarts this broker alone, only while no partition is below its
-    minimum of in-sync replicas or without a leader, and waits until every replica is in sync
-    again.
+    Kafka partitions stay under-replicated although all brokers run: UnderReplicatedPartitions is above zero,
+    "Shrinking ISR", a replica fetcher of this broker died or hangs and its replicas do not catch up. Restarts this
+    broker alone, only while no partition is below its minimum of in-sync replicas or without a leader, and waits
+    until every replica is in sync again.
   tags: [kafka, replication, isr, under-replicated]
   impact: change
   idempotent: true
@@ -35,81 +35,52 @@ metadata:
 parameters:
   bootstrap:
     type: text
-    description: A broker that answers, as host:port.
+    description: The host and port of a broker.
     from: service.bootstrap_servers
     default: 127.0.0.1:9092
     pattern: "[A-Za-z0-9.,:_-]+"
 
 diagnose:
-  - name: replicas_are_missing
+  - name: partitions_are_under_replicated
     type: command
-    argv: ["${service.?kafka_bin.orValue('/opt/kafka/bin')}/kafka-topics.sh", --bootstrap-server, "${params.bootstrap}", --describe, --under-replicated-partitions]
+    argv: ["${service.?kafka_bin.orValue('/opt/kafka/bin')}/kafka-topics.sh",
+      --bootstrap-server, "${params.bootstrap}", --describe, --under-replicated-partitions]
     expect: result.stdout.contains('Partition')
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: there_is_a_way_to_restart
+  - use: severity_warrants_action
+  - name: can_restart
     type: condition
     condition: has(service.unit) || has(service.restart_command)
     fail_action: escalate
-    reason: Configure `unit` or `restart_command` of this service.
-  - name: replicas_are_missing_now
+    reason: Configure the service's `unit` or `restart_command`.
+  - name: partitions_are_still_under_replicated
     type: command
-    argv: ["${service.?kafka_bin.orValue('/opt/kafka/bin')}/kafka-topics.sh", --bootstrap-server, "${params.bootstrap}", --describe, --under-replicated-partitions]
+    argv: ["${service.?kafka_bin.orValue('/opt/kafka/bin')}/kafka-topics.sh",
+      --bootstrap-server, "${params.bootstrap}", --describe, --under-replicated-partitions]
     expect: result.stdout.contains('Partition')
-    timeout_seconds: 60
-    reason: Replicas that have caught up need nothing.
-  - name: none_would_be_lost
-    type: command
-    argv: ["${service.?kafka_bin.orValue('/opt/kafka/bin')}/kafka-topics.sh", --bootstrap-server, "${params.bootstrap}", --describe, --at-min-isr-partitions]
-    expect: result.stdout == ''
-    timeout_seconds: 60
-    fail_action: escalate
-    reason: One replica less would stop writes to a partition that is at its minimum already.
+    timeout: 60s
+  - use: kafka_has_no_partitions
+    name: none_is_at_minimum
+    with: { bootstrap: "${params.bootstrap}", filter: --at-min-isr-partitions }
+    reason: With one in-sync replica fewer, such a partition would reject writes.
+  - use: kafka_has_no_partitions
+    name: none_is_below_minimum
+    with: { bootstrap: "${params.bootstrap}", filter: --under-min-isr-partitions }
+  - use: kafka_has_no_partitions
+    name: none_lacks_a_leader
+    with: { bootstrap: "${params.bootstrap}", filter: --unavailable-partitions }
 
 steps:
-  - name: forget_its_failures
-    type: systemd_unit
-    when: has(service.unit)
-    unit: ${service.unit}
-    operation: reset_failed
-    timeout_seconds: 30
-    fail_action: warn
-  - name: restart_the_unit
-    type: systemd_unit
-    when: has(service.unit)
-    unit: ${service.unit}
-    operation: restart
-    expect_state: active
-    timeout: 5m
-    fail_action: escalate
-  - name: restart_by_command
-    type: command
-    when: "!has(service.unit)"
-    argv: ["${service.restart_command}"]
-    timeout: 5m
-    fail_action: escalate
+  - { name: restart, type: service, operation: restart, timeout: 5m }
 
 verification:
-  - name: all_replicas_are_in_sync
-    type: command
-    argv: ["${service.?kafka_bin.orValue('/opt/kafka/bin')}/kafka-topics.sh", --bootstrap-server, "${params.bootstrap}", --describe, --under-replicated-partitions]
-    expect: result.stdout == ''
-    timeout_seconds: 60
+  - use: kafka_has_no_partitions
+    name: all_replicas_are_in_sync
+    with: { bootstrap: "${params.bootstrap}", filter: --under-replicated-partitions }
     retries: 60
     retry_delay: 20s
     hold: 30s
 
-no_rollback_reason: A restarted broker catches up by itself; if it does not, a person is told.
+no_rollback_reason: A restart cannot be undone.

@@ -1,12 +1,12 @@
 metadata:
   name: mongodb_connection_reset
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Close all client connections of a MongoDB server that has run out of them.
   description: >
-    MongoDB runs out of connections: "connection refused because there are too many open
-    connections", connections available fall to nothing, an application leaks its pools and new
-    clients time out. Closes the client connections of this server in the kernel, so that
-    drivers open the few they need, and checks that new ones are accepted. Nothing is closed
-    while slots are left.
+    MongoDB runs out of connections: "connection refused because there are too many open connections", connections
+    available fall to nothing, an application leaks its pools and new clients time out. Closes the client connections
+    of this server in the kernel, so that drivers open the few they need, and checks that new ones are accepted.
+    Nothing is closed while slots are left.
   tags: [mongodb, connections, leak, pool]
   impact: change
   idempotent: true
@@ -31,66 +31,51 @@ metadata:
     - https://man7.org/linux/man-pages/man8/ss.8.html
 
 parameters:
-  port:
-    type: integer
-    description: The port for clients.
-    from: service.port
-    default: 27017
-    min: 1
-    max: 65535
+  port: { type: integer, from: service.port, default: 27017, min: 1, max: 65535, description: The port for clients. }
   connect:
     type: text
-    description: How mongosh reaches the server.
+    description: The connection string for mongosh.
     from: service.mongodb_url
     default: mongodb://127.0.0.1:27017/admin?serverSelectionTimeoutMS=3000
     pattern: "mongodb(\\+srv)?://[A-Za-z0-9._:/?&=,@%-]+"
 
 diagnose:
-  - name: no_slot_is_left
+  - name: connections_are_exhausted
     type: command
-    when: "(service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(mongo)') || service.?port.orValue(0) == 27017 || has(service.mongo_connect)"
-    argv: [mongosh, --quiet, --norc, "${params.connect}", --eval, "const c = db.serverStatus().connections; c.available * 20 < c.current ? 'full' : 'room'"]
+    when: >-
+      facts.service.names.exists(name, name.matches('(?i)mongo')) ||
+      service.?port.orValue(0) == 27017 || has(service.mongo_connect)
+    argv: [mongosh, --quiet, --norc, "${params.connect}", --eval,
+      "const c = db.serverStatus().connections; c.available * 20 < c.current ? 'full' : 'room'"]
     expect_exit: [0, 1]
     expect: "!result.stdout.contains('room')"
     timeout: 3500ms
+    reason: A server without a free connection refuses mongosh too.
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: no_slot_is_left_now
+  - use: severity_warrants_action
+  - name: connections_are_still_exhausted
     type: command
-    argv: [mongosh, --quiet, --norc, "${params.connect}", --eval, "const c = db.serverStatus().connections; c.available * 20 < c.current ? 'full' : 'room'"]
+    argv: [mongosh, --quiet, --norc, "${params.connect}", --eval,
+      "const c = db.serverStatus().connections; c.available * 20 < c.current ? 'full' : 'room'"]
     expect_exit: [0, 1]
     expect: "!result.stdout.contains('room')"
-    timeout_seconds: 10
-    reason: While new clients are served, nobody is cut off.
+    timeout: 10s
 
 steps:
-  - name: close_its_client_connections
+  - name: close_client_connections
     type: command
     argv: [ss, -K, -t, -n, state, established, sport, "=", ":${params.port}"]
-    timeout_seconds: 20
-    fail_action: escalate
-    reason: Members of a replica set come back within a heartbeat, drivers with their next operation.
+    reason: Replica set members reconnect within a heartbeat, and drivers at their next operation.
 
 verification:
-  - name: slots_are_free
+  - name: connections_are_available
     type: command
-    argv: [mongosh, --quiet, --norc, "${params.connect}", --eval, "const c = db.serverStatus().connections; c.available > c.current ? 'room' : 'full'"]
+    argv: [mongosh, --quiet, --norc, "${params.connect}", --eval,
+      "const c = db.serverStatus().connections; c.available > c.current ? 'room' : 'full'"]
     expect: result.stdout.contains('room')
-    timeout_seconds: 10
+    timeout: 10s
     retries: 15
-    retry_delay: 1s
     hold: 2s
 
-no_rollback_reason: A closed connection is opened anew by its driver when it needs one.
+no_rollback_reason: A closed connection cannot be restored. Its driver opens a new one.

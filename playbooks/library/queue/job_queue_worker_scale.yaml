@@ -1,11 +1,12 @@
 metadata:
   name: job_queue_worker_scale
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Start more workers for a job queue that grows faster than it is processed.
   description: >
-    A job queue grows faster than its workers can work it off: all workers are busy, queue
-    latency and enqueued jobs rise, sidekiq_queue_latency or celery_queue_length is above its
-    usual, jobs start minutes late. Starts more workers with the configured command, at most as
-    many as are allowed, and checks that the host bears them. No job is deleted or skipped.
+    A job queue grows faster than its workers can work it off: all workers are busy, queue latency and enqueued jobs
+    rise, sidekiq_queue_latency or celery_queue_length is above its usual, jobs start minutes late. Starts more
+    workers with the configured command, at most as many as are allowed, and checks that the host bears them. No job
+    is deleted or skipped.
   tags: [jobs, worker, scale, latency]
   impact: change
   idempotent: true
@@ -32,65 +33,43 @@ metadata:
     - https://github.com/sidekiq/sidekiq/wiki/Scaling-Sidekiq
 
 parameters:
-  workers:
-    type: integer
-    description: How many workers there shall be.
-    from: service.max_workers
-    default: 4
-    min: 1
-    max: 64
+  workers: { type: integer, from: service.max_workers, default: 4, min: 1, max: 64, description: The number to run. }
   memory_percent_at_most:
     type: number
-    description: Above this share of used memory on the host no worker is added.
+    description: Escalate if the host's memory usage is higher.
     default: 80
     min: 10
     max: 95
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: there_is_a_way_to_scale
+  - use: severity_warrants_action
+  - name: can_scale
     type: condition
     condition: has(service.scale_command)
     fail_action: escalate
-    reason: Configure `scale_command` of this service; the number of workers is appended to it.
-  - name: the_host_has_room
+    reason: Configure the service's `scale_command`. Hale appends the number of workers to it.
+  - name: host_has_free_memory
     type: metric_check
     series: system.memory_percent
     condition: value < params.memory_percent_at_most
     fail_action: escalate
 
 steps:
-  - name: start_more_workers
-    type: command
-    argv: ["${service.scale_command}", "${params.workers}"]
-    timeout: 2m
-    fail_action: escalate
+  - { name: scale_out, type: command, argv: ["${service.scale_command}", "${params.workers}"], timeout: 2m }
 
 verification:
-  - name: the_host_bears_them
+  - name: memory_is_not_exhausted
     type: metric_check
     series: system.memory_percent
     condition: value < 95.0
     retries: 3
     retry_delay: 10s
     hold: 20s
-  - name: the_service_is_healthy
+  - name: application_responds
     type: http_check
     when: has(service.health_url)
     url: ${service.health_url}
-    timeout_seconds: 5
+    timeout: 5s
     retries: 5
-    retry_delay: 1s
 
-no_rollback_reason: More workers do no harm; the owners take them away when the queue is short again.
+no_rollback_reason: Hale does not know the previous number of workers. An operator scales them in again.
