@@ -1,19 +1,18 @@
 metadata:
   name: log_shipper_positions_renew
-  version: "1.0.2"
+  version: "2.0.0"
+  summary: Move a log shipper's damaged positions file aside, and start the shipper.
   description: >
-    A log shipper (Promtail, Filebeat, Fluent Bit, Vector or one of the house) ends at each start since the file
-    in which it notes how far it came is damaged: "invalid yaml positions file", "can't read positions file:
-    unexpected end", "error decoding registry: EOF", a truncated offset, cursor, bookmark or checkpoint file after
-    a power loss or a full disk. Puts that file aside, which is kept, and starts the shipper, which begins a new one.
+    A log shipper (Promtail, Filebeat, Fluent Bit, Vector or one of the house) ends at each start since the file in
+    which it notes how far it came is damaged: "invalid yaml positions file", "can't read positions file: unexpected
+    end", "error decoding registry: EOF", a truncated offset, cursor, bookmark or checkpoint file after a power loss
+    or a full disk. Puts that file aside, which is kept, and starts the shipper, which begins a new one.
   tags: [logs, shipper, positions, registry, offset, corrupt, truncated]
   impact: change
   idempotent: true
-  proof: linted
+  proof: proven
   services: []
-  not_when:
-    - its configuration has a syntax error
-    - the disk of the logs is full
+  not_when: [its configuration has a syntax error, the disk of the logs is full]
   signature:
     series:
       - { metric: systemd.unit_active, direction: below }
@@ -34,159 +33,58 @@ metadata:
 parameters:
   is_shipper:
     type: boolean
-    description: Whether the service ships logs. What another reads twice it may also pay or send twice.
+    description: Whether the service ships logs. Another service that reads its input twice may repeat payments or mail.
     from: >-
-      (service.?name.orValue('') + ' ' + service.?unit.orValue('')).matches('(?i)(log-?ship|ship(per|ping)?([^a-z]|$)|log-?(forward|relay|agent|export|tail|push|stream|collect)|(forward|relay|agent|tail)[a-z]*-?logs?([^a-z]|$)|fluent|filebeat|promtail|vector|logstash|journalbeat|alloy)')
+      (service.name + ' ' + service.?unit.orValue('')).matches(
+      '(?i)log-?(ship|forward|relay|agent|collect)|shipper|fluent|filebeat|promtail|vector|logstash|journalbeat|alloy')
     default: false
-  damaged:
-    type: text
-    description: A regular expression over what a shipper says of a file of its positions that it can't make sense of.
-    default: >-
-      (?i)(position|registry|offset|cursor|bookmark|sincedb|checkpoint|pos_file)[^\n]*(unmarshal|unexpected (end|eof|char|token|byte)|unterminated|expecting|corrupt|truncated|malformed|invalid|decod|pars(e|ing)|EOF)|(unmarshal|unexpected (end|eof|char|token|byte)|corrupt|truncated|malformed|invalid|decod|pars(e|ing))[^\n]*(position|registry|offset|cursor|bookmark|sincedb|checkpoint|pos_file)
-  which:
-    type: text
-    description: An awk program that prints which of some files a complaint in a text is about.
-    default: >-
-      BEGIN { n = split(ARGV[1], line, "\n"); k = split(ARGV[2], file, "\n"); for (i = 1; i <= n; i++) {
-      if (tolower(line[i]) !~ /unmarshal|unexpected|unterminated|expecting|corrupt|truncated|malformed|invalid|decod|pars[ei]|eof/) continue;
-      for (j = 1; j <= k; j++) if (file[j] != "" && index(line[i], file[j])) it = file[j] } if (it != "") print it }
+  damaged: { obsolete: true }
+  which: { obsolete: true }
 
 diagnose:
-  - name: it_ships_logs
+  - { name: ships_logs, type: condition, condition: params.is_shipper && has(service.unit) }
+  - name: does_not_stay_up
     type: condition
-    condition: params.is_shipper && has(service.unit)
-  - name: it_does_not_stay_up
-    type: systemd_unit
-    when: has(service.unit)
-    unit: ${service.unit}
-    expect: result.active_state != 'active' || result.restarts > 0
-  - name: its_journal_names_its_positions
-    type: command
-    when: has(service.unit) && !has(service.log_path)
-    argv: [journalctl, --unit, "${service.unit}", --lines=40, --reverse, --since=-15min, --output=cat, --quiet, --no-pager]
-    expect: result.stdout.matches(params.damaged)
-    timeout: 3500ms
-  - name: its_log_names_its_positions
-    type: command
-    when: has(service.log_path)
-    argv: [tail, "--lines=40", "${service.log_path}"]
-    expect: result.stdout.matches(params.damaged)
+    when: has(facts.unit)
+    condition: "!facts.unit.is_active || facts.unit.restarts > 0"
+  - name: log_reports_damaged_positions
+    type: inspect
+    source: list
+    items: ${facts.log.lines}
+    pattern: (?i)unmarshal|unexpected|unterminated|expecting|corrupt|truncated|malformed|invalid|decod|pars[ei]|eof
+    where: item.matches('(?i)position|registry|offset|cursor|bookmark|sincedb|checkpoint|pos_file')
+    expect: result.count > 0
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_ships_logs_and_has_a_unit
-    type: condition
-    condition: params.is_shipper && has(service.unit)
-    fail_action: escalate
-    reason: What another reads twice it may also pay or send twice.
-  - name: it_is_down_or_falls_again
-    type: systemd_unit
-    unit: ${service.unit}
-    expect: result.active_state != 'active'
-    retries: 15
-    retry_delay: 200ms
-    reason: One that runs can read its positions, whatever it said before.
-  - name: its_last_run
-    type: command
-    argv: [journalctl, --unit, "${service.unit}", --lines=15, --boot, --output=cat, --quiet, --no-pager]
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: its_log
-    type: command
-    when: has(service.log_path)
-    argv: [tail, "--lines=15", "${service.log_path}"]
-    timeout_seconds: 5
-    fail_action: escalate
-  # Its log only tells which of the files that there are is meant.
-  - name: all_files_of_positions
-    type: command
-    argv: [find, /var/lib, /var/spool, /var/cache, /var/log, /srv, /opt, -xdev, -maxdepth, "4", -type, f, -size, "-64M", -regextype, posix-extended,
-      -iregex, ".*/([^/]*(position|registry|offset|cursor|bookmark|sincedb|checkpoint)[^/]*|[^/]+[.]pos)", -print]
-    expect_exit: [0, 1]
-    expect: result.stdout != ''
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: its_positions
-    type: command
-    argv: [awk, "${params.which}", "${checks.its_last_run.stdout + checks.?its_log.?stdout.orValue('')}", "${checks.all_files_of_positions.stdout}"]
-    expect: result.stdout.trim() != ''
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Where it complains of none of them, nobody knows what to put aside.
-  - name: it_is_a_small_file_of_its_own
-    type: command
-    argv: [find, "${checks.its_positions.stdout.trim()}", -maxdepth, "0", -type, f, -size, "-64M", -print]
-    expect: result.stdout != ''
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A link, a directory or something large is more than how far it came.
-  - name: nobody_has_it_open
-    type: command
-    argv: [find, /proc, -mindepth, "3", -maxdepth, "3", -path, "/proc/[0-9]*/fd/*", -lname, "${checks.its_positions.stdout.trim()}", -print, -quit]
-    expect_exit: [0, 1]
-    expect: result.stdout == ''
-    timeout_seconds: 10
+  - { name: is_shipper, type: condition, condition: params.is_shipper && has(service.unit), fail_action: escalate }
+  - { name: is_down, type: condition, condition: "!facts.unit.is_active", retries: 15, retry_delay: 200ms }
+  - name: named_paths
+    type: inspect
+    source: list
+    items: ${facts.log.lines}
+    pattern: (?i)unmarshal|unexpected|unterminated|expecting|corrupt|truncated|malformed|invalid|decod|pars[ei]|eof
+    select: item.captures('/(?:var/(?:lib|spool|cache|log)|srv|opt)(?:/[\\w@-][\\w.@-]*)*\\w')
+  - name: positions
+    type: inspect
+    source: files
+    path: ["${checks.named_paths.items.flatten().distinct()}"]
+    pattern: (?i)(position|registry|offset|cursor|bookmark|sincedb|checkpoint)[^/]*$|\.pos$
+    where: item.type == 'file' && item.size_bytes < 64 * 1024 * 1024 && !item.is_open
+    select: item.path
+    expect: result.count == 1
     retries: 3
-    retry_delay: 300ms
     fail_action: escalate
-  - name: there_is_room_for_a_new_one
+    reason: The log must name exactly one small positions file that no process has open.
+  - name: disk_has_room
     type: file
-    path: ${checks.its_positions.stdout.trim()}
-    operation: stat
+    path: ${checks.positions.items[0]}
     expect: result.used_percent == null || result.used_percent < 99.5
     fail_action: escalate
-    reason: On a full disk the new one would be cut short as well.
+    reason: On a full disk, the new file would be truncated too.
 
 steps:
-  - name: put_it_aside
-    type: command
-    argv: [mv, --no-clobber, --no-target-directory, --, "${checks.its_positions.stdout.trim()}", "${checks.its_positions.stdout.trim()}.damaged-${incident.id}"]
-    timeout_seconds: 10
-    reason: What is in it may still tell a person how far the shipper came.
-  - name: forget_the_failure
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: reset_failed
-    timeout_seconds: 30
-    fail_action: warn
-  - name: start_it
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: restart
-    expect_state: active
-    timeout_seconds: 90
+  - { name: move_positions_aside, type: file, operation: move_aside, path: "${checks.positions.items[0]}" }
+  - { name: start, type: service, operation: start, timeout: 90s }
 
 verification:
-  - name: its_unit_stays_active
-    type: systemd_unit
-    unit: ${service.unit}
-    expect: result.active_state == 'active' && result.restarts == 0
-    retries: 10
-    retry_delay: 500ms
-    hold: 3s
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 40
-    retry_delay: 500ms
-    hold: 2s
-
-rollback:
-  - name: its_positions_as_before
-    type: command
-    argv: [mv, --no-clobber, --no-target-directory, --, "${checks.its_positions.stdout.trim()}.damaged-${incident.id}", "${checks.its_positions.stdout.trim()}"]
-    undoes: put_it_aside
-    timeout_seconds: 10
+  - { use: service_is_healthy, with: { hold: 3s } }

@@ -1,6 +1,7 @@
 metadata:
   name: rsyslog_past_emptied_log
-  version: "1.3.0"
+  version: "2.0.0"
+  summary: Reset rsyslog's position in a truncated log, so that it reads the log from the start.
   description: >
     rsyslog ships nothing more of a log that was emptied: since logrotate turned it with `copytruncate` no log line
     has reached the log server, while rsyslog runs without an error. It waits at the place that it had reached in the
@@ -11,9 +12,7 @@ metadata:
   idempotent: true
   proof: proven
   services: [rsyslog]
-  not_when:
-    - the log server is down
-    - the disk of the logs is full
+  not_when: [the log server is down, the disk of the logs is full]
   signature:
     series:
       - { metric: check.state, direction: above }
@@ -30,186 +29,73 @@ metadata:
     - https://www.rsyslog.com/doc/configuration/modules/imfile.html#reopenontruncate
 
 diagnose:
-  - name: it_reads_files
-    type: command
-    argv: [find, /var/spool/rsyslog, /var/lib/rsyslog, -maxdepth, "1", -type, f, -name, "imfile-state:*", -print, -quit]
-    expect_exit: [0, 1]
-    expect: "result.stdout != '' && has(service.unit) ? null : false"
-    timeout: 3500ms
-  - name: it_is_past_the_end_of_a_file
-    measures: true
-    type: command
-    argv:
-      - find
-      - /proc
-      - -mindepth
-      - "3"
-      - -maxdepth
-      - "3"
-      - -path
-      - "/proc/[0-9]*/fd/*"
-      - "!"
-      - -perm
-      - "-200"
-      - -lname
-      - "/*"
-      - -xtype
-      - f
-      - -execdir
-      - grep
-      - -qsxF
-      - rsyslogd
-      - ../comm
-      - ;
-      - -exec
-      - env
-      - LC_ALL=C
-      - awk
-      - >-
-        BEGIN { fd = ARGV[1]; info = fd; sub(/[/]fd[/]/, "/fdinfo/", info); while ((getline line < info) > 0) if (line ~ /^pos:/) { sub(/^pos:[ \t]*/, "", line); at = line + 0 }
-        if (at > 50000000) { print "too long to tell"; exit } while (has < at && (getline line < fd) > 0) has += length(line) + 1; if (has < at) print "past the end" }
-      - "{}"
-      - ;
-    expect_exit: [0, 1]
-    expect: "result.stdout.contains('past the end') ? true : result.stdout.contains('too long') ? null : false"
-    timeout: 3500ms
-  - name: it_is_not_halted
-    type: command
-    argv: [ps, -o, "stat=", -C, rsyslogd]
-    expect_exit: [0, 1]
-    expect: "result.stdout.matches('(?m)^[RSDI]') ? null : false"
-
-pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical'] && has(service.unit)
-  - name: a_check_will_tell_whether_it_helped
-    type: condition
-    condition: "incident.events.exists(e, e.kind == 'check_failed')"
-    fail_action: escalate
-  - name: its_process
-    type: systemd_unit
-    unit: ${service.unit}
-    expect: result.active_state == 'active' && result.main_pid > 0
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: files_that_it_reads
-    type: command
-    argv: [find, -L, "/proc/${string(checks.its_process.main_pid)}/fd", -mindepth, "1", -maxdepth, "1", -type, f, -printf, "%f %s %i\n"]
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: one_in_which_it_is_past_the_end
-    type: command
-    argv:
-      - awk
-      - >-
-        BEGIN { n = split(ARGV[1], line, "\n"); for (i = 1; i <= n; i++) { if (split(line[i], word, " ") < 3) continue; at = 0; writes = 1;
-        while ((getline info < ("/proc/" ARGV[2] "/fdinfo/" word[1])) > 0) { split(info, told, /[ \t]+/);
-        if (told[1] == "pos:") at = told[2]; if (told[1] == "flags:") writes = told[2] !~ /0$/ }
-        if (!writes && at + 0 > word[2] + 0 && !(word[3] in seen)) { seen[word[3]]; print word[3] } } }
-      - ${checks.files_that_it_reads.stdout}
-      - ${string(checks.its_process.main_pid)}
-    expect: result.stdout.trim().matches('^[0-9]+$')
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Where it is at the end of all its files, something else keeps it from shipping.
-  - name: what_it_noted_of_that_file
-    type: command
-    argv: [find, /var/spool/rsyslog, /var/lib/rsyslog, -maxdepth, "1", -type, f, "!", -name, "*.before-*", "(", -name, "imfile-state:${checks.one_in_which_it_is_past_the_end.stdout.trim()}", -o,
-      -name, "imfile-state:${checks.one_in_which_it_is_past_the_end.stdout.trim()}:*", ")", -print]
-    expect_exit: [0, 1]
-    expect: result.stdout != ''
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: its_connections
-    type: command
-    argv: [ss, --tcp, --numeric, --processes, --no-header, state, connected]
-    expect: "!result.stdout.matches('(?m)^(SYN-SENT|[A-Z0-9-]+ +[0-9]+ +[1-9][0-9]*) .*pid=' + string(checks.its_process.main_pid) + ',')"
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: What it could not send yet might be lost.
-  - name: where_it_says_that_it_sends_by_tcp
-    type: command
-    argv: [grep, -rhsiE, "^[^#]*(protocol *= *.tcp|@@|omrelp|omelasticsearch|omkafka)", /etc/rsyslog.conf, /etc/rsyslog.d]
-    expect_exit: [0, 1, 2]
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: what_it_could_not_send
-    type: command
-    argv: [journalctl, "_PID=${string(checks.its_process.main_pid)}", --boot, --lines=1, "--grep=cannot connect|suspended|closed connection|error .*send", --case-sensitive=no, --output=cat, --quiet, --no-pager]
-    expect_exit: [0, 1]
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: it_keeps_its_complaints_to_itself
-    type: command
-    argv: [grep, -rhsiE, "^[^#]*processInternalMessages *= *.?on", /etc/rsyslog.conf, /etc/rsyslog.d]
-    expect_exit: [0, 1, 2]
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: it_has_a_connection_if_it_needs_one
+  - name: follows_files
+    type: inspect
+    source: files
+    path: /var/{spool,lib}/rsyslog/imfile-state:*
+    first: 1
+    expect: result.count > 0 && has(service.unit)
+  - name: forwarding_works
     type: condition
     condition: >-
-      checks.where_it_says_that_it_sends_by_tcp.stdout == '' ||
-      checks.its_connections.stdout.matches('(?m)^ESTAB .*pid=' + string(checks.its_process.main_pid) + ',') ||
-      checks.what_it_could_not_send.stdout == '' && checks.it_keeps_its_complaints_to_itself.stdout == ''
-    fail_action: escalate
-    reason: While the log server is away it keeps in memory what it has yet to send, and would lose it. One that was
-      started since has had nothing to send, and connects only then.
-  - name: it_can_read_its_configuration
+      has(facts.rsyslog) && !facts.rsyslog.is_suspended && !facts.rsyslog.has_damaged_queue &&
+      facts.rsyslog.deleted_sockets == [] && facts.rsyslog.destinations.unavailable == []
+  - name: nothing_is_stuck
+    type: condition
+    condition: >-
+      has(facts.process) && !facts.service.is_suspended && facts.open_logs.stale_reads == [] &&
+      facts.process.peers.all(peer, peer.unsent_bytes == 0)
+  - name: logs_are_truncated
+    type: inspect
+    source: lines
+    path: [/etc/logrotate.conf, /etc/logrotate.d/*]
+    pattern: '^\s*copytruncate\b'
+    expect: "result.count > 0 ? true : null"
+
+pre_execution_checks:
+  - use: check_still_fails
+  - use: rsyslog_may_stop
+  # One line for each open file: descriptor, size and inode.
+  - name: open_files
     type: command
-    argv: [rsyslogd, -N1]
-    timeout_seconds: 20
+    argv: [find, -L, "/proc/${facts.unit.main_pid}/fd", -maxdepth, "1", -type, f, -printf, "%f %s %i\n"]
     fail_action: escalate
-    reason: With a broken configuration it would not come back.
+  - name: read_positions
+    type: inspect
+    source: files
+    path: /proc/${facts.unit.main_pid}/fdinfo/*
+    where: item.text.matches('flags:\\s+\\d*0\\n')
+    select: "{'descriptor': item.name, 'position': int(item.text.capture('pos:\\\\s+(\\\\d+)'))}"
+    fail_action: escalate
+  - name: truncated
+    type: inspect
+    source: list
+    items: ${checks.open_files.stdout.lines()}
+    where: checks.read_positions.items.exists(p, p.descriptor == item.words()[0] && p.position > int(item.words()[1]))
+    select: item.words()[2]
+    expect: size(result.items.distinct()) == 1
+    fail_action: escalate
+    reason: rsyslog must be beyond the end of exactly one file.
 
 steps:
-  - name: stop_it
+  - name: stop
     type: command
     argv: [systemctl, stop, syslog.socket, "${service.unit}"]
-    timeout_seconds: 90
-    reason: Its socket would start it again at the next message. The journal keeps what is logged until then.
-  - name: put_aside_what_it_noted
-    type: command
-    argv: [find, /var/spool/rsyslog, /var/lib/rsyslog, -maxdepth, "1", -type, f, "!", -name, "*.before-*", "(", -name, "imfile-state:${checks.one_in_which_it_is_past_the_end.stdout.trim()}", -o,
-      -name, "imfile-state:${checks.one_in_which_it_is_past_the_end.stdout.trim()}:*", ")", -exec, mv, --no-clobber, --no-target-directory, --, "{}", "{}.before-${incident.id}", ";"]
-    expect_exit: [0, 1]
-    timeout_seconds: 10
-    fail_action: warn
-  - name: start_it
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: start
-    expect_state: active
-    timeout_seconds: 60
+    timeout: 90s
+    reason: The socket would start it again. The journal keeps new messages meanwhile.
+  - name: state_files
+    type: inspect
+    source: files
+    path: /var/{spool,lib}/rsyslog/imfile-state:*
+    pattern: 'state:${checks.truncated.items[0]}(:\w+)?$'
+    select: item.path
+    expect: result.count > 0
+  - { name: move_state_aside, type: file, operation: move_aside, path: "${steps.state_files.items}" }
+  - { name: start, type: service, operation: start, timeout: 60s }
 
 verification:
-  - name: its_unit_stays_active
-    type: systemd_unit
-    unit: ${service.unit}
-    expect_state: active
-    hold: 1s
-  - name: the_check_is_content
-    type: metric_check
-    series: >-
-      check.state{check="${incident.events.filter(e, e.kind == 'check_failed')[0].origin}"}
-    condition: value == 0.0
-    max_age: 10m
-    retries: 60
-    retry_delay: 1s
+  - use: service_is_healthy
+  - use: check_passes
 
 rollback:
-  - name: start_it_as_it_was
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: start
-    undoes: stop_it
-    timeout_seconds: 60
+  - { name: start_again, type: service, operation: start, undoes: stop, timeout: 60s }
