@@ -1,20 +1,18 @@
 metadata:
   name: tmpfiles_create
-  version: "1.2.0"
+  version: "2.0.0"
+  summary: Recreate a runtime directory as tmpfiles.d declares it, and restart the service.
   description: >
-    A runtime directory is gone: a service can't create its socket or pid file below /run or
-    /var/run, "bind() to unix:/run/shop/shop.sock failed (2: No such file or directory)", "could not
-    open pid file /run/shop/shop.pid: No such file or directory", after a clean-up or a reboot with
-    /run in memory. Lets systemd-tmpfiles make what tmpfiles.d declares, with owner and mode, and
-    starts the service.
+    A runtime directory is gone: a service can't create its socket or pid file below /run or /var/run, "bind() to
+    unix:/run/shop/shop.sock failed (2: No such file or directory)", "could not open pid file /run/shop/shop.pid: No
+    such file or directory", after a clean-up or a reboot with /run in memory. Lets systemd-tmpfiles make what
+    tmpfiles.d declares, with owner and mode, and starts the service.
   tags: [systemd, tmpfiles, run, directory, socket]
   impact: change
   idempotent: true
   proof: proven
   services: []
-  not_when:
-    - permission denied
-    - no space left on device
+  not_when: [permission denied, no space left on device]
   signature:
     series:
       - { metric: health.up, direction: below }
@@ -40,100 +38,49 @@ metadata:
 parameters:
   directory:
     type: text
-    description: The runtime directory, configured as `runtime_dir` of the service.
+    description: The runtime directory.
     from: "has(service.runtime_dir) ? service.runtime_dir : '/run/' + service.?software.orValue(service.name)"
     pattern: "/(run|var/run|var/lock|var/cache|var/spool|tmp)/[A-Za-z0-9_.@/-]+"
 
 diagnose:
-  - name: the_directory_is_gone
+  - name: directory_is_gone
+    type: inspect
+    source: files
+    path: ${params.directory}
+    expect: result.count == 0
     measures: true
-    type: command
-    argv: [test, -e, "${params.directory}"]
-    expect_exit: 1
-  - name: it_is_declared
-    type: command
-    argv: [systemd-tmpfiles, --cat-config, --no-pager]
-    expect: result.stdout.matches('(?m)^[dDvqQ][!+]* +' + params.directory + '[ /]')
-    timeout: 3500ms
+  - name: directory_is_declared
+    type: inspect
+    source: lines
+    path: [/etc/tmpfiles.d/*.conf, /run/tmpfiles.d/*.conf, /usr/lib/tmpfiles.d/*.conf]
+    follow: true
+    pattern: '^[dDvqQ][!+]*\s+${params.directory.quoteRegex()}(\s|/|$)'
+    expect: result.count > 0
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: the_directory_is_missing
-    type: command
-    argv: [test, -e, "${params.directory}"]
-    expect_exit: 1
-    timeout_seconds: 10
-    reason: Where it is there, something else is wrong with it.
+  - name: still_gone
+    type: inspect
+    source: files
+    path: ${params.directory}
+    expect: result.count == 0
     fail_action: escalate
-  - name: somebody_declared_it
-    type: command
-    argv: [grep, -rhsE, "^[dDvqQ][!+]* +${params.directory}( |$|/)", /etc/tmpfiles.d, /run/tmpfiles.d, /usr/lib/tmpfiles.d]
-    expect_exit: [0, 2]
-    expect: result.stdout != ''
-    timeout_seconds: 10
+  - name: still_declared
+    type: inspect
+    source: lines
+    path: [/etc/tmpfiles.d/*.conf, /run/tmpfiles.d/*.conf, /usr/lib/tmpfiles.d/*.conf]
+    follow: true
+    pattern: '^[dDvqQ][!+]*\s+${params.directory.quoteRegex()}(\s|/|$)'
+    expect: result.count > 0
     fail_action: escalate
-    reason: Owner and mode have to come from who packaged the service.
+    reason: Only the declaration gives its owner and mode.
+  - { name: can_restart, type: condition, condition: facts.service.can_restart, fail_action: escalate }
 
 steps:
-  - name: make_it
-    type: command
-    argv: [systemd-tmpfiles, --create, "--prefix=${params.directory}"]
-    timeout_seconds: 60
-    fail_action: escalate
-  - name: forget_the_failure
-    type: systemd_unit
-    when: has(service.unit)
-    unit: ${service.unit}
-    operation: reset_failed
-    timeout_seconds: 30
-    fail_action: warn
-  - name: restart_the_unit
-    type: systemd_unit
-    when: has(service.unit)
-    unit: ${service.unit}
-    operation: restart
-    expect_state: active
-    timeout_seconds: 90
-    fail_action: escalate
-  - name: restart_by_command
-    type: command
-    when: "!has(service.unit)"
-    argv: ["${service.restart_command}"]
-    timeout_seconds: 90
-    fail_action: escalate
+  - { name: create_directory, type: command, argv: [systemd-tmpfiles, --create, "--prefix=${params.directory}"] }
+  - { name: restart, type: service, operation: restart, timeout: 90s }
 
 verification:
-  - name: the_directory_is_there
-    type: command
-    argv: [test, -d, "${params.directory}"]
-    timeout_seconds: 5
-    hold: 2s
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 40
-    retry_delay: 500ms
-    hold: 2s
-  - name: its_unit_is_active
-    type: systemd_unit
-    when: has(service.unit)
-    unit: ${service.unit}
-    expect_state: active
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
+  - { name: directory_exists, type: inspect, source: files, path: "${params.directory}", expect: result.count == 1 }
+  - use: service_is_healthy
 
-no_rollback_reason: What tmpfiles.d declares has to be there; it is empty until the service fills it.
+no_rollback_reason: systemd creates the same directory at every boot, and a restart cannot be undone.
