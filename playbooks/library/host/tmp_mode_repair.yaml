@@ -1,21 +1,19 @@
 metadata:
   name: tmp_mode_repair
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Restore the standard modes of /tmp, /var/tmp, /dev/shm and the main system directories.
   description: >
-    Programs that do not run as root can't make temporary files any more, or can't read their own files:
-    "Permission denied: '/tmp/upload-x1'", "[Errno 13] Permission denied", "mktemp: failed to create file via
-    template", a health check answers with HTTP status 500, although the disk has room and is writable. An
-    archive that was unpacked over / took the mode of /tmp or of / itself with it. Opens /tmp, /var/tmp and
-    /dev/shm to everybody again, and lets everybody pass through /, /etc, /usr and /var, as on every host;
-    nothing is deleted and nothing is restarted.
+    Programs that do not run as root can't make temporary files any more, or can't read their own files: "Permission
+    denied: '/tmp/upload-x1'", "[Errno 13] Permission denied", "mktemp: failed to create file via template", a health
+    check answers with HTTP status 500, although the disk has room and is writable. An archive that was unpacked over /
+    took the mode of /tmp or of / itself with it. Opens /tmp, /var/tmp and /dev/shm to everybody again, and lets
+    everybody pass through /, /etc, /usr and /var, as on every host; nothing is deleted and nothing is restarted.
   tags: [permissions, tmp, temporary, mode, chmod]
   impact: change
   idempotent: true
   proof: proven
   services: []
-  not_when:
-    - read-only file system
-    - no space left on device
+  not_when: [read-only file system, no space left on device]
   signature:
     series:
       - { metric: health.up, direction: below }
@@ -35,78 +33,80 @@ metadata:
     - https://man7.org/linux/man-pages/man7/inode.7.html
 
 parameters:
-  closed:
-    type: text_list
-    description: What `find` is asked for; the directories that are not open to all, as they are on every host.
-    default: [/proc/1/root/., /proc/1/root/etc, /proc/1/root/usr, /proc/1/root/usr/bin, /proc/1/root/usr/lib,
-      /proc/1/root/usr/share, /proc/1/root/usr/local, /proc/1/root/var, /proc/1/root/var/lib, /proc/1/root/run,
-      /proc/1/root/tmp, /proc/1/root/var/tmp, /proc/1/root/dev/shm, -maxdepth, "0", -type, d,
-      "(", "(", -name, tmp, -o, -name, shm, ")", "!", -perm, "1777", -o,
-      "!", -name, tmp, "!", -name, shm, "!", -perm, "-001", ")"]
+  closed: { obsolete: true }
 
 diagnose:
-  # Through init's root, since this node's unit may have a /tmp of its own.
-  - name: one_is_not_open_to_all
+  - name: directory_is_closed
+    type: inspect
     measures: true
-    type: command
-    argv: [find, "${params.closed}", -print]
-    expect: result.stdout != ''
+    source: files
+    path: [/, "/{etc,run,tmp,usr,var}", "/usr/{bin,lib,local,share}", "/var/{lib,tmp}", /dev/shm]
+    where: >-
+      item.type == 'directory' && (item.name in ['tmp', 'shm'] ? item.mode != '1777' : item.mode.matches('[0246]$'))
+    select: item.path
+    expect: result.count > 0
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: one_is_still_not_open_to_all
-    type: command
-    argv: [find, "${params.closed}", -print]
-    expect: result.stdout != ''
-    timeout_seconds: 5
-    reason: Where all of them are as they should be, something else is denied.
+  - name: temporary
+    type: inspect
+    source: files
+    path: [/tmp, /var/tmp, /dev/shm]
+    where: item.type == 'directory' && item.mode != '1777'
+  - name: system
+    type: inspect
+    source: files
+    path: [/, "/{etc,run,usr,var}", "/usr/{bin,lib,local,share}", /var/lib]
+    where: item.type == 'directory' && item.mode.matches('[0246]$')
+    expect: result.count + checks.temporary.count > 0
+  - name: closed
+    type: value
+    values:
+      temporary: checks.temporary.items.map(d, d.path)
+      system: checks.system.items.map(d, d.path)
+      temporary_modes: checks.temporary.items.map(d, d.mode).distinct()
+      system_modes: checks.system.items.map(d, d.mode).distinct()
+      not_of_root: (checks.temporary.items + checks.system.items).filter(d, d.uid != 0)
+      owners: result.not_of_root.map(d, string(d.uid)).distinct()
+    expect: size(result.temporary_modes) <= 1 && size(result.system_modes) <= 1 && size(result.owners) <= 1
+    fail_action: escalate
+    reason: Different modes or owners suggest separate changes, which the rollback could not restore.
 
+# The `file` step refuses system directories.
 steps:
-  - name: give_them_back_to_root
+  - name: restore_owner
     type: command
-    argv: [find, /proc/1/root/tmp, /proc/1/root/var/tmp, /proc/1/root/dev/shm, -maxdepth, "0", -type, d, "!", -perm, "1777", -exec, chown, "root:root", "{}", +]
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: The owner of a directory may delete everybody's files in it.
-  - name: open_them_to_all
+    when: size(checks.closed.owners) > 0
+    argv: [chown, --no-dereference, root, "${checks.closed.not_of_root.map(d, d.path)}"]
+    reason: The owner of a directory can delete everyone's files in it.
+  - name: open_temporary
     type: command
-    argv: [find, /proc/1/root/tmp, /proc/1/root/var/tmp, /proc/1/root/dev/shm, -maxdepth, "0", -type, d, "!", -perm, "1777", -exec, chmod, "1777", "{}", +]
-    timeout_seconds: 10
-    fail_action: escalate
-
-  - name: let_everybody_pass
+    when: checks.temporary.count > 0
+    argv: [chmod, "1777", "${checks.closed.temporary}"]
+  - name: open_system
     type: command
-    argv: [find, "${params.closed}", "!", -name, tmp, "!", -name, shm, -exec, chown, root, "{}", ";", -exec, chmod, "go+rx,go-w", "{}", ";"]
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: Only where nobody but root and its group came through. What lies behind keeps its own mode.
+    when: checks.system.count > 0
+    argv: [chmod, "go+rx,go-w", "${checks.closed.system}"]
 
 verification:
-  - name: all_are_open
-    type: command
-    argv: [find, "${params.closed}", -print]
-    expect: result.stdout == ''
-    timeout_seconds: 5
+  - name: directories_are_open
+    type: inspect
+    source: files
+    path: ${checks.closed.temporary + checks.closed.system}
+    where: "item.name in ['tmp', 'shm'] ? item.mode != '1777' : item.mode.matches('[0246]$')"
+    expect: result.count == 0
     hold: 2s
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 20
-    retry_delay: 500ms
-    hold: 2s
+  - { use: service_is_healthy, when: has(service.health_url) }
 
-no_rollback_reason: On every host these directories are open to all, and no file in them can be
-  deleted by anybody but its owner.
+rollback:
+  - name: close_system
+    type: command
+    undoes: open_system
+    argv: [chmod, "${checks.closed.system_modes}", "${checks.closed.system}"]
+  - name: close_temporary
+    type: command
+    undoes: open_temporary
+    argv: [chmod, "${checks.closed.temporary_modes}", "${checks.closed.temporary}"]
+  - name: return_to_previous_owner
+    type: command
+    undoes: restore_owner
+    argv: [chown, --no-dereference, "${checks.closed.owners}", "${checks.closed.not_of_root.map(d, d.path)}"]

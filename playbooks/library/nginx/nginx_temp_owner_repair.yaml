@@ -1,20 +1,19 @@
 metadata:
   name: nginx_temp_owner_repair
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Return nginx's temporary directories to the user of its workers.
   description: >
-    nginx may not write its temporary files: uploads, large requests and large answers end with 500 or are cut
-    off, while pages and small requests work, and its log says open() "/var/lib/nginx/body/0000000033" failed (13:
-    Permission denied), or the same of mkdir() and of client_temp, proxy, fastcgi or cache. Somebody changed the
-    owner of these directories, by chown -R, a restore or a configuration run. Gives them back to the user of
-    nginx's workers. Nothing is opened to others, deleted or restarted.
+    nginx may not write its temporary files: uploads, large requests and large answers end with 500 or are cut off,
+    while pages and small requests work, and its log says open() "/var/lib/nginx/body/0000000033" failed (13: Permission
+    denied), or the same of mkdir() and of client_temp, proxy, fastcgi or cache. Somebody changed the owner of these
+    directories, by chown -R, a restore or a configuration run. Gives them back to the user of nginx's workers. Nothing
+    is opened to others, deleted or restarted.
   tags: [nginx, upload, permissions, ownership, chown, temporary, "500"]
   impact: change
   idempotent: true
   services: [nginx]
   aliases: [openresty, tengine, angie]
-  not_when:
-    - no space left on device
-    - read-only file system
+  not_when: [no space left on device, read-only file system]
   signature:
     series:
       - { metric: check.state, direction: above }
@@ -23,7 +22,8 @@ metadata:
       - { metric: "nginx_*5xx*", direction: above }
     logs:
       - "(open|mkdir|rename|unlink)\\(\\) .*/[0-9<*>/]+\" failed .*permission denied"
-      - "(open|mkdir|rename|unlink)\\(\\) .*/(client_body|body|proxy|fastcgi|scgi|uwsgi|[a-z_]*temp|cache)/.* failed .*permission denied"
+      - "(open|mkdir|rename|unlink)\\(\\) .*/(client_body|body|proxy|fastcgi|scgi|uwsgi|[a-z_]*temp|\
+        cache)/.* failed .*permission denied"
   max_route: execute
   scope: service
   max_duration: 10m
@@ -35,132 +35,77 @@ metadata:
 parameters:
   configuration:
     type: text
-    description: The configuration file, which names the user of the workers.
+    description: The configuration file that names the user of the workers.
     from: service.nginx_conf
     default: /etc/nginx/nginx.conf
-    pattern: "/[A-Za-z0-9_./@-]+"
-  pid_file:
-    type: text
-    description: The file that holds the master process's pid.
-    from: service.pid_file
-    default: /run/nginx.pid
-    pattern: "/[A-Za-z0-9_./@-]+"
+  pid_file: { type: text, from: service.pid_file, default: /run/nginx.pid, description: The master's PID file. }
   directory:
     type: text
-    description: Below it are nginx's temporary directories, and nothing else of these names.
+    description: The parent of nginx's temporary directories.
     from: service.nginx_temp_dir
     default: /var/lib/nginx
     pattern: "/(var|srv|opt|usr/local)/[A-Za-z0-9_.@-]+(/[A-Za-z0-9_.@-]+)*"
   names:
     type: text
-    description: A regular expression over the paths of the temporary directories and what is in them.
+    description: A regular expression for the paths of the temporary directories and their numbered contents.
     default: ".*/(client_body|body|proxy|fastcgi|scgi|uwsgi|[a-z_]+_temp|tmp)(/[0-9]+)*"
 
-# `nginx -t` is no mere look here: it makes the directories that the configuration names and gives them to the
-# workers, though not what is in them.
 diagnose:
-  - name: its_directories_are_not_its_own
+  - name: directory_is_closed_to_workers
+    type: inspect
     measures: true
-    type: command
-    argv: [find, "${params.directory}", -mindepth, "1", -xdev, -type, d, -regextype, posix-extended, -regex, "${params.names}",
-      "(", -user, root, -o, -nouser, -o, "!", -perm, "-u=rwx", ")", -print, -quit]
-    expect: result.stdout != ''
+    source: files
+    path: ${params.directory}/*
+    depth: 4
+    pattern: ^(${params.names})$
+    where: item.type == 'directory' && (item.owner in ['root', string(item.uid)] || !item.permissions.startsWith('rwx'))
+    first: 1
+    expect: result.count > 0
     timeout: 3500ms
-    reason: nginx itself makes them, and gives them to its workers.
-  - name: it_was_denied_to_write_there
+  - name: write_is_denied
     type: condition
     condition: >-
-      incident.events.exists(e, e.message.matches('(?i)[(][)] .*' + params.directory + '/.*permission denied'))
-  - name: probe_master_process_runs
-    type: process
-    weight: weak
-    match: { pid_file: "${params.pid_file}" }
-    operation: count
-    expect: result.count == 1
+      incident.events.exists(e, e.message.contains(params.directory + '/') &&
+      e.message.matches('(?i)[(][)] .*permission denied'))
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: master_process_runs
+  - { use: nginx_worker_user, name: workers, with: { configuration: "${params.configuration}" } }
+  - name: master
     type: process
     match: { pid_file: "${params.pid_file}" }
-    operation: count
     expect: result.count == 1
     fail_action: escalate
-  - name: its_directory_is_no_link
-    type: command
-    argv: [find, "${params.directory}", -maxdepth, "0", -type, d]
-    expect: result.stdout != ''
-    timeout_seconds: 10
+  - name: workers_run_as_that_user
+    type: inspect
+    source: processes
+    where: item.parent in checks.master.pids && item.owner == checks.workers.items[0]
+    select: item.pid
+    expect: result.count > 0
     fail_action: escalate
-  - name: user_of_its_workers
-    type: command
-    argv: [sed, -n, -E, "s/^[[:space:]]*user[[:space:]]+([a-z_][a-z0-9_-]*)([[:space:]]+[a-z0-9_-]+)?;.*/\\1/p", "${params.configuration}"]
-    expect: result.stdout.trim().matches('^[a-z_][a-z0-9_-]*$') && result.stdout.trim() != 'root'
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Where the configuration does not name it, a person has to say whose they are.
-  - name: its_workers_run_as_this_user
-    type: command
-    argv: [pgrep, -x, -u, "${checks.user_of_its_workers.stdout.trim()}", nginx]
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: they_are_nobody_elses
-    type: command
-    argv: [find, "${params.directory}", -mindepth, "1", -xdev, -regextype, posix-extended, -regex, "${params.names}",
-      "!", -user, root, "!", -nouser, "!", -user, "${checks.user_of_its_workers.stdout.trim()}", -print, -quit]
-    expect: result.stdout == ''
-    timeout_seconds: 60
-    fail_action: escalate
-    reason: What belongs to a third user may do so for a reason that only people know.
+  - { use: tree_has_no_other_owner, with: { path: "${params.directory}", user: "${checks.workers.items[0]}" } }
+  - name: closed
+    type: inspect
+    source: files
+    path: ${params.directory}/*
+    depth: 4
+    pattern: ^(${params.names})$
+    skip: "!(item.type == 'directory' || item.type == 'file' && item.links == 1)"
+    where: item.owner != checks.workers.items[0] || item.type == 'directory' && !item.permissions.startsWith('rwx')
+    select: item.path
+    limit: 5000
+    expect: result.count > 0
 
 steps:
-  - name: have_nginx_make_those_it_names
-    type: command
-    argv: [nginx, -t, -q, -c, "${params.configuration}"]
-    timeout_seconds: 20
-    fail_action: escalate
-    reason: Its own test does so, wherever they are. What is in them is left to the next step.
-  - name: give_them_back
-    type: command
-    argv: [find, "${params.directory}", -mindepth, "1", -xdev, -regextype, posix-extended, -regex, "${params.names}",
-      "(", -type, d, -o, -type, f, -links, "1", ")", "(", -user, root, -o, -nouser, ")",
-      -execdir, chown, --no-dereference, "${checks.user_of_its_workers.stdout.trim()}", "{}", +]
-    timeout: 4m
-    fail_action: escalate
-    reason: nginx numbers what it puts there; files of other names are left alone.
-  - name: let_it_in
-    type: command
-    argv: [runuser, -u, "${checks.user_of_its_workers.stdout.trim()}", --, find, "${params.directory}", -mindepth, "1", -xdev, -type, d, -regextype, posix-extended, -regex, "${params.names}",
-      "!", -perm, "-u=rwx", -exec, chmod, "u+rwx", "{}", ";"]
-    timeout: 2m
-    fail_action: escalate
+  - name: restore_owner
+    type: file
+    operation: owner
+    path: ${checks.closed.items}
+    owner: ${checks.workers.items[0]}
+    limit: 5000
+  - { name: allow_access, type: file, operation: mode, path: "${checks.closed.items}", mode: u+rwX, limit: 5000 }
 
 verification:
-  - name: it_may_write_there
-    type: command
-    argv: [runuser, -u, "${checks.user_of_its_workers.stdout.trim()}", --, find, "${params.directory}", -mindepth, "1", -xdev, -type, d, -regextype, posix-extended, -regex, "${params.names}",
-      "!", "(", -readable, -writable, -executable, ")", -print, -quit]
-    expect: result.stdout == ''
-    timeout_seconds: 60
+  - use: user_access
+    with: { user: "${checks.workers.items[0]}", path: "${checks.closed.items[0]}", test: -w }
     hold: 2s
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
-
-no_rollback_reason: nginx gives these directories to its workers whenever it starts.
+  - use: service_is_healthy

@@ -1,20 +1,18 @@
 metadata:
   name: data_files_owner_repair
-  version: "1.7.0"
+  version: "2.0.0"
+  summary: Return a service's data directory to its user, and start the service.
   description: >
-    A database or another data service is down and does not start any more, since it may not open its
-    own files: its systemd unit failed with result exit-code, its health check gets connection refused,
-    and its log says "permission denied", "data directory has invalid permissions", "errno 13" or
-    "cookie file must be accessible by owner only". Somebody ran it or restored a backup as root, or
-    used chown -R or chmod -R. Gives files of root back to the user that the unit runs as, closes what
-    must be closed to others, and starts it. Contents are not touched.
+    A database or another data service is down and does not start any more, since it may not open its own files: its
+    systemd unit failed with result exit-code, its health check gets connection refused, and its log says "permission
+    denied", "data directory has invalid permissions", "errno 13" or "cookie file must be accessible by owner only".
+    Somebody ran it or restored a backup as root, or used chown -R or chmod -R. Gives files of root back to the user
+    that the unit runs as, closes what must be closed to others, and starts it. Contents are not touched.
   tags: [permissions, ownership, data-directory, chown, chmod]
   impact: change
   idempotent: true
   services: []
-  not_when:
-    - read-only file system
-    - permission denied for table
+  not_when: [read-only file system, permission denied for table]
   signature:
     series:
       - { metric: health.up, direction: below }
@@ -46,243 +44,102 @@ metadata:
 parameters:
   unit:
     type: text
-    description: The unit that does not start.
-    from: "has(service.unit) ? service.unit : service.name.contains('.') ? service.name : service.name + '.service'"
-    pattern: "[A-Za-z0-9_.@:-]+\\.service"
+    description: The service's unit.
+    from: "service.?unit.orValue(service.name.contains('.') ? service.name : service.name + '.service')"
+    pattern: '[A-Za-z0-9_.@:-]+\.service'
   directory:
     type: text
-    description: Its data directory, which nothing else uses; where `data_dir` is not configured, the
-      usual one of its software or its name. That of its logs, if it is denied a file there.
-    from: >-
-      incident.events.exists(e, e.message.contains(service.?log_dir.orValue('/var/log/' + service.name) + '/') &&
-      e.message.matches('(?i)(permission denied[^/\n]{0,10}/var/log/[^/ ]+/|/var/log/[^/ ]+/[^ \n]*[^/\n]{0,40}permission denied)')) ?
-      service.?log_dir.orValue('/var/log/' + service.name) :
-      has(service.data_dir) ? service.data_dir : '/var/lib/' + service.?software.orValue(service.name)
+    description: The data directory, which no other service uses.
+    from: service.?data_dir.orValue('/var/lib/' + service.?software.orValue(service.name))
     pattern: "/[A-Za-z0-9_.@-]+(/[A-Za-z0-9_.@-]+)+"
   owner:
     type: text
-    description: The user that it runs as, where its unit does not say so.
-    from: "has(service.user) ? service.user : (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).contains('postgres') ? 'postgres' : ''"
+    description: The user that the service runs as. By default, that of its unit.
+    from: "service.?user.orValue((service.?software.orValue('') + service.?unit.orValue('') + service.name)
+      .contains('postgres') ? 'postgres' : '')"
     default: ""
     pattern: "([a-z_][a-z0-9_-]*)?"
-  log:
-    type: text
-    description: Where it logs, if not to the journal; where `log_path` is not configured, the usual place of its software.
-    from: "has(service.log_path) ? service.log_path : (service.?software.orValue('') + ' ' + service.?unit.orValue('')).matches('(?i)(redis|valkey)') ? '/var/log/redis/redis-server.log' : (service.?software.orValue('') + ' ' + service.?unit.orValue('')).matches('(?i)(mysql|mariadb|percona)') ? '/var/log/mysql/error.log' : ''"
-    default: ""
+  log: { type: text, from: service.log_path, default: "", description: "Its log, if that is not in the usual place." }
+  while_running: { type: boolean, default: false, description: Whether to repair a running service instead. }
+
+target: { unit: "${params.unit}", log_path: "${params.log != '' ? params.log : null}" }
 
 diagnose:
-  - name: it_does_not_run
-    type: systemd_unit
-    unit: ${params.unit}
+  - { use: unit_failed_to_run, name: is_down, when: "!params.while_running" }
+  - name: owner_or_mode_is_wrong
+    type: inspect
+    measures: true
+    source: files
+    path: ${params.directory}
+    follow: true
+    depth: 24
+    skip: item.name.matches('^lost.found$|[.]flag$|_upgrade_info$') || !(item.type in ['file', 'directory'])
+    where: >-
+      item.owner in ['root', string(item.uid)] || !item.permissions.matches(item.type == 'file' ? '^r' : '^rwx') ||
+      item.name == '.erlang.cookie' && !item.mode.endsWith('00')
+    first: 1
     expect: >-
-      result.active_state == 'active' ? (result.?restarts.orValue(0) > 0 ? null : false) : result.active_state in ['failed', 'inactive'] ||
-      result.sub_state.startsWith('auto-restart') ? true : null
-  - name: its_files_are_shut_to_it_or_open_to_all
-    type: command
-    argv: [find, -H, "${params.directory}", -xdev, "(", -type, d, -o, -type, f, ")", "!", -name, "lost+found", "!", -name, "*.flag", "!", -name, "*_upgrade_info",
-      "(", -user, root, -o, -nouser, -o, "!", -perm, "-u=r", -o, -type, d, "!", -perm, "-u=rwx",
-      -o, -name, .erlang.cookie, -perm, /077, -o, -type, d, -perm, /027, -exec, test, -f, "{}/PG_VERSION", ";", ")", -print, -quit]
-    expect: result.stdout != ''
+      result.count > 0 ? params.owner != '' || facts.unit.user != 'root' : params.owner == 'postgres' ? null : false
     timeout: 3500ms
-  - name: it_is_not_run_by_root
-    type: command
-    argv: [systemctl, show, "--property=User", --value, --, "${params.unit}"]
-    expect: params.owner != '' || !(result.stdout.trim() in ['', 'root'])
-    reason: Root may open everything, and its files are meant to be its own.
-  - name: its_journal_says_so
-    type: command
-    argv: [journalctl, --unit, "${params.unit}", --lines=100, --reverse, --since=-15min, --output=cat, --quiet, --no-pager]
-    expect: "result.stdout.matches('(?i)(permission denied([^ ]| [^f]|$)|invalid permissions|(errno|errcode|error number):? 13|not writable|storage directory is not a directory|by owner only|must not be owned|data owner|wrong ownership)') || incident.events.exists(e, e.message.matches('(?i)(permission denied([^ ]| [^f]|$)|invalid permissions|(errno|errcode|error number):? 13|not writable|storage directory is not a directory|by owner only|must not be owned|data owner|wrong ownership)')) ? true : incident.events.exists(e, e.message.matches('(?i)(syntax error in|unknown directive|bad config|config[a-z]* (file )?(test )?(error|failed|invalid))')) ? false : params.log != '' || service.?unit.orValue('').matches('(?i)(rabbit|postgres)') ? null : false"
-    timeout: 3500ms
-    reason: What RabbitMQ and PostgreSQL refuse can be seen by the files alone.
-  - name: its_log_says_so
-    type: command
-    when: params.log != ''
-    argv: [tail, "--lines=50", "${params.log}"]
-    expect_exit: [0, 1]
-    expect: "result.stdout.matches('(?i)(permission denied([^ ]| [^f]|$)|invalid permissions|(errno|errcode|error number):? 13|not writable|storage directory is not a directory|by owner only|must not be owned|data owner|wrong ownership)') ? true : null"
-    reason: Many write to a file of their own, and not to the journal, why they don't start.
+  - use: data_access_is_denied
+    name: data_store_logs_denial
+    when: facts.service.is_backend
+    with: { directory: "${params.directory}" }
     weight: decisive
+  - use: data_access_is_denied
+    name: application_logs_denial
+    when: "!facts.service.is_backend"
+    with: { directory: "${params.directory}" }
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: the_directory_is_of_one_service
-    type: condition
-    condition: "!params.directory.matches('^(/(bin|boot|dev|etc|home|lib|lib64|proc|root|run|sbin|sys|usr)/.*|/var/(lib|log|cache|spool|opt|tmp|www|backups))$')"
-    fail_action: escalate
-    reason: What others use too is not given to one of them.
-  - name: it_is_not_on_its_way
-    type: systemd_unit
-    unit: ${params.unit}
-    expect: result.active_state in ['active', 'failed', 'inactive'] || result.sub_state.startsWith('auto-restart')
-    timeout_seconds: 10
-    fail_action: wait
-    max_wait_seconds: 60
-    reason: What is starting may be recovering its data.
-  - name: it_does_not_run_now
-    type: systemd_unit
-    unit: ${params.unit}
-    expect: result.active_state in ['failed', 'inactive'] || result.sub_state.startsWith('auto-restart')
-    timeout_seconds: 10
-    # One that is started again and again is active for a moment each time.
-    retries: 5
-    reason: What runs can open its files.
-  - name: nobody_keeps_it_down
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: may_start
-    timeout_seconds: 15
-    fail_action: escalate
-    reason: Whoever put it aside does not want it to run.
-  - name: only_root_says_where_it_is
-    type: command
-    argv: [namei, --long, "${params.directory}"]
-    expect: >-
-      !result.stdout.matches('(?m)^ *l[^ ]+ +([^r ]|r[^o]|ro[^o]|roo[^t]|root[^ ])') &&
-      (!result.stdout.matches('(?m)^ *l') || !result.stdout.matches('(?m)^ *d([^ ]{4}w|[^ ]{7}w|[^ ]+ +([^r ]|r[^o]|ro[^o]|roo[^t]|root[^ ]))[^\n]*\n *[a-z-]'))
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: A directory that was moved to another disk is often left as a link. One that others can lay leads root
-      anywhere. Configure `data_dir` of this service as the directory itself.
-  - name: its_directory
-    type: command
-    argv: [realpath, --canonicalize-existing, --, "${params.directory}"]
-    expect: "result.stdout.trim().matches('^/[^/ ]+/.+$') && !result.stdout.trim().matches('^(/(bin|boot|dev|etc|home|lib|lib64|proc|root|run|sbin|sys|usr)/.*|/var/(lib|log|cache|spool|opt|tmp|www|backups))$')"
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: What others use too is not given to one of them.
-  - name: it_is_a_directory
-    type: command
-    argv: [find, "${checks.its_directory.stdout.trim()}", -maxdepth, "0", -type, d]
-    expect: result.stdout != ''
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: what_its_software_refuses
-    type: command
-    argv: [find, "${checks.its_directory.stdout.trim()}", -xdev, "(", -type, f, -name, .erlang.cookie, -perm, /077, -o, -type, d, -perm, /027, -exec, test, -f, "{}/PG_VERSION", ";",
-      -o, -type, f, -user, root, "(", -name, PG_VERSION, -o, -name, ibdata1, -o, -name, "*.aof", -o, -name, "*.rdb", "!", -perm, "-o=r", ")",
-      -o, -user, root, -path, "*/rabbitmq/mnesia*", ")", -print, -quit]
-    timeout_seconds: 120
-    fail_action: escalate
-    reason: Some databases say why they don't start only in a log of their own, whose place may not be known.
-  - name: what_its_log_says
-    type: command
-    when: params.log != ''
-    argv: [tail, "--lines=50", "${params.log}"]
-    expect_exit: [0, 1]
-    timeout_seconds: 10
-    fail_action: warn
-  - name: its_own_words_say_so
-    type: command
-    argv: [journalctl, --unit, "${params.unit}", --lines=100, --reverse, --since=-1h, --output=cat, --quiet, --no-pager]
-    expect: "checks.what_its_software_refuses.stdout != '' || checks.?what_its_log_says.?stdout.orValue('').matches('(?i)(permission denied([^ ]| [^f]|$)|invalid permissions|(errno|errcode|error number):? 13|not writable|storage directory is not a directory|by owner only|must not be owned|data owner|wrong ownership)') || result.stdout.matches('(?i)(permission denied([^ ]| [^f]|$)|invalid permissions|(errno|errcode|error number):? 13|not writable|storage directory is not a directory|by owner only|must not be owned|data owner|wrong ownership)') || incident.events.exists(e, e.message.matches('(?i)(permission denied([^ ]| [^f]|$)|invalid permissions|(errno|errcode|error number):? 13|not writable|storage directory is not a directory|by owner only|must not be owned|data owner|wrong ownership)'))"
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: Where it complains of something else, the owner of its files is not what keeps it down.
-  - name: user_of_the_unit
-    type: command
-    argv: [systemctl, show, "--property=User", --value, --, "${params.unit}"]
-    expect: "params.owner != '' || result.stdout.trim().matches('^[a-z_][a-z0-9_-]*$') && result.stdout.trim() != 'root'"
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: Configure `user` of this service; one that runs as root may open everything.
-  - name: nothing_else_is_kept_there
-    type: command
-    argv: [find, "${checks.its_directory.stdout.trim()}", -xdev, "(", "!", -user, "${params.owner != '' ? params.owner : checks.user_of_the_unit.stdout.trim()}", "!", -user, root, "!", -nouser, -o, -type, f, -user, root, -perm, /111, ")", -print, -quit]
-    expect: result.stdout == ''
-    timeout_seconds: 120
-    fail_action: escalate
-    reason: Files of a third user and programs of root may be there for a reason that only people know.
-  - name: nobody_copies_its_data
-    type: command
-    argv: [find, /proc, -mindepth, "3", -maxdepth, "3", -path, "/proc/[0-9]*/fd/*", -user, root, -lname, "${checks.its_directory.stdout.trim()}/*", -print, -quit]
-    expect_exit: [0, 1]
-    expect: result.stdout == ''
-    timeout_seconds: 20
-    fail_action: escalate
-    reason: Root may be copying them still, and half of them would be worse than none.
+  - { use: unit_failed_to_run, when: "!params.while_running" }
+  - { use: may_restart, when: "!params.while_running" }
+  - { use: data_access_is_denied, with: { directory: "${params.directory}" } }
+  - { use: service_account, with: { user: "${params.owner != '' ? params.owner : facts.unit.user}" } }
+  - { use: data_directory_is_exclusive, with: { path: "${params.directory}" } }
+  - { use: tree_has_no_other_owner, with: { path: "${checks.data.items[0]}", user: "${checks.account.user}" } }
+  - name: exposed
+    type: inspect
+    source: files
+    path: ${checks.data.items}
+    depth: 3
+    where: >-
+      item.type == 'file' && item.name in ['.erlang.cookie', 'server.key'] && !item.mode.endsWith('00') ||
+      item.type == 'directory' && !item.mode.matches('[0145]0$') && 'PG_VERSION' in item.entries
+    select: item.path
+    reason: RabbitMQ and PostgreSQL refuse to start if other users have access to these.
 
 steps:
-  - name: give_its_files_back
-    type: command
-    argv: [find, "${checks.its_directory.stdout.trim()}", -xdev, "(", -type, d, -o, -type, f, -links, "1", ")", "!", -name, "lost+found", "(", -user, root, -o, -nouser, ")",
-      -execdir, chown, --no-dereference, "${params.owner != '' ? params.owner : checks.user_of_the_unit.stdout.trim()}:", "{}", +]
+  - name: restore_owner
+    type: file
+    operation: owner
+    path: ${params.directory}
+    owner: ${checks.account.user}
+    recursive: true
+    limit: 100000
     timeout: 4m
-    fail_action: escalate
-  # What only its owner could change is changed as its owner: no link that it lays can lead root elsewhere.
-  - name: let_it_into_its_directories
-    type: command
-    argv: [runuser, -u, "${params.owner != '' ? params.owner : checks.user_of_the_unit.stdout.trim()}", --, find, "${checks.its_directory.stdout.trim()}", -xdev, -name, "lost+found", -prune, -o, -type, d, "!", -perm, "-u=rwx", -exec, chmod, "u+rwx", "{}", ";"]
-    timeout: 2m
-    fail_action: escalate
-  - name: let_it_read_and_write
-    type: command
-    argv: [runuser, -u, "${params.owner != '' ? params.owner : checks.user_of_the_unit.stdout.trim()}", --, find, "${checks.its_directory.stdout.trim()}", -xdev, -name, "lost+found", -prune, -o, -type, f, -links, "1", "!", -name, .erlang.cookie, "!", -perm, "-u=rw", -exec, chmod, "u+rw", "{}", +]
-    timeout: 2m
-    fail_action: escalate
-  - name: close_the_directories_of_postgresql
-    type: command
-    argv: [runuser, -u, "${params.owner != '' ? params.owner : checks.user_of_the_unit.stdout.trim()}", --, find, "${checks.its_directory.stdout.trim()}", -xdev, -name, "lost+found", -prune, -o, -type, d, -perm, /027, -exec, test, -f, "{}/PG_VERSION", ";", -exec, chmod, "u=rwx,go=", "{}", ";"]
-    timeout: 2m
-    fail_action: escalate
-    reason: PostgreSQL starts only if nobody else may write there, and others may not even read.
-  - name: close_its_secrets
-    type: command
-    argv: [runuser, -u, "${params.owner != '' ? params.owner : checks.user_of_the_unit.stdout.trim()}", --, find, "${checks.its_directory.stdout.trim()}", -xdev, -name, "lost+found", -prune, -o, -type, f, -links, "1", "(", -name, .erlang.cookie, -o, -name, server.key, ")", -perm, /077, -exec, chmod, "go=", "{}", +]
-    timeout: 2m
-    fail_action: escalate
-    reason: RabbitMQ and PostgreSQL refuse a secret that others may read.
-  - name: forget_its_failures
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: reset_failed
-    timeout_seconds: 30
+  - name: restore_owner_access
+    type: file
+    operation: mode
+    path: ${params.directory}
+    mode: u+rwX
+    recursive: true
+    limit: 100000
+    timeout: 4m
+  - { name: close_to_others, type: file, operation: mode, path: "${checks.exposed.items}", mode: go= }
+  - name: recovers_without_restart
+    type: http_check
+    when: params.while_running && has(target.health_url)
+    url: ${target.health_url}
+    timeout: 5s
     fail_action: warn
-  - name: start_it
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: start
-    expect_state: active
+  # From here on a failure escalates: a rollback would take the files from a server that may be writing them.
+  - name: restart
+    type: service
+    operation: restart
+    when: "!(steps.?recovers_without_restart.?status.orValue(0) in [200, 204])"
     timeout: 5m
     fail_action: escalate
 
 verification:
-  - name: it_stays_up
-    type: systemd_unit
-    when: "!has(service.health_url)"
-    unit: ${params.unit}
-    expect_state: active
-    retries: 20
-    retry_delay: 1s
-    hold: 2s
-  - name: it_listens
-    type: command
-    when: has(service.port)
-    argv: [ss, -H, -l, -t, -n, sport, "=", ":${service.port}"]
-    expect: result.stdout != ''
-    timeout_seconds: 10
-    retries: 60
-    retry_delay: 1s
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    expect_status: [200, 204]
-    timeout_seconds: 5
-    retries: 60
-    retry_delay: 1s
-    hold: 2s
-
-no_rollback_reason: Who it belonged to before is what kept it from starting.
+  - { use: service_is_healthy, fail_action: escalate, retries: 60, retry_delay: 1s }

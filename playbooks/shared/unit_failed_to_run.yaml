@@ -1,0 +1,10 @@
+summary: The target's unit has failed, or is in a restart loop. A unit that an operator stopped does not count.
+steps:
+  - name: unit_failed_to_run
+    type: condition
+    condition: >-
+      has(facts.unit) &&
+      (facts.unit.is_failed || facts.unit.is_crash_looping || facts.unit.sub_state.startsWith('auto-restart'))
+    # A unit in a restart loop is active for a moment after each restart.
+    retries: 10
+    retry_delay: 300ms
