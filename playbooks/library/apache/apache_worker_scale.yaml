@@ -1,6 +1,7 @@
 metadata:
   name: apache_worker_scale
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Raise a limit on workers in a configuration file, test it and reload the server.
   description: >
     Apache httpd has no worker left for new requests: "server reached MaxRequestWorkers setting,
     consider raising the MaxRequestWorkers setting" (AH00161, AH00484), scoreboard full, idle
@@ -34,115 +35,76 @@ metadata:
 parameters:
   configuration:
     type: text
-    description: The file that holds the directive.
+    description: The file that contains the directive.
     from: service.apache_mpm_conf
     default: /etc/apache2/mods-available/mpm_event.conf
     pattern: "/[A-Za-z0-9_./@-]+"
+  directive:
+    type: text
+    description: The directive that sets the limit, as `NAME NUMBER` or `NAME = NUMBER`.
+    default: MaxRequestWorkers
+    pattern: "[A-Za-z0-9_.-]+"
   workers:
     type: integer
-    description: What MaxRequestWorkers is set to. ServerLimit bounds it, and each may take memory as the largest does now.
+    description: The new limit. ServerLimit also bounds it, and each worker needs memory.
     from: service.apache_max_workers
     default: 250
     min: 10
     max: 20000
+  error_log:
+    type: text
+    description: The log in which the server reports that it has reached the limit.
+    from: service.log_path
+    default: /var/log/apache2/error.log
+    pattern: "/[A-Za-z0-9_./@-]+"
+  message: { type: text, default: MaxRequestWorkers, description: Text that occurs in that report. }
+
+# An alias sets `new_limit` from a parameter of its own.
+target: { new_limit: "${params.workers}" }
 
 diagnose:
-  - name: probe_configuration_is_valid
-    type: command
-    weight: weak
-    argv: [apachectl, -t]
-    timeout: 3500ms
-  - name: probe_the_directive_is_there_once
-    type: command
-    argv: [grep, -E, -c, "^[[:space:]]*MaxRequestWorkers[[:space:]]+[0-9]+", "${params.configuration}"]
-    expect: "result.stdout == '1'"
+  - use: log_ends_with_message
+    name: limit_was_reached
+    with: { path: "${params.error_log}", message: "${params.message}" }
+  - name: limit_can_be_raised
+    type: inspect
+    source: lines
+    path: ${params.configuration}
+    follow: true
+    pattern: '^[^#;]*\b${params.directive.quoteRegex()}[ \t=]+([0-9]+)'
+    select: int(item.groups[0])
+    expect: "result.count == 1 && result.items[0] < target.new_limit ? null : false"
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
+  - use: severity_warrants_action
+  - use: can_reload_config
+  - name: current_limit
+    type: inspect
+    source: lines
+    path: ${params.configuration}
+    follow: true
+    pattern: '^[^#;]*\b${params.directive.quoteRegex()}[ \t=]+([0-9]+)'
+    select: int(item.groups[0])
+    expect: result.count == 1 && result.items[0] < target.new_limit
+    fail_action: escalate
+    reason: The file must set the limit exactly once, and to less than the new value.
+  - name: can_be_verified
     type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: configuration_is_valid
-    type: command
-    argv: [apachectl, -t]
-    timeout_seconds: 20
+    condition: has(facts.health) || has(facts.unit)
     fail_action: escalate
-  - name: the_directive_is_there_once
-    type: command
-    argv: [grep, -E, -c, "^[[:space:]]*MaxRequestWorkers[[:space:]]+[0-9]+", "${params.configuration}"]
-    expect: "result.stdout == '1'"
-    fail_action: escalate
-  - name: it_is_lower_now
-    type: command
-    argv: [sed, -n, -E, "s/^[[:space:]]*MaxRequestWorkers[[:space:]]+([0-9]+).*/\\1/p", "${params.configuration}"]
-    expect: result.stdout.matches('^[0-9]+$') && int(result.stdout) < params.workers
-    fail_action: escalate
-    reason: What is not enough after it was raised needs a person, or more hosts.
-  - name: it_can_be_verified
-    type: condition
-    condition: has(service.health_url) || has(service.unit)
-    fail_action: escalate
-    reason: Configure `health_url` or `unit` of this service; without them nothing tells whether it helped.
+    reason: Configure the service's `health_url` or `unit`.
 
 steps:
-  - name: keep_a_copy
-    type: command
-    argv: [cp, -p, --, "${params.configuration}", "${params.configuration}.hale"]
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: raise_it
-    type: command
-    argv: [sed, -i, --follow-symlinks, -E, "s/^([[:space:]]*MaxRequestWorkers[[:space:]]+)[0-9]+/\\1${params.workers}/", "${params.configuration}"]
-    timeout_seconds: 10
-  - name: test_the_configuration
-    type: command
-    argv: [apachectl, -t]
-    timeout_seconds: 20
-  - name: reload_gracefully
-    type: command
-    argv: [apachectl, -k, graceful]
-    timeout_seconds: 60
+  - name: raise_limit
+    type: file
+    operation: replace
+    path: ${params.configuration}
+    pattern: '^([^#;\n]*\b${params.directive.quoteRegex()}[ \t=]+)[0-9]+'
+    replacement: '\1${target.new_limit}'
+  - use: test_and_reload
 
 verification:
-  - name: new_clients_are_served
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 20
-    retry_delay: 500ms
-    hold: 2s
-  - name: its_unit_stays_active
-    type: systemd_unit
-    when: has(service.unit)
-    unit: ${service.unit}
-    expect_state: active
-    hold: 2s
-  - name: it_does_not_reach_the_limit_again
-    type: log_check
-    when: has(service.log_path)
-    path: ${service.log_path}
-    pattern: "server reached MaxRequestWorkers"
-    max_count: 0
-    hold: 10s
-    fail_action: warn
+  - use: service_is_healthy
 
 rollback:
-  - name: put_the_copy_back
-    type: command
-    argv: [cp, -p, --, "${params.configuration}.hale", "${params.configuration}"]
-    undoes: raise_it
-    timeout_seconds: 10
-  - name: load_what_was_before
-    type: command
-    argv: [apachectl, -k, graceful]
-    undoes: raise_it
-    timeout_seconds: 60
+  - { name: reload_old_config, type: service, operation: reload, timeout: 60s }

@@ -1,6 +1,7 @@
 metadata:
   name: nginx_cache_size_limit
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Limit an nginx cache that fills its disk to 70 % of its size, and reload nginx.
   description: >
     The cache of nginx fills its disk: proxy_cache_path or fastcgi_cache_path has no max_size, cached
     responses take all the room below /var/cache/nginx, "pwritev() failed (28: No space left on
@@ -32,7 +33,7 @@ metadata:
 parameters:
   largest:
     type: text
-    description: What takes the most of the disk.
+    description: The directory that uses the most space.
     from: incident.top_consumers[0].name
     default: /none
     pattern: "/[A-Za-z0-9_.@/-]+"
@@ -43,149 +44,87 @@ parameters:
     pattern: "/[A-Za-z0-9_./@-]+"
   pid_file:
     type: text
-    description: The file that holds the master process's pid.
+    description: The master process's PID file.
     default: /run/nginx.pid
     pattern: "/[A-Za-z0-9_./@-]+"
 
 diagnose:
-  - name: the_largest_is_a_cache_without_a_size
-    type: command
-    argv:
-      - find
-      - ${params.configuration}
-      - -type
-      - f
-      - "!"
-      - -name
-      - "*.hale"
-      - -exec
-      - awk
-      - -v
-      - largest=${params.largest}/
-      - '/^[ \t]*(proxy|fastcgi|uwsgi|scgi)_cache_path[ \t].*;[ \t]*$/ && !/(max_size|min_free)=/ && index(largest, $2 "/") == 1 { print $2 }'
-      - "{}"
-      - +
-    expect: result.stdout.matches('^/[A-Za-z0-9_.@/-]+$')
-  - name: probe_master_process_runs
+  - name: largest_is_unlimited_cache
+    type: inspect
+    source: lines
+    path: ${params.configuration}
+    depth: 3
+    pattern: '^\s*[a-z]+_cache_path\s+(/\S+)\s.*;\s*$'
+    where: (params.largest + '/').startsWith(item.groups[0] + '/') && !item.text.matches('(max_size|min_free)=')
+    select: item.path
+    expect: result.count == 1
+  - name: nginx_runs
     type: process
     weight: weak
     match: { pid_file: "${params.pid_file}" }
-    operation: count
     expect: result.count == 1
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: which_cache_it_is
-    type: command
-    argv:
-      - find
-      - ${params.configuration}
-      - -type
-      - f
-      - "!"
-      - -name
-      - "*.hale"
-      - -exec
-      - awk
-      - -v
-      - largest=${params.largest}/
-      - '/^[ \t]*(proxy|fastcgi|uwsgi|scgi)_cache_path[ \t].*;[ \t]*$/ && !/(max_size|min_free)=/ && index(largest, $2 "/") == 1 { print $2 }'
-      - "{}"
-      - +
-    expect: result.stdout.matches('^/[A-Za-z0-9_.@/-]+$')
-    reason: Where it has a size by now, or stands in several files, this is not for a playbook.
-  - name: where_it_is_configured
-    type: command
-    argv: [grep, -rlE, "--exclude=*.hale", "^[[:space:]]*[a-z]+_cache_path[[:space:]]+${checks.which_cache_it_is.stdout}[[:space:]]", "${params.configuration}"]
-    expect: result.stdout.matches('^/[A-Za-z0-9_.@/-]+$')
-    fail_action: escalate
-  - name: how_much_it_takes
+  - use: severity_warrants_action
+  - name: cache
+    type: inspect
+    source: lines
+    path: ${params.configuration}
+    depth: 3
+    pattern: '^\s*[a-z]+_cache_path\s+(/[\w.@/-]+)\s.*;\s*$'
+    where: (params.largest + '/').startsWith(item.groups[0] + '/') && !item.text.matches('(max_size|min_free)=')
+    select: "{'file': item.path, 'directory': item.groups[0]}"
+    expect: result.count == 1
+    reason: Exactly one line must define the cache, without a limit.
+  - name: usage
     type: file
-    path: ${checks.which_cache_it_is.stdout}/**
-    operation: stat
+    path: ${checks.cache.items[0].directory}/**
     limit: 1000000
+    expect: result.size_bytes > 16 * 1024 * 1024
     timeout: 60s
-    expect: result.size_bytes > 16777216
     fail_action: escalate
-    reason: A small cache fills no disk.
-  - name: configuration_is_valid
-    type: command
-    argv: [nginx, -t, -q]
-    timeout_seconds: 20
-    fail_action: escalate
-  - name: master_process_runs
+    reason: A small cache does not explain a full disk.
+  - { name: config_is_valid, type: command, argv: [nginx, -t, -q], fail_action: escalate }
+  - name: master_runs
     type: process
     match: { pid_file: "${params.pid_file}" }
-    operation: count
     expect: result.count == 1
     fail_action: escalate
 
 steps:
-  - name: keep_a_copy
-    type: command
-    argv: [cp, -p, --, "${checks.where_it_is_configured.stdout}", "${params.configuration}/before_cache_size.hale"]
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: Not beside the file, where nginx may read it as well.
-  - name: give_it_a_size
-    type: command
-    argv:
-      - sed
-      - -i
-      - -E
-      - "s#^([[:space:]]*[a-z]+_cache_path[[:space:]]+${checks.which_cache_it_is.stdout}[[:space:]][^;]*);#\\1 max_size=${int(double(checks.how_much_it_takes.size_bytes) * 0.7 / 1048576.0)}m;#"
-      - ${checks.where_it_is_configured.stdout}
-    timeout_seconds: 10
-  - name: test_the_configuration
-    type: command
-    argv: [nginx, -t, -q]
-    timeout_seconds: 20
-  - name: reload_gracefully
+  - name: set_max_size
+    type: file
+    operation: replace
+    path: ${checks.cache.items[0].file}
+    pattern: '^([ \t]*[a-z]+_cache_path\s+${checks.cache.items[0].directory.quoteRegex()}\s[^;]*);'
+    replacement: '\1 max_size=${int(double(checks.usage.size_bytes) * 0.7 / 1048576.0)}m;'
+    validate: [nginx, -t, -q]
+  - name: reload
     type: process
-    match: { pid_file: "${params.pid_file}", limit: 1 }
     operation: signal
     signal: HUP
     grace: 0s
+    match: { pid_file: "${params.pid_file}" }
 
 verification:
-  - name: disk_has_room
-    type: file
-    path: ${checks.which_cache_it_is.stdout}/*
-    operation: stat
-    expect: result.used_percent < 90.0
-    retries: 30
-    retry_delay: 1s
-    hold: 2s
-    fail_action: escalate
-    reason: If it is still full, something else fills it.
-  - name: master_process_still_runs
+  - name: master_still_runs
     type: process
     match: { pid_file: "${params.pid_file}" }
-    operation: count
     expect: result.count == 1
     hold: 2s
+  - name: disk_has_room
+    type: file
+    path: ${checks.cache.items[0].directory}/*
+    expect: result.used_percent < 90.0
+    retries: 30
+    hold: 2s
+    fail_action: escalate
+    reason: Something else fills the disk too. Removing the limit would make that worse.
 
 rollback:
-  - name: put_the_copy_back
-    type: command
-    argv: [cp, -p, --, "${params.configuration}/before_cache_size.hale", "${checks.where_it_is_configured.stdout}"]
-    undoes: give_it_a_size
-    timeout_seconds: 10
-  - name: load_what_was_before
+  - name: reload_old_config
     type: process
-    match: { pid_file: "${params.pid_file}", limit: 1 }
     operation: signal
     signal: HUP
     grace: 0s
-    undoes: give_it_a_size
+    match: { pid_file: "${params.pid_file}" }
