@@ -1,6 +1,7 @@
 metadata:
   name: arp_table_expand
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Raise the limits of the IPv4 neighbor table until the next boot.
   description: >
     The neighbour table overflows: "neighbour: arp_cache: neighbor table overflow!", "neighbour table
     overflow", hosts of the same network can't be reached or only now and then, "No buffer space
@@ -28,86 +29,39 @@ metadata:
 parameters:
   thresh3:
     type: integer
-    description: The hard limit of entries; the soft ones become a half and a quarter of it.
+    description: The new hard limit on entries. The two lower thresholds become a half and a quarter of it.
     default: 8192
     min: 1024
     max: 1048576
 
 diagnose:
-  - name: the_limit_is_low
-    type: command
-    argv: [sysctl, -n, net.ipv4.neigh.default.gc_thresh3]
-    expect: int(result.stdout) < params.thresh3
-  - name: the_kernel_says_so
-    type: command
-    argv: [journalctl, --dmesg, --since=-15min, --lines=200, --reverse, --output=cat, --quiet, --no-pager]
-    expect: result.stdout.contains('table overflow')
+  - use: sysctl_is_below
+    name: limit_is_low
+    with: { key: net.ipv4.neigh.default.gc_thresh3, value: "${params.thresh3}" }
+  - name: kernel_reports_overflow
+    type: journal
+    kernel: true
+    since: 15m
+    pattern: table overflow
+    expect: result.count > 0
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: hard_before
-    type: command
-    argv: [sysctl, -n, net.ipv4.neigh.default.gc_thresh3]
-    expect: int(result.stdout) < params.thresh3
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A network with more neighbours than that has to be looked at, it may be scanned.
-  - name: soft_before
-    type: command
-    argv: [sysctl, -n, net.ipv4.neigh.default.gc_thresh2]
-    timeout_seconds: 5
-  - name: least_before
-    type: command
-    argv: [sysctl, -n, net.ipv4.neigh.default.gc_thresh1]
-    timeout_seconds: 5
+  - use: severity_warrants_action
+  - use: sysctl_is_below
+    with: { key: net.ipv4.neigh.default.gc_thresh3, value: "${params.thresh3}" }
 
 steps:
-  - name: raise_the_hard_limit
-    type: command
-    argv: [sysctl, -q, -w, "net.ipv4.neigh.default.gc_thresh3=${params.thresh3}"]
-    timeout_seconds: 10
-  - name: raise_the_soft_limit
-    type: command
-    argv: [sysctl, -q, -w, "net.ipv4.neigh.default.gc_thresh2=${params.thresh3 / 2}"]
-    timeout_seconds: 10
-  - name: raise_the_least
-    type: command
-    argv: [sysctl, -q, -w, "net.ipv4.neigh.default.gc_thresh1=${params.thresh3 / 4}"]
-    timeout_seconds: 10
+  - use: raise_sysctl
+    name: hard_limit
+    with: { key: net.ipv4.neigh.default.gc_thresh3, value: "${params.thresh3}" }
+  - use: raise_sysctl
+    name: soft_limit
+    with: { key: net.ipv4.neigh.default.gc_thresh2, value: "${params.thresh3 / 2}" }
+  - use: raise_sysctl
+    name: minimum
+    with: { key: net.ipv4.neigh.default.gc_thresh1, value: "${params.thresh3 / 4}" }
 
 verification:
-  - name: the_limit_is_higher
-    type: command
-    argv: [sysctl, -n, net.ipv4.neigh.default.gc_thresh3]
-    expect: int(result.stdout) >= params.thresh3
-    timeout_seconds: 5
-    hold: 2s
-
-rollback:
-  - name: hard_as_before
-    type: command
-    argv: [sysctl, -q, -w, "net.ipv4.neigh.default.gc_thresh3=${checks.hard_before.stdout}"]
-    undoes: raise_the_hard_limit
-    timeout_seconds: 10
-  - name: soft_as_before
-    type: command
-    argv: [sysctl, -q, -w, "net.ipv4.neigh.default.gc_thresh2=${checks.soft_before.stdout}"]
-    undoes: raise_the_soft_limit
-    timeout_seconds: 10
-  - name: least_as_before
-    type: command
-    argv: [sysctl, -q, -w, "net.ipv4.neigh.default.gc_thresh1=${checks.least_before.stdout}"]
-    undoes: raise_the_least
-    timeout_seconds: 10
+  - use: sysctl_is_raised
+    with: { key: net.ipv4.neigh.default.gc_thresh3, value: "${params.thresh3}" }

@@ -1,12 +1,13 @@
 metadata:
   name: conntrack_table_expand
-  version: "1.3.0"
+  version: "2.0.0"
+  summary: Double a full connection tracking table, or flush its dead entries if it cannot grow.
   description: >
-    The connection tracking table is full: "nf_conntrack: nf_conntrack: table full, dropping packet",
-    "nf_conntrack: expectation table full", nf_conntrack_count is close to nf_conntrack_max. Health checks get
-    no answer within their time, Redis or a database did not answer within its time, latency is high and new
-    connections fail or hang, also to services that are well, while established ones go on. Doubles the table until the next boot, as far as memory allows, or
-    empties it where it can't grow and is full of connections that ended long ago.
+    The connection tracking table is full: "nf_conntrack: nf_conntrack: table full, dropping packet", "nf_conntrack:
+    expectation table full", nf_conntrack_count is close to nf_conntrack_max. Health checks get no answer within their
+    time, Redis or a database did not answer within its time, latency is high and new connections fail or hang, also
+    to services that are well, while established ones go on. Doubles the table until the next boot, as far as memory
+    allows, or empties it where it can't grow and is full of connections that ended long ago.
   tags: [network, conntrack, netfilter, table]
   impact: change
   idempotent: true
@@ -42,154 +43,76 @@ metadata:
 parameters:
   most:
     type: integer
-    description: The largest the table may become here; an entry takes some 320 bytes.
+    description: The largest size of the table. An entry takes about 320 bytes.
     default: 1048576
     min: 16384
     max: 16777216
 
 diagnose:
-  - name: the_table_is_full
+  - name: table_is_full
+    type: inspect
     measures: true
+    source: lines
+    path: [/proc/sys/net/netfilter/nf_conntrack_count, /proc/sys/net/netfilter/nf_conntrack_max]
+    select: int(item.text)
+    expect: result.count == 2 && result.items[0] * 10 >= result.items[1] * 9
+  - { use: sysctl_is_below, name: may_grow, with: { key: net.netfilter.nf_conntrack_max, value: "${params.most}" } }
+  - name: packets_were_dropped
     type: command
-    argv: [awk, "NR == 1 { n = $1 } NR == 2 { exit n * 100 < $1 * 90 }", /proc/sys/net/netfilter/nf_conntrack_count, /proc/sys/net/netfilter/nf_conntrack_max]
-  - name: the_table_may_grow
-    type: command
-    argv: [sysctl, -n, net.netfilter.nf_conntrack_max]
-    expect: int(result.stdout.trim()) < params.most
-  - name: new_connections_were_dropped
-    type: command
-    argv: [awk, 'NR == 1 { for (i = 1; i <= NF; i++) if ($i == "drop") at = i; next } at && $at !~ /^0+$/ { some = 1 } END { print some ? "dropped" : "none" }',
-      /proc/net/stat/nf_conntrack]
-    expect_exit: [0, 2]
-    expect: "result.stdout.contains('dropped') ? true : null"
-    reason: The kernel counts what it had no room for.
-  - name: the_kernel_drops_packets
-    type: command
-    argv: [journalctl, --dmesg, --since=-15min, --lines=200, --reverse, --output=cat, --quiet, --no-pager]
-    expect: "result.stdout.contains('table full') ? true : null"
-    timeout: 3500ms
+    argv: [conntrack, --stats]
+    expect: "result.stdout.matches('\\\\sdrop=[1-9]') ? true : null"
+  - name: kernel_reports_full_table
+    type: journal
     weight: weak
+    kernel: true
+    since: 15m
+    pattern: table full
+    expect: "result.count > 0 ? true : null"
+    timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: max_before
-    type: command
-    argv: [sysctl, -n, net.netfilter.nf_conntrack_max]
-    expect: int(result.stdout.trim()) * 2 <= params.most
-    timeout_seconds: 5
+  - use: severity_warrants_action
+  - name: limit
+    type: sysctl
+    key: net.netfilter.nf_conntrack_max
+    expect: int(result.value) * 2 <= params.most
     fail_action: escalate
-    reason: A table as large as that fills for a reason that more room hides.
-  - name: count_now
-    type: command
-    argv: [sysctl, -n, net.netfilter.nf_conntrack_count]
-    timeout_seconds: 5
-  - name: it_is_nearly_full
-    type: condition
-    condition: int(checks.count_now.stdout.trim()) * 10 >= int(checks.max_before.stdout.trim()) * 8
+    reason: If a table this large is full, more room would only hide the cause.
+  - name: entries
+    type: sysctl
+    key: net.netfilter.nf_conntrack_count
+    expect: int(result.value) * 10 >= int(checks.limit.value) * 8
     fail_action: escalate
-    reason: A table with room drops nothing.
-  - name: it_may_be_set_here
+    reason: A table with free entries drops no packets.
+  - name: writable
     type: command
     argv: [test, -w, /proc/sys/net/netfilter/nf_conntrack_max]
     expect_exit: [0, 1]
-    timeout_seconds: 5
-    reason: A container has the table of its host, and can't make it larger.
-  # Only where the host's own connections pick up by themselves what they lose.
-  - name: few_of_them_have_a_socket
-    type: command
-    when: checks.it_may_be_set_here.exit == 1
-    argv: [awk, "/^TCP/ { open += $3 + ($6 == \"tw\" ? $7 : 0) } NF == 1 { n = $1 } END { exit n < open * 20 + 1000 }",
-      /proc/net/sockstat, /proc/net/sockstat6, /proc/sys/net/netfilter/nf_conntrack_count]
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Where a crowd of clients fills it, it is too small.
-  - name: nothing_is_forwarded
-    type: command
-    when: checks.it_may_be_set_here.exit == 1
-    argv: [grep, -h, -v, "^0$", /proc/sys/net/ipv4/ip_forward, /proc/sys/net/ipv6/conf/all/forwarding]
-    expect_exit: [0, 1, 2]
-    expect: result.stdout == ''
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A router, or a host of containers, has no sockets for what passes through it.
-  - name: what_is_met_again_is_tracked_anew
-    type: command
-    when: checks.it_may_be_set_here.exit == 1
-    argv: [cat, /proc/sys/net/netfilter/nf_conntrack_tcp_loose]
-    expect: result.stdout.trim() != '0'
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Else whoever is connected now would be cut off.
-  - name: none_is_translated
-    type: command
-    when: checks.it_may_be_set_here.exit == 1
-    argv: [nft, --terse, list, ruleset]
-    expect: "!result.stdout.contains('type nat ')"
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: What is translated can't go on without its entry.
-  - name: none_is_translated_by_iptables
-    type: command
-    when: checks.it_may_be_set_here.exit == 1
-    argv: [grep, -s, "^nat$", /proc/net/ip_tables_names, /proc/net/ip6_tables_names]
-    expect_exit: [1, 2]
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: What is translated can't go on without its entry.
+    reason: A container cannot change the size of the table.
+  - use: conntrack_may_be_flushed
+    when: checks.writable.exit == 1
+    with: { entries: "${int(checks.entries.value)}" }
 
 steps:
-  - name: double_the_table
+  - name: double_table
+    type: sysctl
+    when: checks.writable.exit == 0
+    key: net.netfilter.nf_conntrack_max
+    value: ${int(checks.limit.value) * 2}
+  - name: flush_table
     type: command
-    when: checks.it_may_be_set_here.exit == 0
-    argv: [sysctl, -q, -w, "net.netfilter.nf_conntrack_max=${int(checks.max_before.stdout.trim()) * 2}"]
-    timeout_seconds: 10
-  - name: empty_the_table
-    type: command
-    when: checks.it_may_be_set_here.exit == 1
-    argv: [conntrack, -F]
-    timeout_seconds: 20
-  - name: let_the_burst_end
-    type: wait
-    when: checks.it_may_be_set_here.exit == 1
-    duration: 5s
-  - name: empty_it_once_more
-    type: command
-    when: checks.it_may_be_set_here.exit == 1
-    argv: [find, /, -maxdepth, "0", -exec, awk, "NR == 1 { n = $1 } NR == 2 { exit n * 2 < $1 }",
-      /proc/sys/net/netfilter/nf_conntrack_count, /proc/sys/net/netfilter/nf_conntrack_max, ";", -exec, conntrack, -F, ";"]
-    timeout_seconds: 30
-    fail_action: warn
-    reason: What was on its way may have filled it again.
+    when: checks.writable.exit == 1
+    argv: [conntrack, --flush]
 
 verification:
-  - name: it_has_room
-    type: command
-    argv: [awk, "NR == 1 { n = $1 } NR == 2 { exit n * 10 >= $1 * 9 }", /proc/sys/net/netfilter/nf_conntrack_count, /proc/sys/net/netfilter/nf_conntrack_max]
-    timeout_seconds: 5
-    hold: 4s
+  - name: table_has_room
+    type: inspect
+    source: lines
+    path: [/proc/sys/net/netfilter/nf_conntrack_count, /proc/sys/net/netfilter/nf_conntrack_max]
+    select: int(item.text)
+    expect: result.items[0] * 10 < result.items[1] * 9
     retries: 3
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 10
-    retry_delay: 500ms
+    hold: 4s
+  - use: service_is_healthy
 
-rollback:
-  - name: the_table_as_before
-    type: command
-    argv: [sysctl, -q, -w, "net.netfilter.nf_conntrack_max=${checks.max_before.stdout.trim()}"]
-    undoes: double_the_table
-    timeout_seconds: 10
+no_rollback_reason: Flushed entries cannot be restored; live connections are tracked again. The size is rolled back.

@@ -1,6 +1,7 @@
 metadata:
   name: network_socket_buffer_tune
-  version: "1.0.0"
+  version: "2.0.0"
+  summary: Raise the largest receive buffer and the packet backlog until the next boot.
   description: >
     Datagrams are lost within the host: UdpRcvbufErrors and "packet receive errors" rise, statsd,
     syslog or DNS messages vanish under load, "receive buffer errors", rx_dropped grows although the
@@ -33,13 +34,13 @@ metadata:
 parameters:
   rmem_max:
     type: integer
-    description: The largest receive buffer a program may ask for, in bytes.
+    description: The largest receive buffer that a program may request, in bytes.
     default: 26214400
     min: 212992
     max: 268435456
   netdev_max_backlog:
     type: integer
-    description: How many packets of an interface may wait for a CPU.
+    description: The number of received packets that may wait for a CPU.
     default: 5000
     min: 1000
     max: 250000
@@ -49,63 +50,21 @@ diagnose:
     type: command
     argv: [nstat, -a, -s, -z, UdpRcvbufErrors]
     expect: result.stdout.matches('UdpRcvbufErrors +[1-9]')
-  - name: they_are_small
-    type: command
-    argv: [sysctl, -n, net.core.rmem_max]
-    expect: int(result.stdout) < params.rmem_max
+  - { use: sysctl_is_below, name: buffers_are_small, with: { key: net.core.rmem_max, value: "${params.rmem_max}" } }
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: rmem_before
-    type: command
-    argv: [sysctl, -n, net.core.rmem_max]
-    expect: int(result.stdout) < params.rmem_max
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: With large buffers already, the reader is too slow.
-  - name: backlog_before
-    type: command
-    argv: [sysctl, -n, net.core.netdev_max_backlog]
-    timeout_seconds: 5
+  - use: severity_warrants_action
+  - use: sysctl_is_below
+    with: { key: net.core.rmem_max, value: "${params.rmem_max}" }
+    reason: If the buffers are already this large, the reader is too slow.
 
 steps:
-  - name: larger_buffers
-    type: command
-    argv: [sysctl, -q, -w, "net.core.rmem_max=${params.rmem_max}"]
-    timeout_seconds: 10
-  - name: longer_backlog
-    type: command
-    when: int(checks.backlog_before.stdout) < params.netdev_max_backlog
-    argv: [sysctl, -q, -w, "net.core.netdev_max_backlog=${params.netdev_max_backlog}"]
-    timeout_seconds: 10
+  - use: raise_sysctl
+    name: buffer
+    with: { key: net.core.rmem_max, value: "${params.rmem_max}" }
+  - use: raise_sysctl
+    name: backlog
+    with: { key: net.core.netdev_max_backlog, value: "${params.netdev_max_backlog}" }
 
 verification:
-  - name: buffers_may_be_large
-    type: command
-    argv: [sysctl, -n, net.core.rmem_max]
-    expect: int(result.stdout) >= params.rmem_max
-    timeout_seconds: 5
-    hold: 2s
-
-rollback:
-  - name: buffers_as_before
-    type: command
-    argv: [sysctl, -q, -w, "net.core.rmem_max=${checks.rmem_before.stdout}"]
-    undoes: larger_buffers
-    timeout_seconds: 10
-  - name: backlog_as_before
-    type: command
-    argv: [sysctl, -q, -w, "net.core.netdev_max_backlog=${checks.backlog_before.stdout}"]
-    undoes: longer_backlog
-    timeout_seconds: 10
+  - { use: sysctl_is_raised, with: { key: net.core.rmem_max, value: "${params.rmem_max}" } }

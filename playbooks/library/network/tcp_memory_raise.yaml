@@ -1,6 +1,7 @@
 metadata:
   name: tcp_memory_raise
-  version: "1.0.2"
+  version: "2.0.0"
+  summary: Double TCP's memory limits and allow more orphaned sockets until the next boot.
   description: >
     TCP runs out of its own memory: "TCP: out of memory -- consider tuning tcp_mem", "too many of
     orphaned sockets", connections are reset or stall with many sockets open although the host has
@@ -28,107 +29,45 @@ metadata:
     - https://man7.org/linux/man-pages/man7/tcp.7.html
 
 parameters:
-  orphans:
-    type: integer
-    description: How many sockets without an owner may be left.
-    default: 262144
-    min: 4096
-    max: 4194304
+  orphans: { type: integer, default: 262144, min: 4096, max: 4194304, description: The new limit on orphaned sockets. }
   most_pages:
     type: integer
-    description: The highest that its high mark may become here, in pages of memory.
+    description: The highest value for the upper limit of `tcp_mem`, in pages.
     default: 4194304
     min: 4096
     max: 1073741824
 
 diagnose:
-  - name: the_kernel_says_so
-    type: command
-    argv: [journalctl, --dmesg, --since=-15min, --lines=200, --reverse, --output=cat, --quiet, --no-pager]
-    expect: "result.stdout.matches('(TCP: out of memory|orphaned sockets)')"
+  - name: kernel_reports_shortage
+    type: journal
+    kernel: true
+    since: 15m
+    pattern: "TCP: out of memory|orphaned sockets"
+    expect: result.count > 0
     timeout: 3500ms
-  - name: the_host_has_memory
-    type: metric_check
-    series: system.memory_percent
-    condition: value < 85.0
+  - { name: host_has_memory, type: metric_check, series: system.memory_percent, condition: value < 85.0 }
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: the_host_has_memory_left
+  - use: severity_warrants_action
+  - name: host_still_has_memory
     type: metric_check
     series: system.memory_percent
     condition: value < 85.0
     fail_action: escalate
-  - name: tcp_mem_before
-    type: command
-    argv: [sysctl, -n, net.ipv4.tcp_mem]
-    timeout_seconds: 5
-  - name: low_before
-    type: command
-    argv: [cut, -f1, /proc/sys/net/ipv4/tcp_mem]
-    expect: int(result.stdout) > 0
-    timeout_seconds: 5
-  - name: pressure_before
-    type: command
-    argv: [cut, -f2, /proc/sys/net/ipv4/tcp_mem]
-    expect: int(result.stdout) > 0
-    timeout_seconds: 5
-  - name: high_before
-    type: command
-    argv: [cut, -f3, /proc/sys/net/ipv4/tcp_mem]
-    expect: int(result.stdout) > 0 && int(result.stdout) * 2 <= params.most_pages
-    timeout_seconds: 5
+  - { name: current, type: sysctl, key: net.ipv4.tcp_mem }
+  - name: doubled
+    type: value
+    values:
+      pages: checks.current.value.words().map(n, int(n) * 2)
+      text: result.pages.map(n, string(n)).join(' ')
+    expect: min(result.pages) > 0 && max(result.pages) <= params.most_pages
     fail_action: escalate
-    reason: What was raised so far already needs a person.
-  - name: orphans_before
-    type: command
-    argv: [sysctl, -n, net.ipv4.tcp_max_orphans]
-    timeout_seconds: 5
+    reason: If a limit this high is exhausted, an operator must find out what uses it.
 
 steps:
-  - name: more_memory
-    type: command
-    argv: [sysctl, -q, -w, "net.ipv4.tcp_mem=${int(checks.low_before.stdout) * 2} ${int(checks.pressure_before.stdout) * 2} ${int(checks.high_before.stdout) * 2}"]
-    timeout_seconds: 10
-  - name: more_orphans
-    type: command
-    when: int(checks.orphans_before.stdout) < params.orphans
-    argv: [sysctl, -q, -w, "net.ipv4.tcp_max_orphans=${params.orphans}"]
-    timeout_seconds: 10
+  - { name: double_memory, type: sysctl, key: net.ipv4.tcp_mem, value: "${checks.doubled.text}" }
+  - { use: raise_sysctl, name: orphans, with: { key: net.ipv4.tcp_max_orphans, value: "${params.orphans}" } }
 
 verification:
-  - name: it_has_more
-    type: command
-    argv: [cut, -f3, /proc/sys/net/ipv4/tcp_mem]
-    expect: int(result.stdout) > int(checks.high_before.stdout)
-    timeout_seconds: 5
-    hold: 2s
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 10
-
-rollback:
-  - name: memory_as_before
-    type: command
-    argv: [sysctl, -q, -w, "net.ipv4.tcp_mem=${checks.tcp_mem_before.stdout}"]
-    undoes: more_memory
-    timeout_seconds: 10
-  - name: orphans_as_before
-    type: command
-    argv: [sysctl, -q, -w, "net.ipv4.tcp_max_orphans=${checks.orphans_before.stdout}"]
-    undoes: more_orphans
-    timeout_seconds: 10
+  - { name: is_doubled, type: sysctl, key: net.ipv4.tcp_mem, expect: result.value == checks.doubled.text, hold: 2s }
+  - use: service_is_healthy

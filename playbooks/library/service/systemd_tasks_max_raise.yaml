@@ -1,6 +1,7 @@
 metadata:
   name: systemd_tasks_max_raise
-  version: "1.0.2"
+  version: "2.0.0"
+  summary: Raise a unit's TasksMax until the next boot.
   description: >
     A unit has reached its limit of tasks: "cgroup: fork rejected by pids controller in
     /system.slice/shop.service", "fork: Resource temporarily unavailable", "can't start new thread"
@@ -30,69 +31,42 @@ metadata:
     - https://www.freedesktop.org/software/systemd/man/latest/systemd.resource-control.html#TasksMax=N
 
 parameters:
-  tasks_max:
-    type: integer
-    description: The new limit.
-    default: 16384
-    min: 64
-    max: 262144
+  tasks_max: { type: integer, default: 16384, min: 64, max: 262144, description: The new limit. }
 
 diagnose:
-  - name: the_kernel_rejected_a_fork
-    type: command
-    argv: [journalctl, --dmesg, --since=-30min, --lines=200, --reverse, --output=cat, --quiet, --no-pager]
-    expect: result.stdout.contains('fork rejected by pids controller')
+  - name: kernel_rejected_fork
+    type: journal
+    kernel: true
+    since: 30m
+    pattern: fork rejected by pids controller
+    expect: result.count > 0
     timeout: 3500ms
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_has_a_unit
-    type: condition
-    condition: has(service.unit)
-    fail_action: escalate
-  - name: limit_before
+  - use: severity_warrants_action
+  - { name: has_unit, type: condition, condition: has(service.unit), fail_action: escalate }
+  - name: limit
     type: command
-    argv: [systemctl, show, --property=TasksMax, --value, "${service.unit}"]
+    argv: [systemctl, show, --property=TasksMax, --value, --, "${service.unit}"]
     expect: result.stdout.matches('^[0-9]+$') && int(result.stdout) < params.tasks_max
-    timeout_seconds: 10
     fail_action: escalate
-    reason: Without a limit something else keeps it from forking; one that is as high is not lowered.
+    reason: The unit has no limit, or one that is already this high.
 
 steps:
-  - name: raise_the_limit
+  - name: raise_limit
     type: command
-    argv: [systemctl, set-property, --runtime, "${service.unit}", "TasksMax=${params.tasks_max}"]
-    timeout_seconds: 30
+    argv: [systemctl, set-property, --runtime, --, "${service.unit}", "TasksMax=${params.tasks_max}"]
 
 verification:
-  - name: the_limit_is_higher
+  - name: limit_is_raised
     type: command
-    argv: [systemctl, show, --property=TasksMax, --value, "${service.unit}"]
+    argv: [systemctl, show, --property=TasksMax, --value, --, "${service.unit}"]
     expect: result.stdout == string(params.tasks_max)
-    timeout_seconds: 10
     hold: 2s
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 20
-    retry_delay: 500ms
+  - use: service_is_healthy
 
 rollback:
-  - name: the_limit_as_it_was
+  - name: restore_limit
     type: command
-    argv: [systemctl, set-property, --runtime, "${service.unit}", "TasksMax=${checks.limit_before.stdout}"]
-    undoes: raise_the_limit
-    timeout_seconds: 30
+    undoes: raise_limit
+    argv: [systemctl, set-property, --runtime, --, "${service.unit}", "TasksMax=${checks.limit.stdout}"]
