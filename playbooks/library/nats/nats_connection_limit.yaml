@@ -1,6 +1,7 @@
 metadata:
   name: nats_connection_limit
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Close the client connections of a server whose connection limit a leak has exhausted.
   description: >
     NATS has no connection left: "maximum connections exceeded" is logged, clients are turned
     away right after they connect, connections in varz have reached max_connections because a
@@ -34,101 +35,65 @@ metadata:
 parameters:
   host:
     type: text
-    description: Where the server listens for clients.
+    description: The address on which the server listens for clients.
     from: service.host
     default: 127.0.0.1
     pattern: "[A-Za-z0-9.:_-]+"
-  port:
-    type: integer
-    description: The port for clients.
-    from: service.port
-    default: 4222
-    min: 1
-    max: 65535
+  port: { type: integer, from: service.port, default: 4222, min: 1, max: 65535, description: The port for clients. }
+  product: { type: text, default: nats, description: The server's product. }
+  scheme:
+    type: text
+    description: How curl connects. `telnet` only reads the greeting, and `gopher` sends `request` first.
+    default: telnet
+    one_of: [telnet, gopher]
+  request: { type: text, default: "", pattern: "[A-Za-z0-9_%]*", description: The path of the URL. }
+  refusal: { type: text, default: maximum connections exceeded, description: A pattern for a full server's response. }
+  greeting: { type: text, default: "INFO ", description: Text in the response to an accepted client. }
+
+target: { host: "${params.host}", port: "${params.port}" }
 
 diagnose:
-  - name: new_clients_are_turned_away
-    measures: true
+  - { use: is_product, with: { product: "${params.product}" } }
+  - name: refuses_clients
     type: command
-    when: "!has(service.port) || (service.?software.orValue('') + ' ' + service.?unit.orValue('') + ' ' + service.?name.orValue('')).matches('(?i)(nats)') || service.?port.orValue(0) == 4222"
-    argv: [curl, -s, -m, "1", "telnet://${params.host}:${params.port}"]
-    expect_exit: [0, 1, 7, 8, 28, 52, 56]
-    expect: result.stdout.contains('maximum connections exceeded')
-    timeout_seconds: 3
+    measures: true
+    recheck: true
+    when: params.product in facts.service.names
+    argv: [curl, -s, -m, "1", "${params.scheme}://${params.host}:${params.port}/${params.request}"]
+    # curl exits with 7 if nothing listens, 28 if the connection stays open, and 52, 55 or 56 if the server drops it.
+    expect_exit: [0, 7, 28, 52, 55, 56]
+    expect: result.exit in [52, 55, 56] || result.stdout.matches(params.refusal)
+    timeout: 3s
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: new_clients_are_turned_away_now
+  - use: severity_warrants_action
+  - use: connections_are_leaked
+  - name: still_refuses_clients
     type: command
-    argv: [curl, -s, -m, "1", "telnet://${params.host}:${params.port}"]
-    expect_exit: [0, 1, 7, 8, 28, 52, 56]
-    expect: result.stdout.contains('maximum connections exceeded')
-    timeout_seconds: 5
-    reason: While a new client is served, nobody is cut off.
-  # To close all connections helps against a leak; a crowd comes back at once, and has lost what it was at.
-  - name: no_crowd_is_at_work
-    type: command
-    argv: [ss, -t, -n, -H, -i, -O, state, established, sport, "=", ":${params.port}"]
-    expect: "!result.stdout.matches('(lastrcv:[0-9]{1,3} [^\\n]*\\n[^\\n]*){10}')"
-    timeout_seconds: 5
-    fail_action: wait
-    max_wait_seconds: 4
-    reason: Ten clients in a row have said something within the last second; most of a leak's are silent.
+    argv: [curl, -s, -m, "1", "${params.scheme}://${params.host}:${params.port}/${params.request}"]
+    expect_exit: [0, 28, 52, 55, 56]
+    expect: result.exit in [52, 55, 56] || result.stdout.matches(params.refusal)
 
 steps:
-  - name: close_its_connections
+  - name: close_connections
     type: command
-    argv: [ss, -K, -t, -n, state, established, sport, "=", ":${params.port}"]
-    timeout_seconds: 20
-    fail_action: warn
-    reason: The sockets of the server's side; its clients see a reset and connect anew. Kernels
-      without CONFIG_INET_DIAG_DESTROY close nothing.
-  - name: look_again
-    type: command
-    argv: [curl, -s, -m, "0.3", "telnet://${params.host}:${params.port}"]
-    expect_exit: [0, 1, 7, 8, 28, 52, 56]
-    expect: "!result.stdout.contains('maximum connections exceeded')"
-    timeout_seconds: 5
-    retries: 5
-    retry_delay: 200ms
-    fail_action: warn
-    reason: It takes a moment until the server has noticed.
-  - name: restart_the_unit
-    type: systemd_unit
-    when: has(service.unit) && steps.look_again.stdout.contains('maximum connections exceeded')
-    unit: ${service.unit}
+    argv: [ss, --kill, --tcp, --numeric, --no-header, state, established, sport, "=", ":${params.port}"]
+  - name: restart
+    type: service
+    when: steps.close_connections.stdout == ''
     operation: restart
-    expect_state: active
-    timeout_seconds: 100
-    fail_action: escalate
-  - name: restart_by_command
-    type: command
-    when: "!has(service.unit) && has(service.restart_command) && steps.look_again.stdout.contains('maximum connections exceeded')"
-    argv: ["${service.restart_command}"]
-    timeout_seconds: 100
-    fail_action: escalate
+    timeout: 100s
+    reason: ss lists the sockets that it closed. A kernel without CONFIG_INET_DIAG_DESTROY closes none.
 
 verification:
-  - name: a_new_client_is_served
+  - name: accepts_clients
     type: command
-    argv: [curl, -s, -m, "0.3", "telnet://${params.host}:${params.port}"]
-    expect_exit: [0, 1, 8, 28, 52, 56]
-    expect: "result.stdout.contains('INFO {') && !result.stdout.contains('maximum connections')"
-    timeout_seconds: 5
-    retries: 20
+    argv: [curl, -s, -m, "1", "${params.scheme}://${params.host}:${params.port}/${params.request}"]
+    expect_exit: [0, 28]
+    expect: result.stdout.contains(params.greeting) && !result.stdout.matches(params.refusal)
+    retries: 10
     retry_delay: 500ms
-    hold: 4s
-    reason: A leak that goes on fills it again within seconds.
+    hold: 10s
+    reason: A leak that continues fills the server again within seconds.
 
-no_rollback_reason: A closed connection is opened anew by its client when it needs one.
+no_rollback_reason: A closed connection cannot be restored. Its client reconnects when it needs to.
