@@ -1,6 +1,7 @@
 metadata:
   name: haproxy_backend_recover
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Mark the recovered servers of an HAProxy backend as healthy.
   description: >
     HAProxy answers with 503 Service Unavailable because a backend has no server left, "backend has
     no server available!", although its servers are well again when they are asked directly:
@@ -10,7 +11,7 @@ metadata:
   tags: [haproxy, backend, server, down, health check, "503"]
   impact: change
   idempotent: true
-  proof: proven
+  proof: linted
   services: [haproxy]
   not_when:
     - servers of the backend refuse connections
@@ -36,7 +37,7 @@ metadata:
 parameters:
   socket:
     type: text
-    description: The runtime socket, with level admin.
+    description: The runtime socket, with the level `admin`.
     from: service.haproxy_socket
     default: /run/haproxy/admin.sock
     pattern: "/[A-Za-z0-9_./@-]+"
@@ -48,135 +49,71 @@ parameters:
     pattern: "[A-Za-z0-9_.-]+"
   first_server:
     type: text
-    description: A server of it that belongs into rotation.
+    description: The first server to put back into rotation.
     from: service.haproxy_servers[0]
     default: none
     pattern: "[A-Za-z0-9_.-]+"
   second_server:
     type: text
-    description: Another of them, if there is one.
+    description: The second server to put back into rotation.
     from: service.haproxy_servers[1]
     default: none
     pattern: "[A-Za-z0-9_.-]+"
   third_server:
     type: text
-    description: Another of them, if there is one.
+    description: The third server to put back into rotation.
     from: service.haproxy_servers[2]
     default: none
     pattern: "[A-Za-z0-9_.-]+"
   fourth_server:
     type: text
-    description: Another of them, if there is one.
+    description: The fourth server to put back into rotation.
     from: service.haproxy_servers[3]
     default: none
     pattern: "[A-Za-z0-9_.-]+"
 
 diagnose:
-  - name: probe_the_backend_has_no_server_left
+  - use: haproxy_backend_is_down
+    name: backend_is_down
     measures: true
+    with: { socket: "${params.socket}", backend: "${params.backend}" }
+  - name: no_server_is_withdrawn
     type: command
-    argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: result.stdout.matches('(?m)^' + params.backend + ',BACKEND,([^,]*,){15}DOWN')
+    argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
+    stdin: "show stat -1 4 -1\n"
+    expect: "!result.stdout.matches('(?m)^' + params.backend + ',([^,]*,){16}(MAINT|DRAIN|(UP|no check)[^,]*,0,)')"
     timeout: 3500ms
-  - name: probe_nobody_put_its_servers_aside
-    type: command
-    argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: "!result.stdout.matches('(?m)^' + params.backend + ',[^,]+,([^,]*,){15}(MAINT|DRAIN|(UP|no check)[^,]*,0,)')"
-    timeout: 3500ms
-  - name: probe_its_servers_answer_when_asked_directly
-    type: command
-    when: has(service.upstream_url)
-    argv: [curl, -s, -f, -o, /dev/null, -m, "3", "${service.upstream_url}"]
-    timeout: 3500ms
-    reason: Servers that are down themselves have to be brought back first.
+  - { use: upstream_url_responds, name: servers_respond }
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
+  - use: severity_warrants_action
+  - name: servers
+    type: value
+    values:
+      names: "[params.first_server, params.second_server, params.third_server, params.fourth_server]"
+      ids: result.names.filter(name, name != 'none').map(name, params.backend + '/' + name)
+    expect: params.backend != 'none' && result.ids != []
+    fail_action: escalate
+    reason: Configure the service's `haproxy_backend` and `haproxy_servers`.
+  - { use: haproxy_backend_is_down, name: stats, with: { socket: "${params.socket}", backend: "${params.backend}" } }
+  - name: still_no_server_is_withdrawn
     type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: backend_and_servers_are_known
-    type: condition
-    condition: params.backend != 'none' && params.first_server != 'none'
+    condition: >-
+      checks.stats.dropped_bytes == 0 &&
+      !checks.stats.stdout.matches('(?m)^' + params.backend + ',([^,]*,){16}(MAINT|DRAIN|(UP|no check)[^,]*,0,)')
     fail_action: escalate
-    reason: Configure `haproxy_backend` and `haproxy_servers` of this service.
-  - name: the_backend_has_no_server_left
-    type: command
-    argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: result.stdout.matches('(?m)^' + params.backend + ',BACKEND,([^,]*,){15}DOWN')
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: While one server is left, putting others aside may be somebody's plan.
-  - name: nobody_put_its_servers_aside
-    type: command
-    argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: "!result.stdout.matches('(?m)^' + params.backend + ',[^,]+,([^,]*,){15}(MAINT|DRAIN|(UP|no check)[^,]*,0,)')"
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A server in MAINT or DRAIN, or one that is up with a weight of zero, was put aside by somebody.
-  - name: its_servers_answer_when_asked_directly
-    type: http_check
-    when: has(service.upstream_url)
-    url: ${service.upstream_url}
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Servers that are down themselves have to be brought back first.
+    reason: An operator put a server into maintenance, drained it or set its weight to 0.
+  - use: upstream_url_responds
 
 steps:
-  - name: first_server_is_healthy
+  - name: mark_healthy
     type: command
-    when: params.first_server != 'none'
-    argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.first_server} health up!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    timeout_seconds: 5
-    expect: "!result.stdout.contains('No such')"
-    fail_action: escalate
-  - name: second_server_is_healthy
-    type: command
-    when: params.second_server != 'none'
-    argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.second_server} health up!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    timeout_seconds: 5
-    expect: "!result.stdout.contains('No such')"
-    fail_action: escalate
-  - name: third_server_is_healthy
-    type: command
-    when: params.third_server != 'none'
-    argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.third_server} health up!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    timeout_seconds: 5
-    expect: "!result.stdout.contains('No such')"
-    fail_action: escalate
-  - name: fourth_server_is_healthy
-    type: command
-    when: params.fourth_server != 'none'
-    argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.fourth_server} health up!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    timeout_seconds: 5
-    expect: "!result.stdout.contains('No such')"
-    fail_action: escalate
+    argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
+    stdin: "${checks.servers.ids.map(id, 'set server ' + id + ' health up').join('; ')}\n"
+    expect: result.stdout.trim() == ''
 
 verification:
-  - name: the_backend_is_up
-    type: command
-    argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: "!result.stdout.matches('(?m)^' + params.backend + ',BACKEND,([^,]*,){15}DOWN')"
-    timeout_seconds: 5
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
-  - name: users_are_served
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
+  - { use: haproxy_reports_up, with: { socket: "${params.socket}", row: "${params.backend},BACKEND" } }
+  - use: service_is_healthy
 
-no_rollback_reason: Servers that are put into rotation stay under HAProxy's own health checks, which
-  take out again what does not answer.
+no_rollback_reason: HAProxy's own health checks continue, and mark a server as down again if it fails them.

@@ -1,6 +1,7 @@
 metadata:
   name: haproxy_bundle_key_join
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Add the matching private key to a certificate file that lacks it, and start HAProxy.
   description: >
     HAProxy is down and does not start since its certificate was renewed: "No Private Key found in
     '/etc/haproxy/certs/shop.pem.key'", "inconsistencies between private key and certificate loaded",
@@ -49,195 +50,82 @@ parameters:
     pattern: "/[A-Za-z0-9_./@-]+"
   places:
     type: text_list
-    description: Where private keys are. Those that others than root own or may write are not taken.
+    description: The files and directories to search for the private key.
     from: "has(service.certificate_key) ? [service.certificate_key] : ['/etc']"
     default: [/etc]
-  file_without_its_key:
-    type: text
-    description: >-
-      An awk program that prints the certificate's file if a test of the configuration complains of nothing but
-      its key, and of that file alone.
-    default: >-
-      /\[ALERT\]/ && !/(Error\(s\) found in configuration|Fatal errors found in configuration)/ {
-      if (match($0, /(No Private Key found in|inconsistencies between private key and certificate loaded) '[^' ]+'/)) {
-      f = substr($0, RSTART, RLENGTH); missing = f ~ /^No/; sub(/^[^']*'/, "", f); sub(/'$/, "", f); if (missing) sub(/[.]key$/, "", f);
-      if (file != "" && f != file) other = 1; file = f } else other = 1 }
-      END { if (!other) print file }
-  key_of_it:
-    type: text
-    description: >-
-      An awk program that is told the public key of a certificate, and reads the names of private keys, each with its
-      public key behind it; it prints the first that is the same.
-    default: >-
-      BEGIN { want = ARGV[1]; gsub(/[ \n\r]/, "", want); ARGV[1] = "" }
-      /^-----BEGIN PUBLIC KEY/ { inside = 1; got = "" } !inside { name = $0; next } { got = got $0; gsub(/[ \r]/, "", got) }
-      /^-----END PUBLIC KEY/ { inside = 0; if (want != "" && got == want) { print name; exit } }
-  both:
-    type: text
-    description: >-
-      An awk program that writes the certificates of the first file and the private key of the second one into the
-      first one, whose owner and mode stay.
-    default: >-
-      BEGIN { to = ARGV[1]; from = ARGV[2];
-      while ((getline line < to) > 0) { if (line ~ /^-----BEGIN .*PRIVATE KEY-----/) skip = 1; if (!skip) text = text line "\n"; if (line ~ /^-----END .*PRIVATE KEY-----/) skip = 0 }
-      close(to); while ((getline line < from) > 0) { if (line ~ /^-----BEGIN .*PRIVATE KEY-----/) take = 1; if (take) key = key line "\n"; if (line ~ /^-----END .*PRIVATE KEY-----/) take = 0 }
-      if (text !~ /BEGIN CERTIFICATE/ || key !~ /END .*PRIVATE KEY/) exit 1; printf "%s%s", text, key > to; exit close(to) }
+  file_without_its_key: { obsolete: true }
+  key_of_it: { obsolete: true }
+  both: { obsolete: true }
+
+target: { unit: "${params.unit}" }
 
 diagnose:
-  - name: only_a_key_is_missing
+  - name: key_is_missing
     type: command
     argv: [haproxy, -c, -f, "${params.configuration}"]
     expect_exit: [0, 1]
-    expect: result.exit == 1 && (result.stdout + result.stderr).matches('(No Private Key found in|inconsistencies between private key and certificate loaded)')
+    expect: result.exit == 1 && result.stderr.matches('No Private Key found in|inconsistencies between private key')
     timeout: 3500ms
-  - name: it_does_not_run
-    type: systemd_unit
-    unit: ${params.unit}
-    expect: result.active_state == 'failed' || result.sub_state.startsWith('auto-restart')
+  - name: has_failed
+    type: condition
+    condition: facts.unit.is_failed || facts.unit.sub_state.startsWith('auto-restart')
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
+  - use: severity_warrants_action
+  - name: is_still_down
     type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: it_does_not_run_now
-    type: systemd_unit
-    unit: ${params.unit}
-    expect: result.active_state == 'failed' || result.sub_state.startsWith('auto-restart')
-    timeout_seconds: 10
-    reason: One that runs has its certificate and key in memory.
-  - name: nobody_keeps_it_down
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: may_start
-    timeout_seconds: 15
+    condition: facts.unit.is_failed || facts.unit.sub_state.startsWith('auto-restart')
+    retries: 3
+    reason: A running HAProxy has its certificate and key in memory.
+  - { name: may_start, type: systemd_unit, unit: "${params.unit}", operation: may_start, fail_action: escalate }
+  - { name: test, type: command, argv: [haproxy, -c, -f, "${params.configuration}"], expect_exit: 1 }
+  - name: bundle
+    type: value
+    values:
+      alerts: checks.test.stderr.captures('.ALERT.*').filter(line, !line.contains(' found in configuration'))
+      missing: checks.test.stderr.captures("No Private Key found in '([^' ]+?)(?:[.]key)?'")
+      wrong: checks.test.stderr.captures("between private key and certificate loaded '([^' ]+)'")
+      files: result.missing + result.wrong
+      path: result.files[0]
+    expect: size(result.files) == size(result.alerts) && size(result.files.distinct()) == 1
     fail_action: escalate
-    reason: Whoever put it aside does not want it to run.
-  - name: what_its_own_test_says
-    type: command
-    argv: [haproxy, -c, -f, "${params.configuration}"]
-    expect_exit: 1
-    timeout_seconds: 20
-    reason: A configuration that it accepts needs nothing.
-  - name: certificate_without_its_key
-    type: command
-    argv: [awk, "${params.file_without_its_key}"]
-    stdin: ${checks.what_its_own_test_says.stdout + checks.what_its_own_test_says.stderr}
-    expect: result.stdout.trim().matches('^/etc/[A-Za-z0-9_./@-]+$') && !result.stdout.contains('/../')
-    timeout_seconds: 5
+    reason: The configuration has other errors, or more than one file lacks its key.
+  - name: only_haproxy_reads_it
+    type: inspect
+    source: files
+    path: ${checks.bundle.path}
+    where: >-
+      item.type == 'file' && item.uid == 0 && item.links == 1 && item.real_path == item.path &&
+      item.path.startsWith(item.mode.endsWith('00') ? '/etc/' : '/etc/haproxy/')
+    expect: result.count == 1
     fail_action: escalate
-    reason: Something else is wrong as well, or more than one file is.
-  - name: it_is_roots_own
-    type: command
-    argv: [find, "${checks.certificate_without_its_key.stdout.trim()}", -maxdepth, "0", -type, f, -user, root, -links, "1", "!", -perm, /022, -size, -64k, -print]
-    expect: result.stdout != ''
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A link leads to the files of another program, which are not to be changed.
-  - name: no_others_would_read_its_key
-    type: command
-    argv: [find, "${checks.certificate_without_its_key.stdout.trim()}", -maxdepth, "0", "(",
-      "(", -group, root, -o, "!", -perm, /040, ")", "(", -path, "/etc/haproxy/*", -o, "!", -perm, /004, ")", -o,
-      -exec, grep, -q, -s, -e, "^-----BEGIN .*PRIVATE KEY-----", "{}", ";", ")", -print]
-    expect: result.stdout != ''
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A group that may read the certificate was not given its key, and who reads it elsewhere than among HAProxy's
-      own could not any more.
-  - name: who_owns_the_way
-    type: command
-    argv: [namei, --long, "${checks.certificate_without_its_key.stdout.trim()}"]
-    expect: "result.stdout.trim().matches('^f: .*(\\n *[d-].{4}-..-. root .*)+$')"
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: the_certificate_is_good
-    type: command
-    argv: [openssl, x509, -noout, -checkend, "0", -in, "${checks.certificate_without_its_key.stdout.trim()}"]
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: its_public_key
-    type: command
-    argv: [openssl, x509, -noout, -pubkey, -in, "${checks.certificate_without_its_key.stdout.trim()}"]
-    expect: result.stdout.contains('BEGIN PUBLIC KEY')
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: private_keys
-    type: command
-    argv: [find, "${params.places}", -xdev, -type, f, -user, root, "!", -perm, /022, -size, -64k, "(", -name, "*.pem", -o, -name, "*.key", ")",
-      -exec, grep, -q, -s, -e, "^-----BEGIN .*PRIVATE KEY-----", "{}", ";", -print, -exec, openssl, pkey, -pubout, -passin, "pass:", -in, "{}", ";"]
-    expect_exit: [0, 1]
-    timeout_seconds: 20
-    fail_action: escalate
-  - name: the_one_that_belongs_to_it
-    type: command
-    argv: [awk, "${params.key_of_it}", "${checks.its_public_key.stdout}"]
-    stdin: ${checks.private_keys.stdout}
-    expect: result.stdout.trim().matches('^/[^\n]+$')
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: The key of this certificate is not on this host, or not among its settings.
+    reason: Only root may read the file once it contains the key, which could break another program that uses it.
+  - { use: only_root_controls_path, with: { path: "${checks.bundle.path}" } }
+  - use: certificate_key_is_found
+    with: { certificate: "${checks.bundle.path}", places: "${params.places}" }
 
 steps:
-  - name: keep_it_as_it_was
-    type: command
-    argv: [install, --mode=600, --no-target-directory, "${checks.certificate_without_its_key.stdout.trim()}", "${checks.certificate_without_its_key.stdout.trim()}.${incident.id}.key"]
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: It may hold the former key. HAProxy passes over what is called so where it reads a whole directory.
-  - name: close_it_to_others
-    type: command
-    argv: [chmod, "g-w,o=", "${checks.certificate_without_its_key.stdout.trim()}"]
-    timeout_seconds: 5
-    reason: A certificate may be read by everybody; its key may not. HAProxy reads it as root.
-  - name: put_its_key_beside_it
-    type: command
-    argv: [awk, "${params.both}", "${checks.certificate_without_its_key.stdout.trim()}", "${checks.the_one_that_belongs_to_it.stdout.trim()}"]
-    timeout_seconds: 5
-  - name: its_own_test_accepts_it
-    type: command
-    argv: [haproxy, -c, -q, -f, "${params.configuration}"]
-    timeout_seconds: 20
-  - name: forget_its_failures
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: reset_failed
-    timeout_seconds: 20
-    fail_action: warn
-  - name: start_it
-    type: systemd_unit
-    unit: ${params.unit}
-    operation: start
-    expect_state: active
-    timeout_seconds: 60
+  - name: create_backup_directory
+    type: file
+    operation: directory
+    path: ${checks.bundle.path.dirname()}/.replaced
+    mode: "0700"
+    reason: HAProxy loads every file of a certificate directory, but ignores subdirectories.
+  - name: back_up
+    type: file
+    operation: move_aside
+    path: ${checks.bundle.path}
+    to: ${checks.bundle.path.dirname()}/.replaced
+  - name: join
+    type: file
+    operation: copy
+    path: ${checks.bundle.path}
+    # HAProxy uses the first key in the file, so a former key in it has no effect.
+    source: ["${checks.key.paths[0]}", "${steps.back_up.moved_to}"]
+    owner: root:root
+    mode: "0600"
+    validate: [haproxy, -c, -q, -f, "${params.configuration}"]
+  - { name: start, type: service, operation: start, timeout: 60s }
 
 verification:
-  - name: it_stays_up
-    type: systemd_unit
-    unit: ${params.unit}
-    expect_state: active
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
-  - name: it_answers
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 20
-    retry_delay: 500ms
-    hold: 2s
-
-rollback:
-  - name: as_it_was
-    type: command
-    argv: [cp, --no-target-directory, "${checks.certificate_without_its_key.stdout.trim()}.${incident.id}.key", "${checks.certificate_without_its_key.stdout.trim()}"]
-    undoes: put_its_key_beside_it
-    timeout_seconds: 10
+  - use: service_is_healthy

@@ -1,6 +1,7 @@
 metadata:
   name: haproxy_maintenance_end
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Put the servers of an HAProxy backend that were left in maintenance back into rotation.
   description: >
     HAProxy answers with 503 Service Unavailable because every server of a backend is in MAINT or
     DRAIN, "Server app/app1 is going DOWN for maintenance", while the servers themselves are well:
@@ -35,7 +36,7 @@ metadata:
 parameters:
   socket:
     type: text
-    description: The runtime socket, with level admin.
+    description: The runtime socket, with the level `admin`.
     from: service.haproxy_socket
     default: /run/haproxy/admin.sock
     pattern: "/[A-Za-z0-9_./@-]+"
@@ -47,156 +48,93 @@ parameters:
     pattern: "[A-Za-z0-9_.-]+"
   first_server:
     type: text
-    description: A server of it that belongs into rotation.
+    description: The first server to put back into rotation.
     from: service.haproxy_servers[0]
     default: none
     pattern: "[A-Za-z0-9_.-]+"
   second_server:
     type: text
-    description: Another of them, if there is one.
+    description: The second server to put back into rotation.
     from: service.haproxy_servers[1]
     default: none
     pattern: "[A-Za-z0-9_.-]+"
   third_server:
     type: text
-    description: Another of them, if there is one.
+    description: The third server to put back into rotation.
     from: service.haproxy_servers[2]
     default: none
     pattern: "[A-Za-z0-9_.-]+"
   fourth_server:
     type: text
-    description: Another of them, if there is one.
+    description: The fourth server to put back into rotation.
     from: service.haproxy_servers[3]
     default: none
     pattern: "[A-Za-z0-9_.-]+"
 
 diagnose:
-  - name: probe_the_backend_has_no_server_left
+  - use: haproxy_backend_is_down
+    name: backend_is_down
+    with: { socket: "${params.socket}", backend: "${params.backend}" }
+  - name: servers_are_withdrawn
     type: command
-    argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: result.stdout.matches('(?m)^' + params.backend + ',BACKEND,([^,]*,){15}DOWN')
+    argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
+    stdin: "show stat -1 4 -1\n"
+    expect: result.stdout.matches('(?m)^' + params.backend + ',([^,]*,){16}(MAINT|DRAIN|(UP|no check)[^,]*,0,)')
     timeout: 3500ms
-  - name: somebody_put_its_servers_aside
-    type: command
-    argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: result.stdout.matches('(?m)^' + params.backend + ',[^,]+,([^,]*,){15}(MAINT|DRAIN|(UP|no check)[^,]*,0,)')
-    timeout: 3500ms
-  - name: probe_its_servers_answer_when_asked_directly
-    type: command
-    when: has(service.upstream_url)
-    argv: [curl, -s, -f, -o, /dev/null, -m, "3", "${service.upstream_url}"]
-    timeout: 3500ms
-    reason: Servers that are down themselves have to be brought back first.
+  - { use: upstream_url_responds, name: servers_respond }
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: backend_and_servers_are_known
-    type: condition
-    condition: params.backend != 'none' && params.first_server != 'none'
+  - use: severity_warrants_action
+  - { use: haproxy_backend_is_down, name: stats, with: { socket: "${params.socket}", backend: "${params.backend}" } }
+  - name: servers
+    type: inspect
+    source: list
+    items: ${checks.stats.stdout.lines()}
+    pattern: '^${params.backend.quoteRegex()},'
+    where: item.split(',')[1] in [params.first_server, params.second_server, params.third_server, params.fourth_server]
+    select: >-
+      {'id': params.backend + '/' + item.split(',')[1], 'state': item.split(',')[17].lowerAscii(),
+      'weight': item.split(',')[18]}
+    expect: result.count > 0
     fail_action: escalate
-    reason: Configure `haproxy_backend` and `haproxy_servers` of this service.
-  - name: the_backend_has_no_server_left
-    type: command
-    argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: result.stdout.matches('(?m)^' + params.backend + ',BACKEND,([^,]*,){15}DOWN')
-    timeout_seconds: 5
+    reason: Configure the service's `haproxy_backend` and `haproxy_servers`.
+  - name: withdrawn
+    type: value
+    values:
+      by_state: checks.servers.items.filter(s, s.state in ['maint', 'drain'])
+      by_weight: checks.servers.items.filter(s, s.weight == '0')
+    expect: result.by_state != [] || result.by_weight != []
     fail_action: escalate
-    reason: While one server is left, putting others aside may be somebody's plan.
-  - name: its_servers_answer_when_asked_directly
-    type: http_check
-    when: has(service.upstream_url)
-    url: ${service.upstream_url}
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Servers that are down themselves have to be brought back first.
+  - use: upstream_url_responds
 
 steps:
-  - name: first_server_is_ready
+  - name: set_ready
+    type: command
+    when: checks.withdrawn.by_state != []
     reverses: a server was put into maintenance
+    argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
+    stdin: "${checks.withdrawn.by_state.map(s, 'set server ' + s.id + ' state ready').join('; ')}\n"
+    expect: result.stdout.trim() == ''
+  - name: set_configured_weight
     type: command
-    when: params.first_server != 'none'
-    argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.first_server} state ready!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: "!result.stdout.contains('No such')"
-    timeout_seconds: 5
-    fail_action: escalate
-  # The weight that is configured, where somebody took it down to zero.
-  - name: first_server_has_a_weight
-    type: command
-    when: checks.the_backend_has_no_server_left.stdout.matches('(?m)^' + params.backend + ',' + params.first_server + ',([^,]*,){16}0,')
-    argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.first_server} weight 100%!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: second_server_is_ready
-    reverses: a server was put into maintenance
-    type: command
-    when: params.second_server != 'none'
-    argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.second_server} state ready!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: "!result.stdout.contains('No such')"
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: second_server_has_a_weight
-    type: command
-    when: checks.the_backend_has_no_server_left.stdout.matches('(?m)^' + params.backend + ',' + params.second_server + ',([^,]*,){16}0,')
-    argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.second_server} weight 100%!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: third_server_is_ready
-    reverses: a server was put into maintenance
-    type: command
-    when: params.third_server != 'none'
-    argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.third_server} state ready!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: "!result.stdout.contains('No such')"
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: third_server_has_a_weight
-    type: command
-    when: checks.the_backend_has_no_server_left.stdout.matches('(?m)^' + params.backend + ',' + params.third_server + ',([^,]*,){16}0,')
-    argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.third_server} weight 100%!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: fourth_server_is_ready
-    reverses: a server was put into maintenance
-    type: command
-    when: params.fourth_server != 'none'
-    argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.fourth_server} state ready!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: "!result.stdout.contains('No such')"
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: fourth_server_has_a_weight
-    type: command
-    when: checks.the_backend_has_no_server_left.stdout.matches('(?m)^' + params.backend + ',' + params.fourth_server + ',([^,]*,){16}0,')
-    argv: [socat, -t2, "EXEC:echo set server ${params.backend}/${params.fourth_server} weight 100%!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    timeout_seconds: 5
-    fail_action: escalate
+    when: checks.withdrawn.by_weight != []
+    reverses: a server's weight was set to 0
+    argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
+    stdin: "${checks.withdrawn.by_weight.map(s, 'set server ' + s.id + ' weight 100%').join('; ')}\n"
+    expect: result.stdout.trim() == ''
 
 verification:
-  - name: the_backend_is_up
-    type: command
-    argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: "!result.stdout.matches('(?m)^' + params.backend + ',BACKEND,([^,]*,){15}DOWN')"
-    timeout_seconds: 5
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
-  - name: users_are_served
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
+  - { use: haproxy_reports_up, with: { socket: "${params.socket}", row: "${params.backend},BACKEND" } }
+  - use: service_is_healthy
 
-no_rollback_reason: Servers that are put into rotation stay under HAProxy's own health checks, which
-  take out again what does not answer.
+rollback:
+  - name: restore_weight
+    type: command
+    undoes: set_configured_weight
+    argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
+    stdin: "${checks.withdrawn.by_weight.map(s, 'set server ' + s.id + ' weight 0').join('; ')}\n"
+  - name: restore_state
+    type: command
+    undoes: set_ready
+    argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
+    stdin: "${checks.withdrawn.by_state.map(s, 'set server ' + s.id + ' state ' + s.state).join('; ')}\n"

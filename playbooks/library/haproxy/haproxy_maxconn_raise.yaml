@@ -1,6 +1,7 @@
 metadata:
   name: haproxy_maxconn_raise
-  version: "1.3.0"
+  version: "2.0.0"
+  summary: Double the HAProxy maxconn that active clients have reached, and reload.
   description: >
     HAProxy's clients have outgrown maxconn: it uses all of its sessions or connections, new clients wait in the
     listen queue and its health check gets no answer, while the servers behind have room. Finds the limit that is
@@ -31,226 +32,102 @@ metadata:
 parameters:
   configuration:
     type: text
-    description: The configuration file or directory.
+    description: The configuration file.
     from: service.haproxy_conf
     default: /etc/haproxy/haproxy.cfg
     pattern: "/[A-Za-z0-9_./@-]+"
   socket:
     type: text
-    description: The runtime socket, which is only read from.
+    description: The runtime socket, which is only read.
     from: service.haproxy_socket
     default: /run/haproxy/admin.sock
     pattern: "/[A-Za-z0-9_./@-]+"
   pid_file:
     type: text
-    description: The file that is written whenever HAProxy reads its configuration.
+    description: The file that HAProxy writes whenever it reads its configuration.
     from: service.pid_file
     default: /run/haproxy.pid
     pattern: "/[A-Za-z0-9_./@-]+"
-  most:
-    type: integer
-    description: No limit is raised beyond this. A connection takes some 35 KiB and two file descriptors.
-    default: 10000
-    min: 256
-    max: 1000000
+  most: { type: integer, default: 10000, min: 256, max: 1000000, description: The highest limit to set. }
+
+target: { haproxy_conf: "${params.configuration}", haproxy_socket: "${params.socket}", pid_file: "${params.pid_file}" }
 
 diagnose:
-  - name: its_connections_are_wanted
-    type: command
+  - name: connections_are_in_use
+    type: condition
     recheck: true
-    argv: [find, /, -maxdepth, "0", -exec, socat, -t1, -T1, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}", ";", ",",
-      -exec, ss, -t, -n, -H, -p, -i, -O, state, established, sport, lt, ":32768", ";"]
-    expect_exit: [0, 1]
-    expect: >-
-      result.stdout.contains(',FRONTEND,') && !result.stdout.matches(',BACKEND,([^,]*,){15}DOWN') &&
-      (incident.?failed_playbooks.orValue('').contains('haproxy_connections_release') ||
-      result.stdout.matches('(?m)^[^,]*,FRONTEND,([^,]*,){31}([0-9],([^,]*,){12}[0-9]{2}|[0-9]{2},([^,]*,){12}[0-9]{3})') ||
-      result.stdout.matches('(?s)("haproxy"[^\\n]* data_segs_in:([2-9]|[0-9]{2,}) [^\\n]*lastrcv:[0-9]{1,4} .*?){10}') ||
-      incident.events.exists(e, e.kind == 'check_failed' && e.message.matches('(?i)sessions|connections|maxconn')))
-    timeout: 3500ms
-    reason: More requests than new sessions come, clients ask again and again on the connections they keep,
-      they have filled a new worker as well, or a check tells of its limit.
-  - name: it_is_short_of_them
-    type: command
+    condition: >-
+      facts.process.returning_clients >= 10 || incident.?failed_playbooks.orValue('').contains('connections_release') ||
+      incident.events.exists(e, e.message.matches('(?i)sessions|maxconn'))
+    reason: For idle connections, haproxy_connections_release is enough.
+  - name: connections_run_out
+    type: condition
     recheck: true
-    argv: [ss, -H, -l, -t, -n, -p]
-    expect: >-
-      result.stdout.matches('(?m)^LISTEN +[1-9][0-9]* .*"haproxy"') ||
-      incident.events.exists(e, e.kind == 'check_failed' && e.message.matches('(?i)sessions|connections|maxconn'))
+    condition: >-
+      facts.?process.?unaccepted.orValue(0) > 0 ||
+      incident.events.exists(e, e.fields.?output.orValue('').matches('(?i)sessions|connections|maxconn'))
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: its_unit_and_socket_are_known
+  - use: severity_warrants_action
+  - name: socket_is_known
     type: condition
     condition: has(service.unit) && (has(service.haproxy_socket) || service.unit == 'haproxy.service')
     fail_action: escalate
-    reason: Configure `unit` and `haproxy_socket` of this service.
-  - name: nobody_has_named_a_limit
+    reason: Configure the service's `unit` and `haproxy_socket`.
+  - { name: no_higher_limit_is_configured, type: condition, condition: "!has(service.haproxy_maxconn_raised)" }
+  - use: can_reload_config
+  - name: reload_is_harmless
     type: condition
-    condition: "!has(service.haproxy_maxconn_raised)"
-    reason: Where somebody has said to what the limit may be raised, that is done instead.
-  - name: configuration_is_valid
-    type: command
-    argv: [haproxy, -c, -q, -f, "${params.configuration}"]
-    timeout_seconds: 20
+    condition: "!facts.haproxy.?config_changed.orValue(true) && facts.process.count <= 10"
     fail_action: escalate
-    reason: HAProxy keeps the old configuration if the new one is wrong, but a person should know.
-  - name: its_configuration_is_the_one_in_use
+    reason: A reload would apply an edit that nobody has loaded yet, or add to many old workers.
+  - name: stats
     type: command
-    argv: [find, "${params.configuration}", -newer, "${params.pid_file}"]
-    expect: result.stdout == ''
-    timeout_seconds: 10
+    argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
+    stdin: "show info; show stat -1 3 -1\n"
+    expect: "!result.stdout.matches(',BACKEND,([^,]*,){15}DOWN')"
     fail_action: escalate
-    reason: A reload would put in force what somebody has edited and not yet loaded.
-  - name: few_old_workers_are_left
-    type: process
-    match: { name: haproxy, limit: 1000 }
-    operation: count
-    expect: result.count <= 10
+  - name: load
+    type: value
+    values:
+      queued: sum(checks.stats.stdout.captures(',BACKEND,([0-9]+),').map(n, int(n)))
+      at_backends: sum(checks.stats.stdout.captures(',BACKEND,[0-9]*,[0-9]*,([0-9]+),').map(n, int(n)))
+      at_frontends: sum(checks.stats.stdout.captures(',FRONTEND,,,([0-9]+),').map(n, int(n)))
+    expect: result.queued == 0 && result.at_backends * 2 <= result.at_frontends
     fail_action: escalate
-    reason: Each reload leaves a worker behind for as long as its clients stay; after many the leak itself has to be found.
-  - name: its_process
-    type: command
-    argv: [socat, -t1, -T1, "EXEC:echo show info!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: its_proxies
-    type: command
-    argv: [socat, -t1, -T1, "EXEC:echo show stat -1 3 -1!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: what_is_full
-    type: command
-    argv:
-      - awk
-      - >-
-        BEGIN { FS = ",|: " } $1 == "Maxconn" { all = $2 } $1 == "CurrConns" && $2 >= all * 0.8 { limit = all; name = "global" }
-        $2 == "FRONTEND" && $7 > 0 && $5 >= $7 * 0.8 { limit = $7; name = $1 } END { printf "%d %s", limit, name }
-    stdin: "${checks.its_process.stdout}\n${checks.its_proxies.stdout}"
-    expect: result.stdout.matches('^[1-9][0-9]* [A-Za-z0-9_.:-]+$')
-    timeout_seconds: 10
-    reason: No limit is nearly reached.
-  - name: limit
-    type: command
-    argv: [cut, "-d ", -f1]
-    stdin: ${checks.what_is_full.stdout}
-    expect: int(result.stdout) * 2 <= params.most
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: Beyond the bound a person has to plan for it.
-  - name: frontend
-    type: command
-    argv: [cut, "-d ", -f2]
-    stdin: ${checks.what_is_full.stdout}
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: a_server_asked_directly
-    type: command
-    when: >-
-      (has(service.upstream_url) || has(service.upstream_address)) &&
-      incident.events.exists(e, e.kind == 'check_failed' && e.message.matches('(?i)sessions|connections|maxconn'))
-    argv: [curl, -s, -o, /dev/null, -m, "1", -w, "%{http_code}", "${has(service.upstream_url) ? service.upstream_url : 'http://' + service.upstream_address + '/'}"]
-    fail_action: warn
-    timeout_seconds: 10
-  - name: the_servers_have_room
-    type: command
-    argv:
-      - awk
-      - >-
-        BEGIN { FS = "," } $2 == "FRONTEND" { held += $5 } $2 == "BACKEND" { queued += $3; asked += $5 }
-        END { print (queued ? "queue" : asked * 2 > held ? "busy" : "room") }
-    stdin: ${checks.its_proxies.stdout}
-    expect: >-
-      result.stdout == 'room' || result.stdout == 'busy' && checks.?a_server_asked_directly.?stdout.orValue('').matches('^[234]')
-    timeout_seconds: 10
-    fail_action: escalate
-    reason: Where most clients wait for an answer, the limit protects the servers. TCP sessions and WebSockets can't be told from those.
+    reason: If most clients are waiting for a response, the limit protects the servers.
+  - name: full_frontends
+    type: inspect
+    source: list
+    items: ${checks.stats.stdout.lines()}
+    pattern: '^[\w.:-]+,FRONTEND,,,[0-9]+,[0-9]+,[1-9]'
+    where: int(item.split(',')[4]) * 10 >= int(item.split(',')[6]) * 8
+    select: "{'name': item.split(',')[0], 'limit': int(item.split(',')[6])}"
+  - name: full
+    type: value
+    values:
+      global: "{'name': 'global', 'limit': int(checks.stats.stdout.capture('(?m)^Maxconn: ([0-9]+)'))}"
+      connections: "int(checks.stats.stdout.capture('CurrConns: ([0-9]+)'))"
+      limits: "checks.full_frontends.items + (result.connections * 5 >= result.global.limit * 4 ? [result.global] : [])"
+      limit: result.limits[0].limit
+      sections: "'global|defaults|(?:frontend|listen) +' + result.limits[0].name.quoteRegex()"
+    reason: A frontend or the whole process must use 80 % of its limit.
+  - { name: may_double, type: condition, condition: checks.full.limit * 2 <= params.most, fail_action: escalate }
 
 steps:
-  - name: keep_a_copy
-    type: command
-    argv: [cp, -p, --, "${params.configuration}", "${params.configuration}.hale"]
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: raise_it
-    type: command
-    argv:
-      - sed
-      - -i
-      - --follow-symlinks
-      - -E
-      - >-
-        /^\s*(global|defaults|frontend|listen|backend)(\s|$)/h; x;
-        /^\s*(global|defaults|(frontend|listen)\s+${checks.frontend.stdout})(\s|$)/ { x;
-        s/^(\s*maxconn\s+)${checks.limit.stdout}\b/\1${2 * int(checks.limit.stdout)}/; x }; x
-      - ${params.configuration}
-    timeout_seconds: 10
-    reason: A limit that was lowered at run time is not in the file, and the reload alone ends it.
-  - name: test_the_configuration
-    type: command
-    argv: [haproxy, -c, -q, -f, "${params.configuration}"]
-    timeout_seconds: 10
-  - name: reload_gracefully
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: reload
-    timeout_seconds: 60
+  - name: double_limit
+    type: file
+    operation: replace
+    path: ${params.configuration}
+    # A section's heading, its indented or empty lines, and its `maxconn`.
+    pattern: '^((${checks.full.sections})( .*)?\n(([ \t#].*)?\n)*?[ \t]+maxconn\s+)${checks.full.limit}\b'
+    replacement: '\1${checks.full.limit * 2}'
+  - use: test_and_reload
 
 verification:
-  - name: its_unit_is_active
-    type: systemd_unit
-    unit: ${service.unit}
-    expect_state: active
-    retries: 10
-    retry_delay: 500ms
-  - name: new_clients_are_served
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 3
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
-  - name: nobody_waits_to_be_accepted
-    type: command
-    argv: [ss, -H, -l, -t, -n, -p]
-    expect: "!result.stdout.matches('(?m)^LISTEN +[1-9][0-9]* .*\"haproxy\"')"
-    timeout_seconds: 5
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
-  - name: the_check_is_content
-    type: metric_check
-    when: "incident.events.exists(e, e.kind == 'check_failed' && e.message.matches('(?i)sessions|connections|maxconn'))"
-    series: >-
-      check.state{check="${incident.events.filter(e, e.kind == 'check_failed' && e.message.matches('(?i)sessions|connections|maxconn'))[0].origin}"}
-    condition: value == 0.0
-    max_age: 10m
-    timeout_seconds: 2
-    retries: 60
-    retry_delay: 5s
-    fail_action: escalate
+  - use: service_is_healthy
+  - { name: no_client_waits, type: condition, condition: facts.process.unaccepted == 0, retries: 5, hold: 2s }
+  - { use: check_passes, retry_delay: 5s }
 
 rollback:
-  - name: put_the_copy_back
-    type: command
-    argv: [cp, -p, --, "${params.configuration}.hale", "${params.configuration}"]
-    undoes: raise_it
-    timeout_seconds: 10
-  - name: load_what_was_before
-    type: systemd_unit
-    unit: ${service.unit}
-    operation: reload
-    timeout_seconds: 60
-    undoes: reload_gracefully
+  - { name: reload_old_config, type: service, operation: reload, timeout: 60s }

@@ -1,6 +1,7 @@
 metadata:
   name: haproxy_server_moved
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Give HAProxy the new addresses of servers whose names resolve differently now.
   description: >
     HAProxy answers with 503 Service Unavailable since the servers of a backend got another address: "Server
     app/app1 is DOWN, reason: Layer4 connection problem, Connection refused", "backend has no server available",
@@ -36,127 +37,87 @@ metadata:
 parameters:
   socket:
     type: text
-    description: The runtime socket, with level admin.
+    description: The runtime socket, with the level `admin`.
     from: service.haproxy_socket
     default: /run/haproxy/admin.sock
     pattern: "/[A-Za-z0-9_./@-]+"
-  names:
-    type: text
-    description: >-
-      An awk program that prints the names of the servers that HAProxy does not reach, and that nobody put aside.
-      What is found by HAProxy's own resolvers or by SRV records is renewed without us.
-    default: >-
-      BEGIN { n = split(ARGV[1], line, "\n"); for (i = 1; i <= n && count < 20; i++) { m = split(line[i], f, " ");
-      if (f[1] == "#") { for (j = 2; j <= m; j++) at[f[j]] = j - 1; continue } if (!("srv_fqdn" in at)) continue;
-      name = f[at["srv_fqdn"]]; if (f[at["srv_op_state"]] != "0" || f[at["srv_admin_state"]] != "0" || f[at["srvrecord"]] != "-" ||
-      f[at["srv_check_status"]] !~ /^[78]$/) continue;
-      if (name ~ /^[A-Za-z0-9_][A-Za-z0-9_.-]*$/ && name != "localhost" && !(name in had)) { had[name] = 1; count++; printf "%s ", name } } }
-  moves:
-    type: text
-    description: >-
-      An awk program that prints what HAProxy is to be told of those servers whose name does not lead to their address
-      any more. It reads the servers, the names that were asked for, and what getent said of them in the same order.
-    default: >-
-      BEGIN { split(ARGV[2], name, " "); n = split(ARGV[3], line, "\n"); for (i = 1; i <= n; i++) { m = split(line[i], f, " ");
-      if (m >= 3 && f[2] == "STREAM") k++; if (f[2] != "STREAM" || !k) continue; of = name[k]; is[of, f[1]] = 1; to[of, ++many[of]] = f[1] }
-      n = split(ARGV[1], line, "\n"); for (i = 1; i <= n; i++) { m = split(line[i], f, " ");
-      if (f[1] == "#") { for (j = 2; j <= m; j++) at[f[j]] = j - 1; continue } if (!("srv_fqdn" in at)) continue;
-      of = f[at["srv_fqdn"]]; if (!many[of] || f[at["srv_op_state"]] != "0" || f[at["srv_admin_state"]] != "0" || f[at["srvrecord"]] != "-" ||
-      (of, f[at["srv_addr"]]) in is) continue; server = f[at["be_name"]] "/" f[at["srv_name"]];
-      if (server !~ /^[A-Za-z0-9_.:-]+[\/][A-Za-z0-9_.:-]+$/) continue;
-      printf "%sset server %s addr %s", said++ ? "; " : "", server, to[of, used[of]++ % many[of] + 1] } }
+  names: { obsolete: true }
+  moves: { obsolete: true }
 
+# The fields of `show servers state`, counted from 0: 1 backend, 3 server, 4 address, 5 state (0 is down),
+# 6 administrative state (0 is ready), 10 last check (7 and 8 are connection failures), 17 host name, 19 SRV record.
 diagnose:
-  - name: servers_that_have_a_name_are_out_of_reach
-    measures: true
+  - name: named_server_is_unreachable
     type: command
-    argv: [socat, -t2, "EXEC:echo show servers state!!STDOUT", "UNIX-CONNECT:${params.socket}"]
+    measures: true
+    argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
+    stdin: "show servers state\n"
     expect: >-
-      result.stdout.matches('(?m)^[0-9]+ [^ ]+ [0-9]+ [^ ]+ [^ ]+ 0 0 ([^ ]+ ){3}[78] ([^ ]+ ){6}([A-Za-km-z0-9_][^ ]*|l[a-np-z0-9][^ ]*|lo[abd-z0-9][^ ]*) [0-9]+ - ')
+      result.stdout.captures('(?m)^(?:\\S+ ){5}0 0 (?:\\S+ ){3}[78] (?:\\S+ ){6}(\\w\\S*) [0-9]+ - ')
+      .exists(name, name != 'localhost')
     timeout: 3500ms
-    reason: Only of a name, and not of localhost, HAProxy may have an old address; columns 6 and 7 say that it is down and that nobody put it aside.
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: its_servers
-    type: command
-    argv: [socat, -t2, "EXEC:echo show servers state!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: result.stdout.contains('srv_fqdn')
-    timeout_seconds: 5
-    fail_action: escalate
-  - name: nobody_put_any_aside
-    type: command
-    argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: "!result.stdout.matches('(?m)^[^,#]+,[^,]+,([^,]*,){15}(MAINT|DRAIN)')"
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Somebody is at work on what is behind HAProxy.
-  - name: names_out_of_reach
-    type: command
-    argv: [awk, "${params.names}", "${checks.its_servers.stdout}"]
-    expect: result.stdout.trim() != ''
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: No server that has a name is out of reach by now.
-  - name: where_they_lead
-    type: command
-    argv: [env, "--split-string=timeout 4 getent ahosts ${checks.names_out_of_reach.stdout.trim()}"]
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: A name that does not resolve has to be mended first.
-  - name: servers_that_have_moved
-    type: command
-    argv: [awk, "${params.moves}", "${checks.its_servers.stdout}", "${checks.names_out_of_reach.stdout}", "${checks.where_they_lead.stdout}"]
-    expect: result.stdout != ''
-    timeout_seconds: 5
-    fail_action: escalate
-    reason: Their names still lead to where HAProxy looks for them. The servers are down, and have to be mended where they run.
-
-  - name: the_first_of_them
-    type: command
-    argv: [awk, 'BEGIN { split(ARGV[1], f, " "); sub(/[\/]/, ",", f[3]); printf "%s", f[3] }', "${checks.servers_that_have_moved.stdout}"]
-    expect: result.stdout.contains(',')
-    timeout_seconds: 5
-    fail_action: escalate
-
-steps:
-  - name: tell_haproxy_the_new_addresses
+  - use: severity_warrants_action
+  - name: no_server_is_withdrawn
     type: command
     argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
-    stdin: "${checks.servers_that_have_moved.stdout}\n"
-    expect: result.stdout.contains('IP changed from')
-    timeout_seconds: 5
+    stdin: "show stat -1 4 -1\n"
+    expect: "!result.stdout.matches('(?m)^([^,]*,){17}(MAINT|DRAIN)')"
     fail_action: escalate
+    reason: An operator is working on the servers.
+  - name: state
+    type: command
+    argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
+    stdin: "show servers state\n"
+    fail_action: escalate
+  - name: unreachable
+    type: inspect
+    source: list
+    items: ${checks.state.stdout.lines()}
+    pattern: '^([\w.:-]+ ){5}0 0 (\S+ ){3}[78] (\S+ ){6}\w[\w.-]* [0-9]+ - '
+    where: item.words()[17] != 'localhost'
+    select: "{'id': item.words()[1] + '/' + item.words()[3], 'address': item.words()[4], 'host': item.words()[17]}"
+    expect: result.count > 0 && result.count <= 10
+    fail_action: escalate
+  - name: lookup
+    type: command
+    argv: [getent, ahosts, "${checks.unreachable.items.map(server, server.host)}"]
+    timeout: 5s
+    fail_action: escalate
+    reason: A name that does not resolve must be repaired first.
+  - name: servers
+    type: value
+    values:
+      old: checks.unreachable.items
+      # getent prints a name only beside the first address of each host.
+      new: checks.lookup.stdout.captures('(?m)^(\\S+) +STREAM +\\S')
+      resolved: checks.lookup.stdout.captures('(?m)^(\\S+) +STREAM')
+      indexes: "[0, 1, 2, 3, 4, 5, 6, 7, 8, 9].filter(i, i < size(result.old))"
+      pairs: "result.indexes.map(i, {'id': result.old[i].id, 'old': result.old[i].address, 'new': result.new[i]})"
+      moved: result.pairs.filter(server, !(server.old in result.resolved))
+    expect: size(result.new) == size(result.old) && result.moved != []
+    fail_action: escalate
+    reason: The names still resolve to the addresses that HAProxy uses, so the servers themselves are down.
+
+steps:
+  - name: set_addresses
+    type: command
+    argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
+    stdin: "${checks.servers.moved.map(s, 'set server ' + s.id + ' addr ' + s.new).join('; ')}\n"
+    expect: result.stdout.contains('IP changed from')
 
 verification:
-  - name: it_is_in_use_again
-    type: command
-    argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: result.stdout.matches('(?m)^' + checks.the_first_of_them.stdout + ',([^,]*,){15}UP')
-    timeout_seconds: 5
+  - use: haproxy_reports_up
+    with: { socket: "${params.socket}", row: "${checks.servers.moved[0].id.replace('/', ',')}" }
     retries: 60
     retry_delay: 1s
-    hold: 2s
-    reason: Its next health checks may be some time off.
-  - name: users_are_served
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 5
-    retries: 20
-    retry_delay: 500ms
-    hold: 2s
+    reason: HAProxy's next health checks may be some time away.
+  - use: service_is_healthy
 
-no_rollback_reason: At the old address nothing answers, and HAProxy's own health checks take out again what does not
-  answer at the new one.
+rollback:
+  - name: restore_addresses
+    type: command
+    undoes: set_addresses
+    argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
+    stdin: "${checks.servers.moved.map(s, 'set server ' + s.id + ' addr ' + s.old).join('; ')}\n"

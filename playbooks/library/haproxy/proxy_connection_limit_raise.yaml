@@ -1,6 +1,7 @@
 metadata:
   name: proxy_connection_limit_raise
-  version: "1.1.0"
+  version: "2.0.0"
+  summary: Raise a full HAProxy frontend's maxconn to the value that the operator chose, and reload.
   description: >
     HAProxy's frontend is at its session limit: current sessions equal maxconn, new clients wait in
     the listen queue and time out although servers and host are well, "frontend limit reached" or
@@ -40,146 +41,78 @@ metadata:
 parameters:
   configuration:
     type: text
-    description: The file that holds the frontend.
+    description: The file that defines the frontend.
     from: service.haproxy_conf
     default: /etc/haproxy/haproxy.cfg
     pattern: "/[A-Za-z0-9_./@-]+"
   socket:
     type: text
-    description: The runtime socket, which is only read from.
+    description: The runtime socket, which is only read.
     from: service.haproxy_socket
     default: /run/haproxy/admin.sock
     pattern: "/[A-Za-z0-9_./@-]+"
   frontend:
     type: text
-    description: The frontend that users come to.
+    description: The frontend.
     from: service.haproxy_frontend
     default: none
     pattern: "[A-Za-z0-9_.-]+"
   usual:
     type: integer
-    description: Its maxconn as configured.
+    description: Its configured maxconn.
     from: service.haproxy_maxconn
     default: 2000
     min: 1
     max: 1000000
   raised:
     type: integer
-    description: What it is raised to; memory and file descriptors have to suffice for it.
+    description: The new maxconn. The host needs enough memory and file descriptors for it.
     from: service.haproxy_maxconn_raised
     default: 4000
     min: 1
     max: 1000000
 
+target: { haproxy_conf: "${params.configuration}" }
+
 diagnose:
-  - name: probe_the_frontend_is_full
+  - use: haproxy_frontend_is_full
+    name: frontend_is_full
     measures: true
-    type: command
-    argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: result.stdout.matches('(?m)^' + params.frontend + ',FRONTEND,,,' + string(params.usual) + ',[0-9]*,' + string(params.usual) + ',')
-    timeout: 3500ms
-    reason: Current sessions are at the limit.
-  - name: probe_the_servers_behind_are_well
-    type: command
-    when: has(service.upstream_url)
-    argv: [curl, -s, -f, -o, /dev/null, -m, "3", "${service.upstream_url}"]
-    timeout: 3500ms
-    reason: Where servers are slow, more sessions only make a longer queue.
+    with: { socket: "${params.socket}", frontend: "${params.frontend}", limit: "${params.usual}" }
+  - { use: upstream_url_responds, name: servers_respond }
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
+  - use: severity_warrants_action
+  - name: limits_are_configured
     type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: the_limits_make_sense
-    type: condition
-    condition: params.frontend != 'none' && params.raised > params.usual && (has(service.unit) || has(service.reload_command))
+    condition: params.frontend != 'none' && params.raised > params.usual
     fail_action: escalate
-    reason: Configure `haproxy_frontend`, `haproxy_maxconn` and `haproxy_maxconn_raised` of this service, and how it is reloaded.
-  - name: the_frontend_is_full
-    type: command
-    argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: result.stdout.matches('(?m)^' + params.frontend + ',FRONTEND,,,' + string(params.usual) + ',[0-9]*,' + string(params.usual) + ',')
-    timeout_seconds: 5
-    retries: 3
-    retry_delay: 500ms
-    fail_action: escalate
-    reason: A frontend with room, or one that was raised before, needs something else.
-  - name: the_servers_behind_are_well
-    type: http_check
-    when: has(service.upstream_url)
-    url: ${service.upstream_url}
-    timeout_seconds: 5
-    fail_action: escalate
+    reason: Configure the service's `haproxy_frontend`, `haproxy_maxconn` and `haproxy_maxconn_raised`.
+  - use: can_reload_config
+  - use: haproxy_frontend_is_full
+    with: { socket: "${params.socket}", frontend: "${params.frontend}", limit: "${params.usual}" }
+  - use: upstream_url_responds
 
 steps:
-  - name: keep_a_copy
-    type: command
-    argv: [cp, -p, --, "${params.configuration}", "${params.configuration}.hale"]
-    timeout_seconds: 10
-    fail_action: escalate
-  - name: raise_maxconn
-    type: command
-    argv: [sed, -i, -E, "/^frontend[[:space:]]+${params.frontend}([[:space:]]|$)/,/^(frontend|backend|listen|defaults|global)[[:space:]]/s/^([[:space:]]+maxconn[[:space:]]+)${params.usual}([[:space:]]|$)/\\1${params.raised}\\2/", "${params.configuration}"]
-    timeout_seconds: 10
-    reason: In the file and by a reload. Raising it through the runtime socket blocks a thread for good in versions before 3.1.
-  - name: test_the_configuration
-    type: command
-    argv: [haproxy, -c, -q, -f, "${params.configuration}"]
-    timeout_seconds: 20
-  - name: reload_by_command
-    type: command
-    when: has(service.reload_command)
-    argv: ["${service.reload_command}"]
-    timeout_seconds: 60
-  - name: reload_the_unit
-    type: systemd_unit
-    when: "!has(service.reload_command)"
-    unit: ${service.unit}
-    operation: reload
-    timeout_seconds: 60
+  - name: raise_limit
+    type: file
+    operation: replace
+    path: ${params.configuration}
+    # The section's heading, its indented or empty lines, and its `maxconn`.
+    pattern: '^(frontend\s+${params.frontend.quoteRegex()}( .*)?\n(([ \t#].*)?\n)*?[ \t]+maxconn\s+)${params.usual}\b'
+    replacement: '\1${params.raised}'
+    reason: Before HAProxy 3.1, raising the limit through the runtime socket can block a thread permanently.
+  - use: test_and_reload
 
 verification:
-  - name: the_limit_is_raised
+  - name: limit_is_raised
     type: command
-    argv: [socat, -t2, "EXEC:echo show stat!!STDOUT", "UNIX-CONNECT:${params.socket}"]
-    expect: result.stdout.matches('(?m)^' + params.frontend + ',FRONTEND,,,[0-9]*,[0-9]*,' + string(params.raised) + ',')
-    timeout_seconds: 5
+    argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
+    stdin: "show stat -1 1 -1\n"
+    expect: result.stdout.matches('(?m)^' + params.frontend + ',FRONTEND,([^,]*,){4}' + string(params.raised) + ',')
     retries: 10
     retry_delay: 500ms
-  - name: new_clients_are_served
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout_seconds: 3
-    retries: 10
-    retry_delay: 500ms
-    hold: 2s
+  - use: service_is_healthy
 
 rollback:
-  - name: put_the_copy_back
-    type: command
-    argv: [cp, -p, --, "${params.configuration}.hale", "${params.configuration}"]
-    undoes: raise_maxconn
-    timeout_seconds: 10
-  - name: load_what_was_before
-    type: command
-    when: has(service.reload_command)
-    argv: ["${service.reload_command}"]
-    undoes: raise_maxconn
-    timeout_seconds: 60
-  - name: load_what_was_before_by_the_unit
-    type: systemd_unit
-    when: "!has(service.reload_command)"
-    unit: ${service.unit}
-    operation: reload
-    undoes: raise_maxconn
-    timeout_seconds: 60
+  - { name: reload_old_config, type: service, operation: reload, timeout: 60s }
