@@ -6,7 +6,7 @@ metadata:
     A service that listens on a Unix socket does not start again after it was killed, since its old socket file is
     still there: "OSError: [Errno 98] Address already in use", "listen EADDRINUSE: address already in use
     /run/shop/shop.sock", "listen unix /run/shop/shop.sock: bind: address already in use", though no process listens
-    on it; its unit failed with result exit-code, and the web server before it answers 502. Deletes that file, if it
+    on it; its unit failed with result exit-code, and the web server before it answers 502. Moves that file aside, if it
     belongs to the service's user and nobody has it open, and starts the service.
   tags: [socket, unix, stale, address already in use, crash]
   impact: change
