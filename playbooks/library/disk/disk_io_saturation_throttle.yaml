@@ -56,19 +56,24 @@ pre_execution_checks:
     expect: result.count > 0 && result.count <= 10
     fail_action: escalate
     reason: Without such a job, the load has another source.
+  - name: jobs_have_default_class
+    type: command
+    argv: [ionice, --pid, "${checks.jobs.pids}"]
+    expect: "result.stdout.lines().all(line, line.startsWith('none') || line == 'best-effort: prio 4')"
+    fail_action: escalate
+    reason: Another class was set on purpose, and the rollback would not restore it.
+  - { name: threads, type: command, argv: [ps, -L, -o, "tid=,ni=", -p, "${checks.jobs.pids}"] }
+  - { name: default_nice, type: value, values: { ids: "checks.threads.stdout.captures('(?m)^ *([0-9]+) +0$')" } }
 
 steps:
   - name: set_idle_io_class
     type: command
     argv: [ionice, --class, "3", --ignore, --pid, "${checks.jobs.pids}"]
     timeout: 10s
-    fail_action: escalate
-    reason: After a partial failure, the idle class does no harm to the jobs that received it.
   - name: lower_cpu_priority
-    type: process
-    match: { cmdline: "${params.pattern}" }
-    operation: renice
-    nice: 19
+    type: command
+    when: size(checks.default_nice.ids) > 0
+    argv: [renice, --priority, "19", --pid, "${checks.default_nice.ids}"]
     fail_action: warn
     reason: The disk is the bottleneck, so this step is optional.
 
@@ -86,8 +91,15 @@ verification:
     hold: 2s
 
 rollback:
+  - name: restore_cpu_priority
+    type: command
+    when: size(checks.default_nice.ids) > 0
+    argv: [renice, --priority, "0", --pid, "${checks.default_nice.ids}"]
+    expect_exit: [0, 1]
+    undoes: lower_cpu_priority
+    reason: A thread may have exited.
   - name: restore_io_class
     type: command
-    argv: [ionice, --class, "2", --classdata, "4", --ignore, --pid, "${checks.jobs.pids}"]
+    argv: [ionice, --class, "0", --ignore, --pid, "${checks.jobs.pids}"]
     undoes: set_idle_io_class
     timeout: 10s

@@ -66,6 +66,10 @@ pre_execution_checks:
     argv: [findmnt, --noheadings, --output=SOURCE, --options=ro, --mountpoint, "${params.mount}"]
     expect: "result.stdout.matches('^/dev/[A-Za-z0-9_./-]+$')"
     fail_action: escalate
+  - name: unit_before
+    type: command
+    when: params.unit != ''
+    argv: [systemctl, show, --property=ActiveState, --value, --, "${params.unit}"]
 
 steps:
   - name: stop_service
@@ -109,15 +113,28 @@ verification:
       findmnt, --noheadings, --output=TARGET, --options=rw, --mountpoint, "${params.mount}"]
     expect: result.stdout != ''
     hold: 10s
+    fail_action: escalate
+    reason: The repair cannot be undone, and the file system is mounted again.
   - name: service_responds
     type: http_check
     when: has(service.health_url)
     url: ${service.health_url}
     retries: 10
+    fail_action: escalate
+    reason: The repaired file system stays mounted even if the service does not respond.
 
 rollback:
   - name: mount_read_only
     type: command
+    when: steps.?unmount.?exit.orValue(1) == 0
     argv: [nsenter, --target, "1", --mount, --, mount, -o, ro, "${params.mount}"]
     undoes: unmount
     timeout: 1m
+  - name: start_service_again
+    type: systemd_unit
+    when: checks.?unit_before.?stdout.orValue('') == 'active' && steps.?unmount.?exit.orValue(1) != 0
+    unit: ${params.unit}
+    operation: start
+    undoes: stop_service
+    timeout: 2m
+    reason: After a failed repair, the service stays stopped until an operator has checked the data.

@@ -92,10 +92,10 @@ verification:
   # The node's own mount namespace may be read-only.
   - name: create_test_file
     type: command
-    argv: [nsenter, --target, "1", --mount, --, touch, "${params.mount}/.hale-write-probe"]
+    argv: [nsenter, --target, "1", --mount, --, mktemp, "${params.mount}/.hale-write-probe.XXXXXXXX"]
   - name: remove_test_file
     type: command
-    argv: [nsenter, --target, "1", --mount, --, rm, -f, "${params.mount}/.hale-write-probe"]
+    argv: [nsenter, --target, "1", --mount, --, rm, -f, --, "${steps.create_test_file.stdout}"]
   - name: service_responds
     type: http_check
     when: has(service.health_url)

@@ -101,7 +101,7 @@ pre_execution_checks:
   - name: has_stale_files
     type: command
     argv: [find, "${params.directory}", -ignore_readdir_race, -xdev, -mindepth, "1", -maxdepth, "4", -type, f,
-      "${checks.stale.unused}", "${checks.stale.not_copied}", -print, -quit]
+      -size, -64k, "${checks.stale.unused}", "${checks.stale.not_copied}", -print, -quit]
     expect: result.stdout != ''
     timeout: 2m
     fail_action: escalate
@@ -110,7 +110,8 @@ steps:
   - name: delete_stale_files
     type: command
     argv: [find, "${params.directory}", -ignore_readdir_race, -xdev, -mindepth, "1", -maxdepth, "4", -type, f,
-      "${checks.stale.unused}", "${checks.stale.not_copied}", "!", -iregex, '.*[.]\(txt\|md\|rst\|org\|rtf\)', -delete]
+      -size, -64k, "${checks.stale.unused}", "${checks.stale.not_copied}",
+      "!", -iregex, '.*[.]\(txt\|md\|rst\|org\|rtf\)', -delete]
     timeout: 10m
     reason: Text files are kept, because they may be someone's notes.
 

@@ -68,6 +68,9 @@ pre_execution_checks:
     timeout: 20s
     fail_action: escalate
     reason: Without nodes to take the pods, the fault affects the whole cluster.
+  - name: was_cordoned
+    type: command
+    argv: [kubectl, "${params.cluster}", get, node, "${params.node}", -o, "jsonpath={.spec.unschedulable}"]
 
 steps:
   - name: cordon
@@ -106,5 +109,6 @@ verification:
 rollback:
   - name: uncordon
     type: command
+    when: checks.was_cordoned.stdout != 'true'
     argv: [kubectl, "${params.cluster}", uncordon, "${params.node}"]
     undoes: cordon

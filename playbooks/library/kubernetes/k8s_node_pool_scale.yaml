@@ -5,8 +5,7 @@ metadata:
   description: >
     Kubernetes has no room for pods: they stay Pending, "0/6 nodes are available: 6 Insufficient cpu" or "Insufficient
     memory", FailedScheduling repeats, KubeCPUOvercommit or a cluster capacity alert fires, and every node is healthy
-    and full. Adds a node to the machine deployment of Cluster API, or by the configured command of the provider, within
-    a fixed cap.
+    and full. Adds a node to the machine deployment of Cluster API, within a fixed cap.
   tags: [kubernetes, nodes, capacity, scheduling]
   impact: change
   idempotent: false

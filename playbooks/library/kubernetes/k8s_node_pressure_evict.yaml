@@ -1,7 +1,7 @@
 metadata:
   name: k8s_node_pressure_evict
   version: "2.0.0"
-  summary: Evict the movable pods from a node under pressure, and uncordon it once the pressure has passed.
+  summary: Evict movable pods from a node under pressure, delete its failed pods, and uncordon it afterwards.
   description: >
     A Kubernetes node is under pressure: MemoryPressure, DiskPressure or PIDPressure is True, the eviction manager is
     "attempting to reclaim", pods are Evicted with "The node was low on resource". Cordons the node, moves the pods that
@@ -90,7 +90,7 @@ steps:
       "--field-selector=spec.nodeName=${params.node},status.phase=Failed", --ignore-not-found]
     timeout: 2m
     fail_action: warn
-    reason: Evicted pods have no containers left, so this is only cleanup.
+    reason: Failed pods, such as evicted ones, have no running containers, so this is only cleanup.
   - name: wait_for_relief
     type: command
     argv: [kubectl, "${params.cluster}", wait, "node/${params.node}", "--for=condition=${params.pressure}=False",

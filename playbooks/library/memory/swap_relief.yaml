@@ -71,6 +71,17 @@ pre_execution_checks:
     max_age: 2m
     fail_action: escalate
     reason: The swapped pages must fit into memory, or the OOM killer would end a process.
+  - name: configured
+    type: command
+    argv: [findmnt, --fstab, --evaluate, --noheadings, --types=swap, --options=nonoauto, --output=SOURCE]
+    fail_action: escalate
+  - { name: devices, type: command, argv: [realpath, --, "${checks.configured.stdout.lines()}"], fail_action: escalate }
+  - name: all_swap_is_in_fstab
+    type: command
+    argv: [swapon, --show=NAME, --noheadings]
+    expect: result.stdout.words().all(name, name in checks.devices.stdout.lines())
+    fail_action: escalate
+    reason: Other swap space, such as zram, would not be turned on again.
 
 steps:
   - name: disable_swap

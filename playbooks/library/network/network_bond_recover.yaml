@@ -57,6 +57,10 @@ pre_execution_checks:
     expect: "!result.stdout.contains('NO-CARRIER')"
     fail_action: escalate
     reason: An operator must check the cable and the switch port.
+  - name: member_has_no_other_master
+    type: condition
+    condition: checks.member_has_carrier.stdout.capture(r' master (\S+)') in ['', params.bond]
+    fail_action: escalate
   - name: bond_is_up
     type: command
     argv: [ip, -o, link, show, dev, "${params.bond}"]
@@ -87,4 +91,9 @@ verification:
     retries: 10
 
 rollback:
+  - name: release_member
+    type: command
+    when: "!checks.member_has_carrier.stdout.contains(' master ')"
+    argv: [ip, link, set, dev, "${params.member}", nomaster]
+    undoes: add_member
   - { name: keep_member_up, type: command, argv: [ip, link, set, dev, "${params.member}", up], undoes: set_member_down }

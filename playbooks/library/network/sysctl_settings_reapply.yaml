@@ -10,8 +10,8 @@ metadata:
     start, as it may not bind to the address that moves between two hosts (ip_nonlocal_bind), "cannot bind socket
     (Cannot assign requested address)", or to its low port (ip_unprivileged_port_start), "bind: permission denied". Or
     connection tracking forgets established connections after seconds, so that a firewall drops idle ones and a service
-    that keeps one to its database hangs again and again: "health check fails: no answer within". Applies /etc/sysctl.d
-    and /etc/sysctl.conf again.
+    that keeps one to its database hangs again and again: "health check fails: no answer within". Applies its value
+    from /etc/sysctl.d or /etc/sysctl.conf again.
   tags: [kernel, sysctl, routing, drift]
   impact: change
   idempotent: true

@@ -100,4 +100,4 @@ verification:
     argv: ["true"]
     timeout: 5s
 
-no_rollback_reason: Ended processes cannot be restored. Their service manager restarts those that should run.
+no_rollback_reason: Ended processes cannot be restored. Any that are left stay paused, so that they cannot fork.

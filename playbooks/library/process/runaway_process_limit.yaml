@@ -111,11 +111,17 @@ pre_execution_checks:
     expect: sum(result.items) - sum(checks.io_before.items) < 1000000
     fail_action: escalate
     reason: It may be a backup or an import that has a deadline.
+  - name: threads
+    type: command
+    argv: [ps, -L, -o, "tid=,ni=", -C, "${params.process}"]
+    expect: checks.runaway.pids.all(p, result.stdout.matches('(?m)^ *' + string(p) + ' +0$'))
+    fail_action: escalate
+    reason: Another nice value was set on purpose, and the rollback would not restore it.
 
 steps:
   - name: lower_priority
     type: process
-    match: { name: "${params.process}", min_cpu_percent: 25, limit: 64 }
+    match: { name: "${params.process}", min_cpu_percent: 25, min_age: 30s, limit: 64 }
     operation: renice
     nice: 19
 
@@ -128,8 +134,7 @@ verification:
 
 rollback:
   - name: restore_priority
-    type: process
-    match: { name: "${params.process}", limit: 64 }
-    operation: renice
-    nice: 0
+    type: command
+    argv: [renice, --priority, "0", --pid, "${checks.threads.stdout.captures('(?m)^ *([0-9]+) +0$')}"]
+    expect_exit: [0, 1]
     undoes: lower_priority

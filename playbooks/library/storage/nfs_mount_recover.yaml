@@ -54,7 +54,7 @@ diagnose:
     timeout: 3500ms
   - name: is_nfs_mount
     type: command
-    argv: [findmnt, --noheadings, --types=nfs,nfs4, --output=TARGET, --mountpoint, "${params.mount}"]
+    argv: [findmnt, --noheadings, "--types=nfs,nfs4", --output=TARGET, --mountpoint, "${params.mount}"]
     expect_exit: [0, 1]
     expect: result.stdout != ''
     weight: weak
@@ -71,7 +71,7 @@ pre_execution_checks:
     reason: A new mount would also hang while the server is down.
   - name: is_in_fstab
     type: command
-    argv: [findmnt, --fstab, --noheadings, --output=SOURCE, --target, "${params.mount}"]
+    argv: [findmnt, --fstab, --noheadings, "--types=nfs,nfs4", --output=SOURCE, --target, "${params.mount}"]
     expect: result.stdout != ''
     fail_action: escalate
 
@@ -108,4 +108,4 @@ verification:
     url: ${service.health_url}
     retries: 10
 
-no_rollback_reason: A detached mount cannot be reattached, and it was unusable.
+no_rollback_reason: A detached mount cannot be reattached. The new mount replaces it.

@@ -71,6 +71,12 @@ pre_execution_checks:
     expect: result.count < 2 && result.items.all(file, file.type == 'file')
     fail_action: escalate
     reason: A symbolic link in their place refers to a file that an operator must restore.
+  - name: missing
+    type: value
+    values:
+      paths: >-
+        ['/etc/ssl/certs/ssl-cert-snakeoil.pem', '/etc/ssl/private/ssl-cert-snakeoil.key']
+        .filter(path, !checks.remaining.items.exists(file, file.path == path))
 
 steps:
   - name: keep_remaining_file
@@ -89,9 +95,7 @@ verification:
 
 rollback:
   - name: delete_generated_file
-    type: file
-    operation: delete
-    path: >-
-      ${['/etc/ssl/certs/ssl-cert-snakeoil.pem', '/etc/ssl/private/ssl-cert-snakeoil.key']
-      .filter(path, !checks.remaining.items.exists(file, file.path == path))}
+    type: command
+    argv: [rm, --force, --, "${checks.missing.paths}"]
     undoes: generate
+    reason: The `file` step does not delete below /etc.
