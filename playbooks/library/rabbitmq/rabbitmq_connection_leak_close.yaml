@@ -1,12 +1,12 @@
 metadata:
   name: rabbitmq_connection_leak_close
-  version: "1.0.2"
+  version: "2.0.0"
+  summary: Close the RabbitMQ connections of a user or virtual host that leaks them.
   description: >
-    RabbitMQ refuses new connections because clients leak theirs: "access to vhost refused for
-    user: connection limit is reached", rabbitmq_connections grows without end, file descriptors
-    or sockets of the node run out, and many connections have no channel open. Closes the
-    connections of the user that leaks them where one is configured, else those of the virtual
-    host; living clients connect anew and unacknowledged messages are delivered again.
+    RabbitMQ refuses new connections because clients leak theirs: "access to vhost refused for user: connection limit
+    is reached", rabbitmq_connections grows without end, file descriptors or sockets of the node run out, and many
+    connections have no channel open. Closes the connections of the user that leaks them where one is configured, else
+    those of the virtual host; living clients connect anew and unacknowledged messages are delivered again.
   tags: [rabbitmq, connections, leak, limit]
   impact: change
   idempotent: true
@@ -35,77 +35,56 @@ metadata:
     - https://www.rabbitmq.com/docs/vhosts#limits
 
 parameters:
-  vhost:
-    type: text
-    description: The virtual host.
-    from: service.vhost
-    default: "/"
-    pattern: "[A-Za-z0-9/._-]+"
+  vhost: { type: text, from: service.vhost, default: /, pattern: "[A-Za-z0-9/._-]+", description: The virtual host. }
   user:
     type: text
-    description: The user whose connections pile up. Empty, those of the virtual host are closed.
+    description: The user who leaks connections. If it is empty, all connections of the virtual host are closed.
     from: service.rabbitmq_leaking_user
     default: ""
     pattern: "[A-Za-z0-9._@-]{0,100}"
 
 diagnose:
-  - name: many_connections_without_a_channel
-    measures: true
+  - name: many_connections_have_no_channel
     type: command
-    argv: [rabbitmqctl, -q, list_connections, user, channels, --no-table-headers]
-    expect: "result.stdout.matches('(?:[^\\n]*\\t0(?:\\n|$)){5}')"
+    measures: true
+    argv: [rabbitmqctl, -q, list_connections, channels, --no-table-headers]
+    expect: result.stdout.matches('(?m)(^0$\\s*){5}')
     timeout: 7s
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: many_connections_without_a_channel_now
+  - use: severity_warrants_action
+  - name: connections_still_have_no_channel
     type: command
-    argv: [rabbitmqctl, -q, list_connections, user, channels, --no-table-headers]
-    expect: "result.stdout.matches('(?:[^\\n]*\\t0(?:\\n|$)[^\\n]*){5}')"
-    timeout_seconds: 30
+    argv: [rabbitmqctl, -q, list_connections, channels, --no-table-headers]
+    expect: result.stdout.matches('(?m)(^0$\\s*){5}')
     fail_action: escalate
-    reason: Connections that are all in use are no leak; the limit is too low, or the load too high.
+    reason: Connections that are in use are not a leak. The limit is too low for the load.
 
 steps:
-  - name: close_those_of_the_user
+  - name: close_user_connections
     type: command
     when: params.user != ''
     argv: [rabbitmqctl, -q, close_all_user_connections, "${params.user}", "connection limit reached, closed by hale"]
-    timeout_seconds: 60
-    fail_action: escalate
-  - name: close_those_of_the_vhost
+    timeout: 60s
+  - name: close_vhost_connections
     type: command
     when: params.user == ''
-    argv: [rabbitmqctl, -q, close_all_connections, --vhost, "${params.vhost}", --per-connection-delay, "10", "connection limit reached, closed by hale"]
+    argv: [rabbitmqctl, -q, close_all_connections, --vhost, "${params.vhost}", --per-connection-delay, "10",
+      "connection limit reached, closed by hale"]
     timeout: 3m
-    fail_action: escalate
 
 verification:
-  - name: the_idle_ones_are_gone
+  - name: leaked_connections_are_closed
     type: command
-    argv: [rabbitmqctl, -q, list_connections, user, channels, --no-table-headers]
-    expect: "!result.stdout.matches('(?:[^\\n]*\\t0(?:\\n|$)[^\\n]*){5}')"
-    timeout_seconds: 30
+    argv: [rabbitmqctl, -q, list_connections, channels, --no-table-headers]
+    expect: "!result.stdout.matches('(?m)(^0$\\\\s*){5}')"
     retries: 60
     retry_delay: 500ms
     hold: 2s
-    reason: The broker waits half a minute for the answer of a client that has forgotten its connection.
-  - name: it_takes_connections
+    reason: The broker waits 30 s for a client to confirm that its connection is closed.
+  - name: broker_accepts_connections
     type: command
     argv: [rabbitmq-diagnostics, -q, check_port_connectivity]
-    timeout_seconds: 30
     retries: 3
-    retry_delay: 1s
 
-no_rollback_reason: A closed connection is opened anew by its client when it needs one.
+no_rollback_reason: A closed connection cannot be restored. Its client opens a new one.

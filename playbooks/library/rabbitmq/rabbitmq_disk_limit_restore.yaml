@@ -1,11 +1,12 @@
 metadata:
   name: rabbitmq_disk_limit_restore
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Restore RabbitMQ's configured disk limit after a mistyped change at run time.
   description: >
     RabbitMQ blocks publishers because of its disk alarm though the disk has plenty of room: "Free disk space alarm on
-    node", "disk resource limit alarm set on node", "Free disk space is insufficient". Somebody changed the limit at run
-    time with set_disk_free_limit, and mistyped it. Sets the limit again that the configuration says, and that the next
-    start of the node would take, so that messages flow.
+    node", "disk resource limit alarm set on node", "Free disk space is insufficient". Somebody changed the limit at
+    run time with set_disk_free_limit, and mistyped it. Sets the limit again that the configuration says, and that the
+    next start of the node would take, so that messages flow.
   tags: [rabbitmq, disk, alarm, limit, blocked]
   impact: change
   idempotent: true
@@ -34,82 +35,70 @@ metadata:
     - https://www.rabbitmq.com/docs/alarms
 
 parameters:
-  # {there is less room than the limit in use, there is twice as much as the configured one, the configured one, the one in use}
-  limits:
-    type: text
-    description: An expression that compares the limit in use and the configured one with the room that there is, and changes nothing.
-    default: >-
-      {ok, C} = application:get_env(rabbit, disk_free_limit), N = case C of {mem_relative, R} ->
-      trunc(R * vm_memory_monitor:get_total_memory()); _ -> {ok, B} = rabbit_resource_monitor_misc:parse_information_unit(C), B end,
-      F = rabbit_disk_monitor:get_disk_free(), L = rabbit_disk_monitor:get_disk_free_limit(), {F < L, F > 2 * N, N, L}.
+  limits: { obsolete: true }
+
+target:
+  path: ${service.?data_dir.orValue('/var/lib/rabbitmq')}
 
 diagnose:
-  - name: only_the_limit_in_use_is_too_high
+  - name: limit_is_implausible
     type: command
-    argv: [rabbitmqctl, -q, eval, "${params.limits}"]
-    expect: result.stdout.startsWith('{true,true,')
+    argv: [rabbitmqctl, -q, status, --formatter, json]
+    expect: >-
+      result.stdout.json().disk_free_limit > facts.disk.free_bytes +
+      (facts.disk.used_percent < 50.0 ? 0 : facts.disk.used_bytes)
     timeout: 7s
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: incident.severity in ['warning', 'critical']
-  - name: the_configured_limit_would_do
+  - use: severity_warrants_action
+  - name: status
     type: command
-    argv: [rabbitmqctl, -q, eval, "${params.limits}"]
-    expect: result.stdout.trim().matches('^[{]true,true,[0-9]+,[0-9]+[}]$')
-    timeout_seconds: 30
+    argv: [rabbitmqctl, -q, status, --formatter, json]
+    expect: >-
+      result.stdout.json().disk_free_limit > facts.disk.free_bytes +
+      (facts.disk.used_percent < 50.0 ? 0 : facts.disk.used_bytes)
     fail_action: escalate
-    reason: Where the disk is short of room by the configured limit too, the alarm protects what is on it.
-  - name: configured_limit
+    reason: If the disk is at least half full and larger than the limit, the limit may be deliberate.
+  - name: setting
     type: command
-    argv: [awk, "-F[,}]", "{ printf \"%s\", $3 }"]
-    stdin: ${checks.the_configured_limit_would_do.stdout}
-    expect: result.stdout.matches('^[1-9][0-9]*$')
-    timeout_seconds: 5
+    argv: [rabbitmqctl, -q, eval, "application:get_env(rabbit, disk_free_limit)."]
     fail_action: escalate
-  - name: its_disk
+    reason: The response is like `{ok,50000000}`, `{ok,"50MB"}` or `{ok,{mem_relative,1.5}}`.
+  - name: total_memory
     type: command
-    argv: [df, --block-size=1, "--output=used,avail", "${service.?data_dir.orValue('/var/lib/rabbitmq')}"]
-    timeout_seconds: 10
+    argv: [rabbitmqctl, -q, eval, "vm_memory_monitor:get_total_memory()."]
     fail_action: escalate
-  - name: the_limit_is_a_mistake
-    type: command
-    argv: [awk, "-F[,} ]+", "NR == 1 { limit = $4 } NR == 3 { sub(/^ +/, \"\"); mistaken = limit > $1 + $2 || $2 > $1 + 0 } END { exit !mistaken }"]
-    stdin: "${checks.the_configured_limit_would_do.stdout.trim()}\n${checks.its_disk.stdout}"
-    timeout_seconds: 5
+  - name: limit
+    type: value
+    values:
+      current: checks.status.stdout.json().disk_free_limit
+      free: checks.status.stdout.json().disk_free
+      units: >-
+        {'': 1, 'MB': 1000000, 'GB': 1000000000, 'MiB': 1048576, 'GiB': 1073741824,
+        'mem_relative': int(checks.total_memory.stdout.trim())}
+      unit: checks.setting.stdout.replace('ok', '').capture('[A-Za-z_]+')
+      configured: int(double(checks.setting.stdout.capture('[0-9.]+')) * double(result.units[result.unit]))
+    expect: result.configured > 0 && result.free > 2 * result.configured && result.free < result.current
     fail_action: escalate
-    reason: Where the disk could keep to it and more than half is taken, somebody raised it on purpose, as the usual 50 MB
-      protect nothing, and the alarm is a true one.
+    reason: If the disk is also near the configured limit, the alarm protects the messages on it.
 
 steps:
-  - name: set_the_configured_limit
+  - name: set_configured_limit
     type: command
-    argv: [rabbitmqctl, -q, set_disk_free_limit, "${checks.configured_limit.stdout}"]
-    timeout_seconds: 30
-    fail_action: escalate
+    argv: [rabbitmqctl, -q, set_disk_free_limit, "${checks.limit.configured}"]
 
 verification:
-  - name: no_disk_alarm_is_left
+  - name: disk_alarm_is_cleared
     type: command
     argv: [rabbitmq-diagnostics, -q, alarms]
     expect: "!result.stdout.matches('(?i)disk (space )?alarm')"
-    timeout_seconds: 30
     retries: 40
     retry_delay: 500ms
     hold: 2s
-  - name: it_runs
-    type: command
-    argv: [rabbitmq-diagnostics, -q, check_running]
-    timeout_seconds: 30
+  - { name: broker_runs, type: command, argv: [rabbitmq-diagnostics, -q, check_running] }
 
-no_rollback_reason: It is what the configuration says, and the former limit would block publishers again.
+rollback:
+  - name: restore_limit
+    type: command
+    undoes: set_configured_limit
+    argv: [rabbitmqctl, -q, set_disk_free_limit, "${checks.limit.current}"]

@@ -1,13 +1,13 @@
 metadata:
   name: rabbitmq_memory_alarm_clear
-  version: "1.0.2"
+  version: "2.0.0"
+  summary: Clear RabbitMQ's memory alarm by collecting garbage, or else raising the watermark.
   description: >
-    RabbitMQ blocks publishers because of its memory alarm: "memory resource limit alarm set on
-    node", "Publishers will be blocked until this alarm clears", connections are blocked or
-    blocking, memory is above vm_memory_high_watermark while the host has room. Collects
-    garbage, and where that is not enough raises the watermark at run time within the host's
-    free memory, so that messages flow again. The next start of the node uses the configured
-    watermark.
+    RabbitMQ blocks publishers because of its memory alarm: "memory resource limit alarm set on node", "Publishers
+    will be blocked until this alarm clears", connections are blocked or blocking, memory is above
+    vm_memory_high_watermark while the host has room. Collects garbage, and where that is not enough raises the
+    watermark at run time within the host's free memory, so that messages flow again. The next start of the node uses
+    the configured watermark.
   tags: [rabbitmq, memory, alarm, watermark, blocked]
   impact: change
   idempotent: true
@@ -39,87 +39,71 @@ metadata:
 parameters:
   watermark:
     type: number
-    description: The share of the host's memory up to which the node may go, for the time being.
+    description: The share of the host's memory that the node may use until it restarts.
     from: service.rabbitmq_watermark
     default: 0.5
     min: 0.1
     max: 0.66
   memory_percent_at_most:
     type: number
-    description: Above this share of used memory on the host nothing is raised.
+    description: Escalate if the host's memory usage is higher.
     default: 85
     min: 10
     max: 95
 
 diagnose:
-  - name: its_memory_alarm_is_set
-    measures: true
+  - name: memory_alarm_is_set
     type: command
+    measures: true
     argv: [rabbitmq-diagnostics, -q, alarms]
     expect: result.stdout.contains('Memory alarm')
     timeout: 7s
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: its_memory_alarm_is_set_now
+  - use: severity_warrants_action
+  - name: memory_alarm_is_still_set
     type: command
     argv: [rabbitmq-diagnostics, -q, alarms]
     expect: result.stdout.contains('Memory alarm')
-    timeout_seconds: 30
-    reason: Without the alarm nobody is blocked.
-  - name: the_host_has_room
+  - name: host_has_free_memory
     type: metric_check
     series: system.memory_percent
     condition: value < params.memory_percent_at_most
-    max_age: 2m
     fail_action: escalate
-    reason: Where the host itself is short of memory, the alarm protects it.
+    reason: If the host is short of memory, the alarm protects it.
+  - { name: status, type: command, argv: [rabbitmqctl, -q, status, --formatter, json], fail_action: escalate }
+  - name: total_memory
+    type: command
+    argv: [rabbitmqctl, -q, eval, "vm_memory_monitor:get_total_memory()."]
+    fail_action: escalate
+  - name: limit
+    type: value
+    values:
+      current: checks.status.stdout.json().vm_memory_high_watermark_limit
+      raised: int(double(checks.total_memory.stdout.trim()) * double(params.watermark))
+    fail_action: escalate
 
 steps:
-  - name: collect_garbage
+  - { name: collect_garbage, type: command, argv: [rabbitmqctl, -q, force_gc], timeout: 60s, fail_action: warn }
+  - { name: await_measurement, type: wait, duration: 3s, reason: The node measures its memory every few seconds. }
+  - { name: alarms, type: command, argv: [rabbitmq-diagnostics, -q, alarms] }
+  - name: raise_watermark
     type: command
-    argv: [rabbitmqctl, -q, force_gc]
-    timeout_seconds: 60
-    fail_action: warn
-  - name: let_it_notice
-    type: wait
-    duration: 3s
-    reason: The node measures its memory every few seconds.
-  - name: look_again
-    type: command
-    argv: [rabbitmq-diagnostics, -q, alarms]
-    timeout_seconds: 30
-  - name: raise_the_watermark
-    type: command
-    when: steps.look_again.stdout.contains('Memory alarm')
+    when: steps.alarms.stdout.contains('Memory alarm') && checks.limit.raised > checks.limit.current
     argv: [rabbitmqctl, -q, set_vm_memory_high_watermark, "${params.watermark}"]
-    timeout_seconds: 30
-    fail_action: escalate
 
 verification:
-  - name: no_memory_alarm_is_left
+  - name: memory_alarm_is_cleared
     type: command
     argv: [rabbitmq-diagnostics, -q, alarms]
     expect: "!result.stdout.contains('Memory alarm')"
-    timeout_seconds: 30
     retries: 40
     retry_delay: 500ms
     hold: 2s
-  - name: it_runs
-    type: command
-    argv: [rabbitmq-diagnostics, -q, check_running]
-    timeout_seconds: 30
+  - { name: broker_runs, type: command, argv: [rabbitmq-diagnostics, -q, check_running] }
 
-no_rollback_reason: The former watermark would block publishers again; the next start of the node sets
-  the configured one.
+rollback:
+  - name: restore_watermark
+    type: command
+    undoes: raise_watermark
+    argv: [rabbitmqctl, -q, set_vm_memory_high_watermark, absolute, "${checks.limit.current}"]

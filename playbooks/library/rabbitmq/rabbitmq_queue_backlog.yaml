@@ -1,11 +1,11 @@
 metadata:
   name: rabbitmq_queue_backlog
-  version: "1.0.2"
+  version: "2.0.0"
+  summary: Escalate when a RabbitMQ queue is deep although it has working consumers.
   description: >
-    A RabbitMQ queue is deep although its consumers are working: a batch was just published, a
-    nightly import or campaign fills the queue, messages ready rise and are read one by one.
-    Nothing is broken and nothing may be purged; a person may watch it or add consumers if it
-    does not shrink.
+    A RabbitMQ queue is deep although its consumers are working: a batch was just published, a nightly import or
+    campaign fills the queue, messages ready rise and are read one by one. Nothing is broken and nothing may be
+    purged; a person may watch it or add consumers if it does not shrink.
   tags: [rabbitmq, queue, backlog, batch]
   impact: change
   idempotent: true
@@ -25,26 +25,20 @@ metadata:
     - https://www.rabbitmq.com/docs/queues
 
 parameters:
-  vhost:
-    type: text
-    description: The virtual host.
-    from: service.vhost
-    default: "/"
-    pattern: "[A-Za-z0-9/._-]+"
+  vhost: { type: text, from: service.vhost, default: /, pattern: "[A-Za-z0-9/._-]+", description: The virtual host. }
 
+# These probes can only rule out a backlog, because a consumer that is connected may still be stuck.
 diagnose:
-  - name: every_deep_queue_is_read
+  - name: consumers_are_not_paused
+    type: condition
+    when: has(facts.process) && size(facts.process.stopped_clients) > 0
+    condition: size(facts.process.stopped_clients) == 0
+  - name: deep_queues_have_consumers
     type: command
-    argv:
-      - rabbitmqctl
-      - -q
-      - eval
-      - >-
-        D = fun(S) when is_list(S) -> proplists:get_value(next_deliver_seq_id, S); (_) -> none end,
-        L = fun() -> [{N, C, D(S)} || [{_, N}, {_, R}, {_, C}, {_, S}] <-
-        rabbit_amqqueue:info_all(<<"${params.vhost}">>, [name, messages_ready, consumers,
-        backing_queue_status]), R > 0] end, A = L(), timer:sleep(500), B = L(), case {B, [N || {N,
-        C, I} = Q <- B, C == 0 orelse (is_integer(I) andalso lists:member(Q, A))]} of {[], _} ->
-        empty; {_, []} -> read; _ -> still end.
-    expect: "result.stdout.contains('empty') ? result.inconclusive : result.stdout.contains('read')"
+    argv: [rabbitmqctl, -q, list_queues, -p, "${params.vhost}", messages_ready, consumers, --no-table-headers]
+    expect: "result.stdout.matches('(?m)^[1-9][0-9]*\\\\t0$') ? false : null"
     timeout: 7s
+  - name: broker_has_traffic
+    type: condition
+    when: has(facts.activity) && facts.activity.socket_bytes_per_second == 0
+    condition: facts.activity.socket_bytes_per_second > 0

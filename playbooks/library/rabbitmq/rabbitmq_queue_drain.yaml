@@ -1,11 +1,12 @@
 metadata:
   name: rabbitmq_queue_drain
-  version: "1.0.1"
+  version: "2.0.0"
+  summary: Purge a RabbitMQ queue that is configured as disposable and has no consumers.
   description: >
-    A RabbitMQ queue is full of messages that nobody wants any more: an abandoned, test or dead
-    letter queue without consumers holds millions of messages, takes memory and disk, and pushes
-    the node towards its alarms. After a person has agreed, purges that one queue. Messages that
-    are ready are gone for good; the queue itself, its bindings and all other queues stay.
+    A RabbitMQ queue is full of messages that nobody wants any more: an abandoned, test or dead letter queue without
+    consumers holds millions of messages, takes memory and disk, and pushes the node towards its alarms. After a
+    person has agreed, purges that one queue. Messages that are ready are gone for good; the queue itself, its
+    bindings and all other queues stay.
   tags: [rabbitmq, queue, purge, backlog]
   impact: change
   idempotent: true
@@ -30,61 +31,42 @@ metadata:
     - https://www.rabbitmq.com/docs/man/rabbitmqctl.8#purge_queue
 
 parameters:
-  vhost:
-    type: text
-    description: The virtual host.
-    from: service.vhost
-    default: "/"
-    pattern: "[A-Za-z0-9/._-]+"
+  vhost: { type: text, from: service.vhost, default: /, pattern: "[A-Za-z0-9/._-]+", description: The virtual host. }
   queue:
     type: text
-    description: The queue whose messages may be thrown away. There is no guess.
+    description: The queue whose messages may be discarded.
     from: service.disposable_queue
     pattern: "[A-Za-z0-9._:-]+"
 
 diagnose:
-  - name: nobody_reads_it
+  - name: queue_has_no_consumer
     type: command
     argv: [rabbitmqctl, -q, list_queues, -p, "${params.vhost}", name, messages, consumers, --no-table-headers]
-    expect: "result.stdout.matches('(?m)^' + params.queue + '\\t[1-9][0-9]*\\t0$')"
+    expect: result.stdout.matches('(?m)^' + params.queue.quoteRegex() + '\\t[1-9][0-9]*\\t0$')
     timeout: 7s
 
 pre_execution_checks:
-  - name: not_in_maintenance
-    type: tag_check
-    tag: maintenance_mode
-    expect_value: false
-  - name: nothing_else_runs
-    type: concurrency_check
-    scope: host
-    fail_action: wait
-    max_wait_seconds: 60
-  - name: grave_enough
-    type: condition
-    condition: "incident.severity in ['warning', 'critical']"
-  - name: nobody_reads_it_now
+  - use: severity_warrants_action
+  - name: queue_still_has_no_consumer
     type: command
     argv: [rabbitmqctl, -q, list_queues, -p, "${params.vhost}", name, messages, consumers, --no-table-headers]
-    expect: "result.stdout.matches('(?m)^' + params.queue + '\\t[1-9][0-9]*\\t0$')"
-    timeout_seconds: 30
+    expect: result.stdout.matches('(?m)^' + params.queue.quoteRegex() + '\\t[1-9][0-9]*\\t0$')
     fail_action: escalate
-    reason: What has a consumer is wanted by somebody.
+    reason: A consumer still needs the messages.
 
 steps:
-  - name: purge_it
+  - name: purge_queue
     type: command
     argv: [rabbitmqctl, -q, purge_queue, -p, "${params.vhost}", "${params.queue}"]
     timeout: 2m
-    fail_action: escalate
 
 verification:
-  - name: it_is_empty
+  - name: queue_is_short
     type: command
     argv: [rabbitmqctl, -q, list_queues, -p, "${params.vhost}", name, messages, consumers, --no-table-headers]
-    expect: "result.stdout.matches('(?m)^' + params.queue + '\\t[0-9]{1,3}\\t')"
-    timeout_seconds: 30
+    expect: result.stdout.matches('(?m)^' + params.queue.quoteRegex() + '\\t[0-9]{1,3}\\t')
     retries: 5
     retry_delay: 2s
     hold: 2s
 
-no_rollback_reason: Purged messages are gone; that is why a person has to agree.
+no_rollback_reason: Purged messages cannot be restored.
