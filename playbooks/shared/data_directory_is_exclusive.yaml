@@ -26,6 +26,15 @@ steps:
     timeout: 2m
     fail_action: escalate
     reason: The service could alter a program that root runs.
+  - name: holds_no_recovered_file
+    type: inspect
+    source: files
+    path: ${checks.data.items[0]}/lost+found/*
+    select: item.path
+    first: 5
+    expect: result.count == 0
+    fail_action: escalate
+    reason: What fsck recovered may belong to anyone.
   - name: root_has_no_file_open
     type: inspect
     source: open_files

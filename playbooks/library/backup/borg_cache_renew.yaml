@@ -67,7 +67,7 @@ pre_execution_checks:
     values:
       errors: facts.log.lines.filter(line, line.matches('(?i)does not look like a borg cache|failed integrity check'))
       path: result.errors.join(' ').capture('(?:/[\\w.@-]+)+/borg/[0-9a-f]{64}')
-    expect: result.path != ''
+    expect: result.path != '' && !result.path.contains('/../')
     fail_action: escalate
   - name: is_a_cache_of_the_job
     type: inspect

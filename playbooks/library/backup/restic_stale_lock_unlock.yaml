@@ -94,6 +94,8 @@ pre_execution_checks:
     path: ["${checks.unit_files.stdout.captures('(?:FragmentPath=|path=|sh )(/[\\\\w./@-]+)').distinct()}"]
     tail: 64KiB
     pattern: '^[^#]*\b(RESTIC_REPOSITORY|RESTIC_PASSWORD_FILE|EnvironmentFile)=["'']?([\w./:-]+)["'']?(?:\s|$)'
+    # systemd reads an environment file as root, so only the unit may name one.
+    where: item.groups[0] != 'EnvironmentFile' || item.path.endsWith('.service')
     select: "(item.groups[0] == 'EnvironmentFile' ? '--property=' : '--setenv=') + item.groups.join('=')"
     expect: result.count > 0
     fail_action: escalate

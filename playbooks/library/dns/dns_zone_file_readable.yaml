@@ -37,7 +37,11 @@ parameters:
     from: service.config_dir
     default: /etc/unbound
     pattern: "/[A-Za-z0-9_./@-]+"
-  configuration: { type: text, default: /etc/unbound/unbound.conf, description: The main configuration file. }
+  configuration:
+    type: text
+    description: The main configuration file.
+    default: /etc/unbound/unbound.conf
+    pattern: "/[A-Za-z0-9_./@-]+"
   directive: { type: text, default: zonefile, pattern: "[a-z_-]+", description: The setting that names the file. }
   user: { type: text, default: unbound, description: "Its user, unless the configuration names one." }
   readers: { type: text, default: group, one_of: [group, all], description: Who may read the file afterwards. }

@@ -62,7 +62,7 @@ diagnose:
     argv: [curl, -s, -m, "1", "${params.scheme}://${params.host}:${params.port}/${params.request}"]
     # curl exits with 7 if nothing listens, 28 if the connection stays open, and 52, 55 or 56 if the server drops it.
     expect_exit: [0, 7, 28, 52, 55, 56]
-    expect: result.exit in [52, 55, 56] || result.stdout.matches(params.refusal)
+    expect: params.scheme == 'gopher' && result.exit in [52, 55, 56] || result.stdout.matches(params.refusal)
     timeout: 3s
 
 pre_execution_checks:
@@ -72,7 +72,7 @@ pre_execution_checks:
     type: command
     argv: [curl, -s, -m, "1", "${params.scheme}://${params.host}:${params.port}/${params.request}"]
     expect_exit: [0, 28, 52, 55, 56]
-    expect: result.exit in [52, 55, 56] || result.stdout.matches(params.refusal)
+    expect: params.scheme == 'gopher' && result.exit in [52, 55, 56] || result.stdout.matches(params.refusal)
 
 steps:
   - name: close_connections

@@ -37,7 +37,12 @@ parameters:
   directive: { default: auth_basic_user_file }
   user: { default: nobody }
   apply: { default: none }
-  log: { type: text, from: service.log_path, default: /var/log/nginx/error.log, description: The error log. }
+  log:
+    type: text
+    description: The error log.
+    from: service.log_path
+    default: /var/log/nginx/error.log
+    pattern: "/[A-Za-z0-9_./@-]+"
   denied: { obsolete: true }
 
 diagnose:

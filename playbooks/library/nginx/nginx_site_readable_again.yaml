@@ -35,7 +35,13 @@ parameters:
     description: The configuration file that names the user of the workers.
     from: service.nginx_conf
     default: /etc/nginx/nginx.conf
-  log: { type: text, from: service.log_path, default: /var/log/nginx/error.log, description: The error log. }
+    pattern: "/[A-Za-z0-9_./@-]+"
+  log:
+    type: text
+    description: The error log.
+    from: service.log_path
+    default: /var/log/nginx/error.log
+    pattern: "/[A-Za-z0-9_./@-]+"
   shown:
     type: text
     description: A regular expression for the paths of static files, which hold no secrets.

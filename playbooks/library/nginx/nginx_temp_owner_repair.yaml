@@ -38,7 +38,13 @@ parameters:
     description: The configuration file that names the user of the workers.
     from: service.nginx_conf
     default: /etc/nginx/nginx.conf
-  pid_file: { type: text, from: service.pid_file, default: /run/nginx.pid, description: The master's PID file. }
+    pattern: "/[A-Za-z0-9_./@-]+"
+  pid_file:
+    type: text
+    description: The master's PID file.
+    from: service.pid_file
+    default: /run/nginx.pid
+    pattern: "/[A-Za-z0-9_./@-]+"
   directory:
     type: text
     description: The parent of nginx's temporary directories.

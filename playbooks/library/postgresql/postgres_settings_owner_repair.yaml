@@ -92,6 +92,7 @@ pre_execution_checks:
     type: inspect
     source: files
     path: ${checks.errors.lines.join(' ').captures('(?:key|certificate) file "(/etc/postgresql/[^"]+)"').distinct()}
+    skip: item.real_path != item.path || item.path.contains('/..')
     where: item.type == 'file' && item.group in ['root', params.owner] && item.mode.matches('^0[0246][0246]0$')
     select: item.path
     expect: result.count + checks.settings.count > 0

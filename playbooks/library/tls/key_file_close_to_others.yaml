@@ -101,7 +101,7 @@ pre_execution_checks:
     path: ${checks.refused.paths}
     where: >-
       item.text.matches('PRIVATE KEY|^[A-Za-z0-9+/=\\s]+$') ||
-      item.owner == checks.refused.user && item.name.matches('pass|[.]cnf$')
+      item.owner == checks.refused.user && item.name.matches('pgpass|[.]cnf$')
     select: item.path
     expect: result.count == 1
     fail_action: escalate
