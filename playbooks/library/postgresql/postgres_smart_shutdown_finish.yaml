@@ -33,10 +33,10 @@ parameters:
 target: { postgres_connect: "${params.connect}" }
 
 diagnose:
-  - name: shutdown_is_reported
+  - name: is_shutting_down
     type: condition
     condition: >-
-      incident.events.exists(e,
+      facts.postgres.state == 'starting' && incident.events.exists(e,
       e.message.matches('database system is shutting down|smart shutdown request|rejecting connections'))
   - { use: postgres_sessions_are_idle, name: only_idle_sessions_remain, recheck: true }
 
