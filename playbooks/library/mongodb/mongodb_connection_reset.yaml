@@ -45,10 +45,11 @@ diagnose:
     when: >-
       facts.service.names.exists(name, name.matches('(?i)mongo')) ||
       service.?port.orValue(0) == 27017 || has(service.mongo_connect)
-    argv: [mongosh, --quiet, --norc, "${params.connect}", --eval,
-      "const c = db.serverStatus().connections; c.available * 20 < c.current ? 'full' : 'room'"]
+    argv: [mongosh, --quiet, --norc, --json=relaxed, "${params.connect}", --eval, "db.serverStatus().connections"]
     expect_exit: [0, 1]
-    expect: "!result.stdout.contains('room')"
+    expect: >-
+      result.exit == 0 ? int(result.stdout.json().available) * 20 < int(result.stdout.json().current) :
+      (result.stdout + result.stderr).matches('connection .*closed|ECONNRESET|EPIPE')
     timeout: 3500ms
     reason: A server without a free connection refuses mongosh too.
 
@@ -56,11 +57,13 @@ pre_execution_checks:
   - use: severity_warrants_action
   - name: connections_are_still_exhausted
     type: command
-    argv: [mongosh, --quiet, --norc, "${params.connect}", --eval,
-      "const c = db.serverStatus().connections; c.available * 20 < c.current ? 'full' : 'room'"]
+    argv: [mongosh, --quiet, --norc, --json=relaxed, "${params.connect}", --eval, "db.serverStatus().connections"]
     expect_exit: [0, 1]
-    expect: "!result.stdout.contains('room')"
+    expect: >-
+      result.exit == 0 ? int(result.stdout.json().available) * 20 < int(result.stdout.json().current) :
+      (result.stdout + result.stderr).matches('connection .*closed|ECONNRESET|EPIPE')
     timeout: 10s
+    reason: Any other error, such as a failed login, does not show that the server is full.
 
 steps:
   - name: close_client_connections
@@ -71,9 +74,8 @@ steps:
 verification:
   - name: connections_are_available
     type: command
-    argv: [mongosh, --quiet, --norc, "${params.connect}", --eval,
-      "const c = db.serverStatus().connections; c.available > c.current ? 'room' : 'full'"]
-    expect: result.stdout.contains('room')
+    argv: [mongosh, --quiet, --norc, --json=relaxed, "${params.connect}", --eval, "db.serverStatus().connections"]
+    expect: int(result.stdout.json().available) > int(result.stdout.json().current)
     timeout: 10s
     retries: 15
     hold: 2s

@@ -43,14 +43,13 @@ parameters:
     from: service.data_dir
     pattern: "/[A-Za-z0-9_.@-]+(/[A-Za-z0-9_.@-]*(mongo|db)[A-Za-z0-9_.@-]*)+"
 
-# The states of a member: 1 is PRIMARY, 2 SECONDARY, 3 RECOVERING and 5 STARTUP2 (initial sync).
 diagnose:
   - name: member_recovers_beside_primary
     type: command
-    argv: [mongosh, --quiet, --norc, "${params.connect}", --eval,
-      "const m = rs.status().members;
-      (m.find(x => x.self).state === 3 && m.filter(x => x.state === 1).length === 1) ? 'stale' : 'other'"]
-    expect: result.stdout.contains('stale')
+    argv: [mongosh, --quiet, --norc, --json=relaxed, "${params.connect}", --eval, "rs.status().members"]
+    expect: >-
+      result.stdout.json().exists(m, m.?self.orValue(false) && m.stateStr == 'RECOVERING') &&
+      size(result.stdout.json().filter(m, m.stateStr == 'PRIMARY')) == 1
     timeout: 3500ms
 
 pre_execution_checks:
@@ -62,10 +61,10 @@ pre_execution_checks:
     reason: Configure the service's `unit`.
   - name: member_still_recovers_beside_primary
     type: command
-    argv: [mongosh, --quiet, --norc, "${params.connect}", --eval,
-      "const m = rs.status().members;
-      (m.find(x => x.self).state === 3 && m.filter(x => x.state === 1).length === 1) ? 'stale' : 'other'"]
-    expect: result.stdout.contains('stale')
+    argv: [mongosh, --quiet, --norc, --json=relaxed, "${params.connect}", --eval, "rs.status().members"]
+    expect: >-
+      result.stdout.json().exists(m, m.?self.orValue(false) && m.stateStr == 'RECOVERING') &&
+      size(result.stdout.json().filter(m, m.stateStr == 'PRIMARY')) == 1
     timeout: 10s
     fail_action: escalate
   - name: member_is_too_stale
@@ -85,12 +84,12 @@ steps:
 verification:
   - name: member_syncs_or_is_secondary
     type: command
-    argv: [mongosh, --quiet, --norc, "${params.connect}", --eval,
-      "const s = rs.status().members.find(x => x.self).state; [2, 5].includes(s) ? 'healthy' : 'state ' + s"]
-    expect: result.stdout.contains('healthy')
+    argv: [mongosh, --quiet, --norc, --json=relaxed, "${params.connect}", --eval, "rs.status().members"]
+    expect: result.stdout.json().exists(m, m.?self.orValue(false) && m.stateStr in ['SECONDARY', 'STARTUP2'])
     timeout: 10s
     retries: 60
     retry_delay: 10s
     hold: 30s
+    reason: STARTUP2 is the state during an initial sync.
 
 no_rollback_reason: The deleted copy cannot be restored. The initial sync copies the data from another member.

@@ -110,8 +110,17 @@ steps:
     path: ${checks.index.path}
     content: ${checks.remaining_logs.items.join('')}
   - { name: start, type: service, operation: start, timeout: 5m }
+  - name: empty_placeholder
+    type: inspect
+    source: files
+    path: ${checks.directories.logs}/${checks.index.newest.basename()}
+    where: item.type == 'file' && item.size_bytes == 0
+    select: item.path
+    fail_action: escalate
+    reason: A file with content is a real binary log and must be kept.
   - name: remove_placeholder
     type: file
+    when: steps.empty_placeholder.count == 1
     operation: delete
     path: ${checks.directories.logs}/${checks.index.newest.basename()}
     fail_action: warn
