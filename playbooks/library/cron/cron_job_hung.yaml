@@ -6,7 +6,7 @@ metadata:
     A job of cron hangs: it waits for an answer that never comes, holds the lock that its later runs need, and what it
     writes gets old while cron itself is well: "the rates are 900 s old", "not updated since", "previous run is still
     running". Or runs without a lock pile up: "14 processes", "too many processes". Ends only the processes that wait,
-    so that the jobs can clean up, and cron runs them anew when they are due.
+    so that the jobs can clean up, and runs the missed job again.
   tags: [cron, job, hang, stale, overdue, lock]
   impact: change
   idempotent: true

@@ -5,7 +5,7 @@ metadata:
   description: >
     HAProxy's clients have outgrown maxconn: it uses all of its sessions or connections, new clients wait in the
     listen queue and its health check gets no answer, while the servers behind have room. Finds the limit that is
-    reached, raises it in the configuration within a bound, keeps a copy, and reloads HAProxy gracefully.
+    reached, raises it in the configuration within a bound, and reloads HAProxy gracefully.
   tags: [haproxy, maxconn, sessions, connections, limit, capacity]
   impact: change
   idempotent: true

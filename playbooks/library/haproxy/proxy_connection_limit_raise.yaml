@@ -6,7 +6,7 @@ metadata:
     HAProxy's frontend is at its session limit: current sessions equal maxconn, new clients wait in
     the listen queue and time out although servers and host are well, "frontend limit reached" or
     sessions at 100 percent are told. Raises the frontend's maxconn in the configuration to a
-    bounded number, keeps a copy, tests it, and reloads HAProxy, which keeps the sessions it has;
+    bounded number, tests it, and reloads HAProxy, which keeps the sessions it has;
     checks that new clients are served at once.
   tags: [haproxy, maxconn, sessions, limit, capacity]
   impact: change

@@ -6,8 +6,8 @@ metadata:
   description: >
     nginx runs out of connection slots under real load: "worker_connections are not enough" and
     "reusing connections" are logged, new clients are dropped, reset or wait, while upstream and
-    host are well. Sets worker_connections in nginx.conf to a higher, bounded number, keeps a copy
-    of the file, tests the configuration and reloads nginx without cutting connections.
+    host are well. Sets worker_connections in nginx.conf to a higher, bounded number,
+    tests the configuration and reloads nginx without cutting connections.
   tags: [nginx, worker_connections, connections, capacity, limit]
   impact: change
   idempotent: true

@@ -5,7 +5,7 @@ metadata:
   description: >
     PostgreSQL WAL archiving fails: archive_command returns an error, "archive command failed with exit code",
     archiver failures rise, WAL segment files pile up in pg_wal and the database volume fills until the server panics
-    with "No space left on device". Brings the archive destination back, lets the archiver try again at once, and
+    with "No space left on device". Brings a configured archive destination back, lets the archiver try again at once, and
     checks that segments are archived and can be recycled. Never deletes a WAL file.
   tags: [postgresql, wal, archive, backup, disk]
   impact: change
