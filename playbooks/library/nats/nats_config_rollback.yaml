@@ -33,6 +33,8 @@ metadata:
 
 parameters:
   unit: { from: service.unit, default: nats-server.service }
+  # Its unit becomes active even at a start that fails. `one_line_differs` rules out an outdated copy instead.
+  since_last_start: { default: false }
   directory:
     type: text
     description: The directory of its configuration file.

@@ -39,4 +39,4 @@ target:
   config_test: "${['nginx', '-t', '-q', '-c', params.configuration]}"
 
 diagnose:
-  - use: config_is_rejected
+  - { use: config_is_rejected, measures: true }

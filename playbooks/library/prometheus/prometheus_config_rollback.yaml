@@ -25,7 +25,7 @@ metadata:
   max_route: execute
   scope: service
   max_duration: 8m
-  proof: linted
+  proof: proven
   references:
     - https://prometheus.io/docs/prometheus/latest/configuration/configuration/
     - https://prometheus.io/docs/prometheus/latest/command-line/promtool/

@@ -54,6 +54,10 @@ parameters:
     type: text_list
     description: The command that tests the configuration. By default, the service's or the product's own.
     default: []
+  since_last_start:
+    type: boolean
+    description: Whether to consider only the files that changed since the unit last became active.
+    default: true
   copies: { obsolete: true }
   unended: { obsolete: true }
 
@@ -108,8 +112,8 @@ pre_execution_checks:
     path: ${target.config_paths}
     depth: 3
     where: >-
-      item.type != 'directory' &&
-      item.changed_seconds < int(checks.now.stdout.trim()) - int(checks.last_start.stdout.capture('[0-9]+'))
+      item.type != 'directory' && (!params.since_last_start ||
+      item.changed_seconds < int(checks.now.stdout.trim()) - int(checks.last_start.stdout.capture('[0-9]+')))
     sort: item.path
     expect: result.count == 2
     fail_action: escalate

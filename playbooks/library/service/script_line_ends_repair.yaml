@@ -95,16 +95,13 @@ pre_execution_checks:
       converted: result.original + '.converted'
 
 steps:
-  - name: copy
+  - name: keep_original
     type: file
     operation: copy
     source: ${checks.paths.script}
-    path: ${checks.paths.converted}
+    path: ${checks.paths.original}
     mode: "0600"
-  - name: keep_original
-    type: command
-    argv: [cp, --archive, --no-target-directory, --, "${checks.paths.converted}", "${checks.paths.original}"]
-    reason: The automatic rollback would delete a copy made by a `file` step before `restore_original` reads it.
+  - { name: copy, type: file, operation: copy, source: "${checks.paths.original}", path: "${checks.paths.converted}" }
   - { name: convert, type: file, operation: replace, path: "${checks.paths.converted}", pattern: \r\n, replacement: \n }
   - name: install
     type: command
