@@ -95,13 +95,16 @@ pre_execution_checks:
       converted: result.original + '.converted'
 
 steps:
-  - name: keep_original
+  - name: copy
     type: file
     operation: copy
     source: ${checks.paths.script}
-    path: ${checks.paths.original}
+    path: ${checks.paths.converted}
     mode: "0600"
-  - { name: copy, type: file, operation: copy, source: "${checks.paths.original}", path: "${checks.paths.converted}" }
+  - name: keep_original
+    type: command
+    argv: [cp, --archive, --no-target-directory, --, "${checks.paths.converted}", "${checks.paths.original}"]
+    reason: The automatic rollback would delete a copy made by a `file` step before `restore_original` reads it.
   - { name: convert, type: file, operation: replace, path: "${checks.paths.converted}", pattern: \r\n, replacement: \n }
   - name: install
     type: command

@@ -91,12 +91,14 @@ steps:
     when: checks.group.exit == 2
     argv: [groupadd, --system, --gid, "${checks.backup.items[0].gid}", --, "${facts.unit.user}"]
     fail_action: escalate
+    reason: If the name is taken, a rollback would delete a group that this run did not create.
   - name: create_user
     type: command
     argv: [useradd, --system, --uid, "${checks.backup.items[0].uid}", --gid, "${checks.backup.items[0].gid}",
       --home-dir, "${checks.backup.items[0].home}", --no-create-home, --shell, "${checks.backup.items[0].shell}",
       --groups, "${checks.memberships.items.join(',')}", "${facts.unit.user}"]
     fail_action: escalate
+    reason: If the name is taken, a rollback would delete a user that this run did not create.
   - use: start_service_or_job
 
 verification:
