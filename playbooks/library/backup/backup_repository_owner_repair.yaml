@@ -54,6 +54,7 @@ diagnose:
   - { name: failed_as_own_user, type: condition, condition: "facts.unit.is_failed && facts.unit.user != 'root'" }
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: repository_is_idle
     type: process
     match:

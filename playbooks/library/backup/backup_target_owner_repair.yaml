@@ -69,6 +69,7 @@ diagnose:
     expect: params.is_backup || result.stdout.contains('/rsync ;')
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: unit_failed_to_run
   - { use: service_account, with: { user: "${facts.unit.user}" } }
   - use: unit_command_line

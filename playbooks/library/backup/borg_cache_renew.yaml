@@ -53,6 +53,7 @@ diagnose:
   - { use: no_borg_is_running, name: borg_is_idle, weight: weak }
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - { name: still_failed, type: condition, condition: facts.unit.is_failed }
   - { name: may_start, type: systemd_unit, unit: "${params.unit}", operation: may_start, fail_action: escalate }
   - name: repository_is_trusted

@@ -51,6 +51,7 @@ diagnose:
     expect: result.exists
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: no_borg_is_running
   - name: repository
     type: value

@@ -71,6 +71,7 @@ diagnose:
     reason: A run that has just started may be blocked by the lock itself.
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: still_locked
     type: command
     when: size(params.repository) > 0

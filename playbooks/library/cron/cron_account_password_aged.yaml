@@ -52,6 +52,7 @@ diagnose:
     expect: result.count > 0
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: messages
     type: command
     argv: [journalctl, -t, CRON, -t, CROND, -t, cron, -t, crond, --since=-1d, --lines=100, --output=cat, --quiet,

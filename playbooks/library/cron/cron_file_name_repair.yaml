@@ -46,6 +46,7 @@ diagnose:
   - { name: cron_is_running, type: process, match: { name: cron }, expect: result.count > 0 }
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: cron_ignores_extensions
     type: command
     argv: [run-parts, --version]

@@ -58,6 +58,7 @@ diagnose:
     expect: result.count == 0
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: cron_jobs
   - name: frequent_jobs
     type: inspect

@@ -44,6 +44,7 @@ diagnose:
     reason: Without a running job, nothing should hold a lock.
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - { use: cron_lock_files, name: locks, fail_action: escalate }
   - use: cron_jobs
   - name: scripts

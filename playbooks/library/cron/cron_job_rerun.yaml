@@ -77,6 +77,7 @@ diagnose:
     measures: true
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: job_can_be_run
     type: condition
     condition: has(service.run_command) || params.unit != ''

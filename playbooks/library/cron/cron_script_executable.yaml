@@ -44,6 +44,7 @@ diagnose:
   - { use: scripts_without_execute_bit, name: script_is_not_executable, with: { report: "${params.missed}" } }
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: scripts_without_execute_bit
     name: scripts
     with: { report: "${params.missed}" }

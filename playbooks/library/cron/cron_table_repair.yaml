@@ -43,6 +43,7 @@ diagnose:
     timeout: 3500ms
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - { use: refused_cron_tables, name: refused }
   - name: tables
     type: value

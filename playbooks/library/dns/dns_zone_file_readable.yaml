@@ -59,6 +59,7 @@ diagnose:
   - { use: unit_failed_to_run, name: is_down }
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - { use: unit_failed_to_run, when: params.apply == 'restart' }
   - { use: may_restart, when: params.apply == 'restart' }
   - name: lines

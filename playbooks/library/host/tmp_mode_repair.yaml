@@ -47,6 +47,7 @@ diagnose:
     expect: result.count > 0
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: temporary
     type: inspect
     source: files

@@ -50,6 +50,7 @@ diagnose:
   - { name: is_running, type: condition, when: has(facts.unit), condition: facts.unit.is_active }
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - { name: has_unit, type: condition, condition: has(service.unit), fail_action: escalate }
   - name: sockets
     type: command

@@ -55,6 +55,7 @@ diagnose:
     measures: true
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: nobody_is_editing
     type: inspect
     source: files

@@ -60,6 +60,7 @@ diagnose:
     measures: true
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - { use: logrotate_dry_run, name: dry_run, with: { config: "${params.config}" } }
   - name: missing
     type: value

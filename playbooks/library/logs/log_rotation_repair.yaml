@@ -77,6 +77,7 @@ diagnose:
     timeout: 3500ms
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: config_is_valid
     type: command
     argv: [logrotate, --debug, --state, /dev/null, "${params.config}"]

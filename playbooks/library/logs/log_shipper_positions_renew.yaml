@@ -56,6 +56,7 @@ diagnose:
     expect: result.count > 0
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - { name: is_shipper, type: condition, condition: params.is_shipper && has(service.unit), fail_action: escalate }
   - { name: is_down, type: condition, condition: "!facts.unit.is_active", retries: 15, retry_delay: 200ms }
   - name: named_paths

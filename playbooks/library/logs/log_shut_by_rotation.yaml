@@ -59,6 +59,7 @@ diagnose:
     expect: result.count > 0
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - { use: may_restart, when: "!facts.unit.is_active" }
   - { use: service_account, with: { user: "${facts.unit.user}" } }
   - use: denied_path

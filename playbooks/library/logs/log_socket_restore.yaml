@@ -34,6 +34,7 @@ diagnose:
     measures: true
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: still_missing
     type: inspect
     source: files

@@ -53,6 +53,7 @@ diagnose:
     expect: "result.count > 0 ? true : null"
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: check_still_fails
   - use: rsyslog_may_stop
   # One line for each open file: descriptor, size and inode.

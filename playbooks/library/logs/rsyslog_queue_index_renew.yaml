@@ -42,6 +42,7 @@ diagnose:
   - { name: is_running, type: condition, when: "!facts.service.is_running", condition: facts.service.is_running }
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: check_still_fails
   - use: rsyslog_may_stop
   - name: index

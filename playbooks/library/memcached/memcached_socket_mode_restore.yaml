@@ -53,6 +53,7 @@ diagnose:
     expect: result.count > 0
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: server
     type: inspect
     source: processes

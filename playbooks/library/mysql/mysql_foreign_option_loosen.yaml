@@ -62,6 +62,7 @@ diagnose:
   - use: unit_failed_to_run
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: service_is_product
     with: { names: mysql|mariadb|percona }
   - use: may_start_after_repair

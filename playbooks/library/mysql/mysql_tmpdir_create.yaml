@@ -58,6 +58,7 @@ diagnose:
     measures: true
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - { name: setting, type: mysql_query, query: "SELECT @@tmpdir AS path", fail_action: escalate }
   - { name: tmpdir, type: value, values: { path: "checks.setting.rows[0].path.capture('^(.*?)/?$')" } }
   - { use: directory_is_missing, with: { path: "${checks.tmpdir.path}", may_be_only_entry: true } }

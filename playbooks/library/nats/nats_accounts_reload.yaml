@@ -57,6 +57,7 @@ diagnose:
     condition: incident.events.exists(e, e.message.matches('(?i)authorization violation|authentication error'))
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: can_reload
     type: condition
     condition: has(facts.unit) && facts.unit.is_active && facts.unit.can_reload

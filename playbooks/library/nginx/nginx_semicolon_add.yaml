@@ -65,6 +65,7 @@ diagnose:
   - use: unit_failed_to_run
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: may_start_after_repair
   - use: config_is_still_rejected
     with: { message: 'is not terminated by ";"|unexpected "}"|invalid number of arguments|invalid parameter "[a-z_]+"' }

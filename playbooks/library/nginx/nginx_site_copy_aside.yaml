@@ -59,6 +59,7 @@ diagnose:
   - use: unit_failed_to_run
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: may_start_after_repair
   - use: config_is_settled
     with: { paths: "${[params.enabled]}" }

@@ -65,6 +65,7 @@ diagnose:
     expect: result.stdout.matches('"/(var/www|srv)/[^"]*" (is forbidden|failed) [(]13:')
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - { name: has_health_url, type: condition, condition: has(service.health_url), fail_action: escalate }
   - name: no_deployment_is_running
     type: process

@@ -57,6 +57,7 @@ diagnose:
     expect: result.count > 0 || incident.events.exists(e, e.message.matches('(?i)mkdir[(][)] .* failed .*no such file'))
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: may_start
     type: systemd_unit
     when: has(service.unit)

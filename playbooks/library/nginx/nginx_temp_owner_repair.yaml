@@ -75,6 +75,7 @@ diagnose:
       e.message.matches('(?i)[(][)] .*permission denied'))
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - { use: nginx_worker_user, name: workers, with: { configuration: "${params.configuration}" } }
   - name: master
     type: process

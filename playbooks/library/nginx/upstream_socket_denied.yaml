@@ -48,6 +48,7 @@ diagnose:
     expect: size(result.items.distinct()) == 1
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: socket
     type: inspect
     source: lines

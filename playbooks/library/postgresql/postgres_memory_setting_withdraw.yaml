@@ -48,6 +48,7 @@ diagnose:
   - use: unit_failed_to_run
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: may_start_after_repair
   - use: postgres_may_edit_auto_conf
     with: { owner: "${params.owner}" }

@@ -64,6 +64,7 @@ diagnose:
   - { use: unit_failed_to_run, name: is_down }
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: is_debian_cluster
     type: condition
     condition: params.unit.startsWith('postgresql')

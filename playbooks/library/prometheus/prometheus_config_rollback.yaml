@@ -65,6 +65,7 @@ diagnose:
   - { name: good_copy_exists, type: command, argv: [promtool, check, config, "${params.last_good}"], timeout: 3500ms }
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: config_is_still_rejected
   - name: copy_is_valid
     type: command

@@ -79,6 +79,7 @@ diagnose:
     expect_exit: [7, 28, 52, 56]
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: refuses_connections
     type: command
     argv: [curl, --silent, --insecure, --output, /dev/null, --max-time, "5", "${params.url}/-/healthy"]

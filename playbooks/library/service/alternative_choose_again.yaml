@@ -56,6 +56,7 @@ diagnose:
   - { name: program_was_not_found, type: condition, condition: "facts.unit.exit_status in [127, 203]" }
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: may_start_after_repair
   - { name: command, type: command, argv: [systemctl, show, --property=ExecStart, --value, --, "${params.unit}"] }
   - name: programs

@@ -90,6 +90,7 @@ diagnose:
     reason: nginx_semicolon_add would keep the edit.
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: may_start_after_repair
   - use: config_is_still_rejected
   - name: last_start

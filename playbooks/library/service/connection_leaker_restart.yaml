@@ -58,6 +58,7 @@ diagnose:
     measures: true
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: sockets
     type: command
     argv: [ss, --tcp, --numeric, --processes, --info, --oneline, state, established, "dport = :${params.port}"]

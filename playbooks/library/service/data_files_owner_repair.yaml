@@ -92,6 +92,7 @@ diagnose:
     with: { directory: "${params.directory}" }
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - { use: unit_failed_to_run, when: "!params.while_running" }
   - { use: may_restart, when: "!params.while_running" }
   - { use: data_access_is_denied, with: { directory: "${params.directory}" } }

@@ -64,6 +64,7 @@ diagnose:
   - { name: not_run_by_root, type: condition, condition: facts.unit.user != 'root' }
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: unit_failed_to_run
   - use: may_restart
   - { use: service_account, with: { user: "${facts.unit.user}" } }

@@ -64,6 +64,7 @@ diagnose:
   - use: unit_failed_to_run
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: may_start_after_repair
   - use: find_port_holder
   - name: holder_is_a_test_tool

@@ -60,6 +60,7 @@ diagnose:
     reason: systemd reports a missing interpreter as if the script were missing.
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: may_start_after_repair
   - name: commands
     type: command

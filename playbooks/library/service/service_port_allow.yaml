@@ -60,6 +60,7 @@ diagnose:
   - use: unit_lacks_bind_capability
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: may_start_after_repair
   - name: kernel_reserves_port
     type: sysctl

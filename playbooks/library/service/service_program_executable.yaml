@@ -57,6 +57,7 @@ diagnose:
     reason: Otherwise, a closed directory or a `noexec` mount is the cause.
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: exec_still_fails
     type: condition
     condition: facts.unit.main_pid == 0 && facts.unit.exit_status == 203

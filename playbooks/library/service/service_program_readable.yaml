@@ -71,6 +71,7 @@ diagnose:
     timeout: 3500ms
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: unit_failed_to_run
   - use: may_restart
   - { use: service_account, with: { user: "${facts.unit.user}" } }

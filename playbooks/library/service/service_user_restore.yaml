@@ -51,6 +51,7 @@ diagnose:
     measures: true
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: may_start_after_repair
   - name: user_is_still_unknown
     type: condition

@@ -57,6 +57,7 @@ diagnose:
     reason: With `-N -X`, ldconfig only lists what it would register.
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: may_start_after_repair
   - name: library
     type: value

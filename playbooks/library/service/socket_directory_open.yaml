@@ -55,6 +55,7 @@ diagnose:
     expect: result.count > 0
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: is_running
     type: condition
     condition: "!has(facts.unit) || facts.unit.is_active"

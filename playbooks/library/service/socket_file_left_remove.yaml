@@ -65,6 +65,7 @@ diagnose:
     reason: Only a proxy in front of the socket may listen there.
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - { name: may_start, type: systemd_unit, unit: "${params.unit}", operation: may_start, fail_action: escalate }
   - name: still_blocked
     type: condition

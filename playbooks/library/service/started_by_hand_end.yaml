@@ -69,6 +69,7 @@ diagnose:
   - use: unit_failed_to_run
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: may_start_after_repair
   - use: find_port_holder
   - { name: unit, type: command, argv: [systemctl, show, --property=ExecStart, --value, --, "${params.unit}"] }

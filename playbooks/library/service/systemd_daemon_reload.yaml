@@ -48,6 +48,7 @@ diagnose:
   - { use: unit_failed_to_run, weight: weak }
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: may_start_after_repair
   - { name: still_needs_reload, type: condition, condition: facts.unit.needs_daemon_reload }
   - name: unit_file_is_valid

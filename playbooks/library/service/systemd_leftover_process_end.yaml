@@ -63,6 +63,7 @@ diagnose:
     weight: decisive
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: may_start_after_repair
   - name: leftovers
     type: inspect

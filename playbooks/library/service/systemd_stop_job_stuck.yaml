@@ -48,6 +48,7 @@ diagnose:
     expect: result.stdout.matches('(stop|restart) +(running|waiting)')
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - { name: still_stopping, type: condition, condition: "has(facts.unit) && facts.unit.active_state == 'deactivating'" }
   - name: is_not_a_data_store
     type: condition

@@ -58,6 +58,7 @@ diagnose:
     expect: result.count > 0
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: still_gone
     type: inspect
     source: files

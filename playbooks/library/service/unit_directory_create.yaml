@@ -60,6 +60,7 @@ diagnose:
   - { name: path_is_missing, type: condition, condition: facts.cause.kind == 'missing_file' && has(facts.cause.path) }
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: unit_is_down
     type: condition
     condition: facts.unit.main_pid == 0 && facts.cause.kind == 'missing_file'

@@ -51,6 +51,7 @@ diagnose:
     expect: result.count > 0 && result.items.all(has_command, has_command)
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - name: still_rejected
     type: condition
     condition: >-

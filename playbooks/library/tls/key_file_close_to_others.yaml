@@ -64,6 +64,7 @@ diagnose:
     expect: result.count > 0
 
 pre_execution_checks:
+  - use: severity_warrants_action
   - use: unit_failed_to_run
   - use: may_restart
   - name: refusals
