@@ -1,4 +1,4 @@
-summary: Check that the target owns its port and that most of its clients are silent, before they are disconnected.
+summary: Check that the target owns its port and that most of its clients are silent.
 steps:
   - name: owns_port
     type: condition

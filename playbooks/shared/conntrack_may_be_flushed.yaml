@@ -1,4 +1,4 @@
-summary: Check that the conntrack table holds mostly dead entries, and that no live connection needs its entry.
+summary: Check that most conntrack entries are dead, and that no live connection needs its entry.
 parameters:
   entries: { type: integer, description: The number of entries in the table. }
 steps:

@@ -1,4 +1,4 @@
-summary: The service has logged that it cannot use its files, and does not only name files outside a directory.
+summary: Check that the service has logged that it cannot use the files in a directory.
 parameters:
   directory: { type: text, description: The directory. }
 steps:

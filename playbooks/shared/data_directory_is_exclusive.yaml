@@ -1,4 +1,4 @@
-summary: A directory holds one service's data and root is not using it. `checks.data.items[0]` is its real path.
+summary: Check that a directory holds only one service's data, and that root is not using it.
 parameters:
   path: { type: text, description: The directory. }
 steps:

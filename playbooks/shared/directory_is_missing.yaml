@@ -1,4 +1,4 @@
-summary: A directory is missing and its parent is intact. `checks.parent_is_intact.items[0]` describes the parent.
+summary: Check that a directory is missing and that its parent is intact.
 parameters:
   path: { type: text, description: The directory. }
   may_be_only_entry: { type: boolean, default: false, description: Whether to accept an empty parent. }

@@ -1,4 +1,4 @@
-summary: Find the only process that listens on the port that the target cannot bind, as `checks.holder.items[0]`.
+summary: Find the only process that listens on the port that the target cannot bind.
 steps:
   - name: port_is_taken
     type: condition

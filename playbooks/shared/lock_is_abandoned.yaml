@@ -1,4 +1,4 @@
-summary: No process can hold a lock, which is a file with a PID, a directory with such a file, or old and empty.
+summary: "Check that no process can hold a lock: a PID file, a directory with one, or an old, empty lock."
 parameters:
   path: { type: text, description: The lock. }
   may_be_empty: { type: boolean, default: false, description: Whether to accept an empty lock that is an hour old. }

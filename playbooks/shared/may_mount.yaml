@@ -1,4 +1,4 @@
-summary: Mounting a file system would hide no files, and would not interfere with disk work or a cluster manager.
+summary: Check that a mount would hide no files and not interfere with disk work or a cluster manager.
 parameters:
   path: { type: text, description: The mount point. }
 steps:

@@ -1,4 +1,4 @@
-summary: Find root's cron files that recently got an extension. Those that disable a file, such as .bak, do not count.
+summary: Find root's cron files that recently got an extension, except one that disables, such as .bak.
 steps:
   - type: inspect
     source: files

@@ -1,4 +1,4 @@
-summary: An account that MySQL refused is stored but not loaded, and reloading the grant tables would remove no other.
+summary: Check that a refused MySQL account is stored but not loaded, and that a reload removes no other.
 steps:
   - name: mysql_account_is_not_loaded
     type: mysql_query

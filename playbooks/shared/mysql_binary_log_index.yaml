@@ -1,4 +1,4 @@
-summary: Read the binary log index of the host's default MySQL or MariaDB instance, which need not be running.
+summary: Read the binary log index of the default MySQL or MariaDB instance, which need not be running.
 parameters:
   owner: { type: text, description: The user that the server runs as. }
 steps:

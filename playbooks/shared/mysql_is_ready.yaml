@@ -1,4 +1,4 @@
-summary: Rule out a host without a MySQL or MariaDB server that accepts clients. Having one is no evidence of a fault.
+summary: Rule out a host without a MySQL or MariaDB server that accepts clients.
 steps:
   - name: mysql_is_ready
     type: condition

@@ -1,4 +1,4 @@
-summary: Find the MySQL statements that only read and have run for too long. Dumps and waiting statements are left out.
+summary: Find read-only MySQL statements that have run for too long, except dumps and waiting ones.
 parameters:
   seconds: { type: duration, description: The limit. }
   oldest_seconds: { type: duration, description: A lower limit for the oldest statements that began before `since`. }

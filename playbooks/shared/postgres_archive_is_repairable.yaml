@@ -1,4 +1,4 @@
-summary: Check that a WAL archive, which is the target's `path`, has its disk and space. Find a partial copy in it.
+summary: Check that the WAL archive at the target's `path` has its disk and space. Find a partial copy.
 parameters:
   directory: { type: text, description: The archive. }
   source: { type: text, description: The path of the segment that cannot be archived. }

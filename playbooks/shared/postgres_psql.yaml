@@ -1,4 +1,4 @@
-summary: Run a statement that Hale's role may not, as the target's system `user` and with its `psql_connect` options.
+summary: Run a statement with `psql`, as the target's `user` and with its `psql_connect` options.
 parameters:
   sql: { type: text, description: The statement. Any name in it must be validated or quoted by the server. }
   database: { type: text, default: postgres, description: The database. It must be a plain name. }

@@ -1,4 +1,4 @@
-summary: Check that `postgres_psql` reaches the same server as `sql_query`, on the port `checks.server.rows[0].port`.
+summary: Check that `postgres_psql` reaches the same server as `sql_query`.
 steps:
   - name: server
     type: sql_query

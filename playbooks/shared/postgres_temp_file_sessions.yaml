@@ -1,4 +1,4 @@
-summary: List the active PostgreSQL sessions with large temporary files, including those of their parallel workers.
+summary: List the active PostgreSQL sessions whose temporary files, with their workers', are large.
 parameters:
   bytes: { type: integer, description: The size above which a session is listed. }
   exist: { type: boolean, default: true, description: Whether the step expects some or none. }

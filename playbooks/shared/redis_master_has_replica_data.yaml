@@ -1,4 +1,4 @@
-summary: Check that a Redis master responds and has all that its replica has, according to `checks.replica.info`.
+summary: Check that a Redis master responds and has all the data that `checks.replica.info` reports.
 parameters:
   host: { type: text, description: The master's host. }
   port: { type: integer, description: The master's port. }

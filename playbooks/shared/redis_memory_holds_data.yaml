@@ -1,4 +1,4 @@
-summary: Rule out a Redis server whose memory is taken by clients' buffers, as `redis_client_buffers` defines it.
+summary: Rule out a Redis server whose memory is taken by the buffers of its clients.
 steps:
   - name: memory_holds_data
     type: redis_command

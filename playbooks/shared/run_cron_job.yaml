@@ -1,4 +1,4 @@
-summary: Run a cron job once as its user, if it is due at least hourly and needs neither a shell nor variables.
+summary: Run a cron job once as its user, if it is due at least hourly and needs no shell or variables.
 parameters:
   program: { type: text, description: The path of the job's program. }
   tables: { type: text_list, description: "The tables that cron obeys, from `cron_jobs`." }

@@ -1,4 +1,4 @@
-summary: A unit is a long-running service whose memory is not explained by a job, its clients or a passing peak.
+summary: Check that a service's memory use is not explained by a job, its clients or a passing peak.
 parameters:
   unit: { type: text, description: The unit. }
   most_sockets: { type: integer, description: The most sockets that its main process may have open. }

@@ -1,4 +1,4 @@
-summary: The target's unit has failed, or is in a restart loop. A unit that an operator stopped does not count.
+summary: Check that the target's unit has failed or is in a restart loop, and was not stopped.
 steps:
   - name: unit_failed_to_run
     type: condition

@@ -1,4 +1,4 @@
-summary: Read files to their end, and list in `checks.zeros.paths` those that hold only zeros. They must be unused.
+summary: List in `checks.zeros.paths` the unused files that hold only zeros.
 parameters:
   paths: { type: text_list, description: The files to read. }
 steps:

@@ -1,43 +1,12 @@
 //! The rules that keep the built-in library reviewable.
 
-use hale_playbooks::{
-    Finding, Impact, library, lint, lint_for_library, parse, parse_linted, shared_steps,
-};
-use std::collections::BTreeSet;
-
-const LEGACY: &str = include_str!("../legacy.txt");
-
-fn legacy() -> BTreeSet<&'static str> {
-    LEGACY.lines().filter(|l| !l.starts_with('#')).collect()
-}
+use hale_playbooks::{Finding, library, lint, lint_for_library, parse, shared_steps};
 
 #[test]
-fn the_library_passes_except_for_exactly_the_listed_playbooks() {
-    let (mut unseen, mut problems) = (legacy(), vec![]);
-    for (file, text) in library() {
-        let findings = lint_for_library(&file, &text);
-        let Some(playbook) = parse_linted(&text) else {
-            problems.extend(findings.iter().map(Finding::to_string));
-            continue;
-        };
-        let name = playbook.name.as_str();
-        let legacy_base = playbook.alias_of.filter(|base| legacy().contains(&**base));
-        if !unseen.remove(name) {
-            problems.extend(findings.iter().map(Finding::to_string));
-            problems.extend(legacy_base.map(|base| format!("{name}: its base {base} is listed")));
-        } else if playbook.impact == Impact::Routine {
-            problems.push(format!(
-                "{name} is routine, so it must not be in legacy.txt"
-            ));
-        } else if findings.is_empty() && legacy_base.is_none() {
-            problems.push(format!("{name} passes: remove it from legacy.txt"));
-        } else if playbook.impact != Impact::Routine {
-            // The list does not excuse a pattern for one of Hale's own messages.
-            let patterns = findings.iter().filter(|f| f.message.contains("Hale's own"));
-            problems.extend(patterns.map(Finding::to_string));
-        }
-    }
-    problems.extend((unseen.iter()).map(|name| format!("legacy.txt: `{name}` does not exist")));
+fn every_built_in_playbook_passes() {
+    let files = library();
+    let findings = files.iter().flat_map(|(f, text)| lint_for_library(f, text));
+    let problems: Vec<_> = findings.map(|finding| finding.to_string()).collect();
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 

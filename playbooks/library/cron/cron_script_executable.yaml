@@ -55,7 +55,7 @@ pre_execution_checks:
     type: value
     values:
       scheduled: checks.cron_jobs.items.map(job, job.program)
-      found: checks.scripts.items.filter(script, script.is_reported && script.path in result.scheduled)
+      found: checks.scripts.items.filter(script, script.path in result.scheduled)
       path: result.found[0].path
       group: "result.found[0].permissions.matches('^...r') ? 'g' : ''"
       others: "result.found[0].permissions.matches('r..$') ? 'o' : ''"

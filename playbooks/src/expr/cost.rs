@@ -210,6 +210,8 @@ fn weigh_turns<'a>(c: &ComprehensionExpr, scope: &mut Scope<'a>) -> Option<Bound
     let items = match resolve(&c.iter_range, &scope.locals).map(|list| to_json(&list)) {
         Ok(Ok(Value::Array(items))) => items,
         Ok(Ok(Value::Object(fields))) => fields.into_iter().map(|(key, _)| key.into()).collect(),
+        // The loop has no turns then. With items of outer loops, the cause may be a lost type.
+        Err(_) if scope.locals.len() == scope.given => vec![],
         _ => return None,
     };
     for item in &items {
