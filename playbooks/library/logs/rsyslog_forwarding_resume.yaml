@@ -10,7 +10,7 @@ metadata:
   tags: [logs, rsyslog, syslog, forwarding, omfwd, suspended]
   impact: routine
   idempotent: true
-  proof: proven
+  proof: linted
   services: [rsyslog]
   not_when:
     - the disk of the logs is full

@@ -10,7 +10,7 @@ metadata:
   tags: [mysql, mariadb, connections, blocked, host]
   impact: change
   idempotent: true
-  proof: proven
+  proof: linted
   services: [mysql, mariadb]
   aliases: [percona, aurora]
   not_when:

@@ -29,7 +29,7 @@ metadata:
       - "[0-9<*>]+ unack(ed|nowledged)"
   scope: service
   max_duration: 55m
-  proof: proven
+  proof: linted
   references:
     - https://www.rabbitmq.com/docs/consumers
     - https://www.rabbitmq.com/docs/man/rabbitmqctl.8#list_queues

@@ -15,8 +15,9 @@ from pathlib import Path
 
 import lab
 
-SERVICES = 12
-FAULT_INTERVAL = 10
+# The caches of incidents, approvals and log entries take some hundreds of faults to fill.
+SERVICES = 36
+FAULT_INTERVAL = 2
 SERIES_PER_SECOND = 20
 # The default limits on series take over an hour to reach. These take 17 minutes: a silent StatsD
 # series is reported for 120 more cycles, and keeps its baseline for 15 minutes after that.
@@ -28,7 +29,7 @@ interval = "1s"
 statsd = "127.0.0.1:{port}"
 limits.statsd_series = 200
 """
-WARM_UP_MINUTES = 18
+WARM_UP_MINUTES = 26
 # After the warm-up, the second half of the run may exceed the first by this factor.
 MAX_GROWTH = 1.1
 
@@ -50,7 +51,7 @@ def measure(node: lab.Node) -> dict[str, float]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--minutes", type=int, default=60)
+    parser.add_argument("--minutes", type=int, default=52)
     seconds = parser.parse_args().minutes * 60
     if seconds < (WARM_UP_MINUTES + 10) * 60:
         parser.error(f"--minutes must be at least {WARM_UP_MINUTES + 10}")
@@ -67,18 +68,21 @@ def main() -> None:
             turn = second // FAULT_INTERVAL
             shops[turn % SERVICES].send(signal.SIGUSR1)
             # Hale's budgets end its restarts, and then a person's restart ends the incident.
-            if not (earlier := shops[(turn - 3) % SERVICES]).is_healthy():
+            if not (earlier := shops[(turn - 12) % SERVICES]).is_healthy():
                 lab.start(earlier.home, str(earlier.control), "restart").wait()
             try:
                 samples.append(measure(node))
             except (FileNotFoundError, ProcessLookupError):
                 pass  # A file or a child process ended during the measurement.
+        if second % 60 == 59:
+            values = ", ".join(f"{value:.0f}" for value in samples[-1].values())
+            print(f"minute {second // 60 + 1}: {values}", file=sys.stderr, flush=True)
         time.sleep(1)
     start, has_grown = len(samples) * WARM_UP_MINUTES * 60 // seconds, False
     middle = (start + len(samples)) // 2
     parts = (samples[:start], samples[start:middle], samples[middle:])
-    entries = node.call("/v1/audit/entries?kind=record&limit=1000")["entries"]
-    print(f"{seconds // FAULT_INTERVAL} faults, {len(entries)} records, {next(names)} series\n")
+    entries = node.call("/v1/audit/entries?kind=record&limit=1")["entries"]
+    print(f"{seconds // FAULT_INTERVAL} faults, {next(names)} series\n")
     print("| Median | Warm-up | First half | Second half |\n| --- | --- | --- | --- |")
     for name in samples[0]:
         warm_up, first, second_half = (statistics.median(s[name] for s in part) for part in parts)
