@@ -99,6 +99,28 @@ pub(crate) fn fields(
     *findings = checked.findings;
 }
 
+/// Reports an invalid regular expression under the name `what`.
+pub(crate) fn compiles(what: &str, at: Place, text: &str, findings: &mut Findings) {
+    if let Err(e) = regex::RegexBuilder::new(text)
+        .size_limit(MAX_REGEX_BYTES)
+        .build()
+    {
+        let why = e.to_string();
+        let why = why
+            .lines()
+            .last()
+            .unwrap_or_default()
+            .trim_start_matches("error: ");
+        let instead =
+            "use RE2 syntax, without lookaround or backreferences; escape a parenthesis as `\\(`";
+        findings.error(
+            at,
+            format!("{what} is not a valid regular expression: {why}"),
+            instead,
+        );
+    }
+}
+
 impl Checked {
     fn object(&mut self, node: &Node, what: &str, fields: impl Iterator<Item = &'static Field>) {
         let fields: Vec<_> = fields.collect();
@@ -309,7 +331,7 @@ impl Checked {
 
     fn reads(&mut self, at: Place, expr: Expr, also: &[&str]) {
         for pattern in expr.patterns() {
-            self.compiles(&format!("`{pattern}`"), at, &pattern);
+            compiles(&format!("`{pattern}`"), at, &pattern, &mut self.findings);
         }
         crate::facts::check_expression(at, &expr, &mut self.findings);
         let paths: Vec<_> = expr.paths().into_iter().collect();
@@ -353,28 +375,7 @@ impl Checked {
         let Some(text) = node.text() else {
             return self.mistyped(name, node, "a regular expression", "use a quoted string");
         };
-        self.compiles(&format!("`{name}`"), node.at, text);
-    }
-
-    /// `what` is how the expression is called.
-    fn compiles(&mut self, what: &str, at: Place, text: &str) {
-        if let Err(e) = regex::RegexBuilder::new(text)
-            .size_limit(MAX_REGEX_BYTES)
-            .build()
-        {
-            let why = e.to_string();
-            let why = why
-                .lines()
-                .last()
-                .unwrap_or_default()
-                .trim_start_matches("error: ");
-            let instead = "use RE2 syntax, without lookaround or backreferences; escape a parenthesis as `\\(`";
-            self.findings.error(
-                at,
-                format!("{what} is not a valid regular expression: {why}"),
-                instead,
-            );
-        }
+        compiles(&format!("`{name}`"), node.at, text, &mut self.findings);
     }
 
     fn plain(&mut self, name: &str, want: Want, node: &Node) {

@@ -2,11 +2,12 @@
 //! there, and the habits that keep a run safe.
 
 mod actions;
+mod results;
+mod secrets;
 
 use crate::check::{Checked, Reading, is_name};
-use crate::expr::Template;
 use crate::finding::{Findings, Place, nearest};
-use crate::node::{Kind, Node};
+use crate::node::Node;
 use crate::settle;
 use crate::typed::parameter;
 use std::collections::BTreeMap;
@@ -61,8 +62,8 @@ pub(crate) fn check(root: &Node, checked: &mut Checked) {
         belongs(step, &steps, findings);
         actions::check(step.section, step.node, root, findings);
     }
-    steps_are_read_after_they_ran(&steps, readings, findings);
-    secrets_stay_hidden(&steps, findings);
+    results::check(&steps, readings, findings);
+    secrets::check(&steps, findings);
 }
 
 fn metadata(root: &Node, findings: &mut Findings) {
@@ -470,142 +471,5 @@ fn belongs(step: &Placed<'_>, all: &[Placed<'_>], findings: &mut Findings) {
                 instead,
             );
         }
-    }
-}
-
-fn steps_are_read_after_they_ran(
-    steps: &[Placed<'_>],
-    readings: &[Reading],
-    findings: &mut Findings,
-) {
-    for reading in readings {
-        unknown_checks(steps, reading, findings);
-        // The step that reads is the last one that begins at or before the expression.
-        let reader = steps.iter().rposition(|s| s.node.at <= reading.at);
-        for name in reading
-            .paths
-            .iter()
-            .filter(|p| p[0] == "steps")
-            .filter_map(|p| p.get(1))
-        {
-            // A probe runs apart from the run: nothing reads it, and it reads nothing.
-            let of_run = |s: &&Placed<'_>| s.section != DIAGNOSE;
-            let names = || steps.iter().filter(of_run).map(|s| s.name);
-            let place = steps.iter().position(|s| of_run(&s) && s.name == name);
-            match (place, reader) {
-                (None, _) => {
-                    let instead = match nearest(name, names()) {
-                        Some(near) => format!("did you mean `steps.{near}`?"),
-                        None => format!(
-                            "defined checks and steps: {}",
-                            list(&names().collect::<Vec<_>>())
-                        ),
-                    };
-                    findings.error(
-                        reading.at,
-                        format!("unknown check or step `{name}`"),
-                        instead,
-                    );
-                }
-                (Some(read), Some(reader)) if read == reader => {
-                    findings.error(
-                        reading.at,
-                        format!("`{name}` reads its own result"),
-                        "use `result` in `expect`",
-                    );
-                }
-                (Some(read), Some(reader)) if read > reader => {
-                    let instead = format!("move `{name}` before this step");
-                    findings.error(
-                        reading.at,
-                        format!("the result of `{name}` is read before that step runs"),
-                        instead,
-                    );
-                }
-                _ => {}
-            }
-        }
-    }
-}
-
-/// Warns about a check that does not exist. It is no error, because 0.5 loads such a playbook.
-fn unknown_checks(steps: &[Placed<'_>], reading: &Reading, findings: &mut Findings) {
-    let checks = || {
-        steps
-            .iter()
-            .filter(|s| s.section == "pre_execution_checks")
-            .map(|s| s.name)
-    };
-    let read = reading.paths.iter().filter(|path| path[0] == "checks");
-    for name in read.filter_map(|path| path.get(1)) {
-        if !checks().any(|check| check == name) {
-            let instead = format!("defined checks: {}", list(&Vec::from_iter(checks())));
-            findings.warning(reading.at, format!("unknown check `{name}`"), instead);
-        }
-    }
-}
-
-/// Secrets may go where nothing is kept and nobody looks: bound values, headers, a command's
-/// environment. Its arguments stand in the process list for all to read.
-fn secrets_stay_hidden(steps: &[Placed<'_>], findings: &mut Findings) {
-    for step in steps {
-        for (key, value) in step.node.entries() {
-            let open = matches!(
-                key.name.as_str(),
-                "condition"
-                    | "expect"
-                    | "when"
-                    | "argv"
-                    | "path"
-                    | "series"
-                    | "unit"
-                    | "match"
-                    | "cwd"
-                    | "stdin"
-                    | "args"
-                    | "validate"
-                    | "line"
-                    | "owner"
-                    | "mode"
-                    | "key"
-                    | "value"
-                    | "interface"
-                    | "mtu"
-                    | "values"
-                    | "items"
-                    | "pattern"
-                    | "skip"
-                    | "where"
-                    | "sort"
-                    | "select"
-                    | "replacement"
-                    | "content"
-                    | "source"
-                    | "target"
-                    | "to"
-            );
-            if open && let Some(at) = names_a_secret(value) {
-                let instead = "pass it in a command's `env:` or a query's `bind:`";
-                findings.error(
-                    at,
-                    format!("a secret in `{}` would be exposed", key.name),
-                    instead,
-                );
-            }
-        }
-    }
-}
-
-fn names_a_secret(node: &Node) -> Option<Place> {
-    match &node.kind {
-        Kind::Text(text) => {
-            let reads = |e: &crate::Expr| e.paths().iter().any(|p| p[0] == "secret");
-            let in_template = Template::parse(text).is_ok_and(|t| !t.secrets().is_empty());
-            let in_condition = crate::Expr::parse(text).is_ok_and(|e| reads(&e));
-            (in_template || in_condition).then_some(node.at)
-        }
-        Kind::List(items) => items.iter().find_map(names_a_secret),
-        Kind::Map(entries) => entries.iter().find_map(|(_, v)| names_a_secret(v)),
-        _ => None,
     }
 }

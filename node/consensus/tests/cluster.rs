@@ -271,12 +271,7 @@ async fn a_member_without_a_vote_deposes_nobody_and_leads_nobody() {
         if round == 0 {
             let now = cluster.node(leader).metrics();
             assert_eq!((now.term, now.leads), (before.term, true));
-            cluster
-                .net
-                .cut
-                .lock()
-                .unwrap()
-                .insert(cluster.node(leader).node());
+            cluster.isolate(leader);
             tokio::time::sleep(Timeouts::default().election_max).await;
         }
     }

@@ -54,12 +54,7 @@ async fn a_write_wakes_the_voters_when_the_leader_is_lost() {
     let writer = cluster.node((leader + 1) % 3);
     let is_fresh = || writer.is_idle() && writer.age().unwrap() < Duration::from_millis(100);
     until("an idle heartbeat arrives", is_fresh).await;
-    cluster
-        .net
-        .cut
-        .lock()
-        .unwrap()
-        .insert(cluster.node(leader).node());
+    cluster.isolate(leader);
     cluster.kill(leader).await;
     let other = cluster.node((leader + 2) % 3);
     let woken = async {
@@ -74,12 +69,7 @@ async fn a_write_wakes_the_voters_when_the_leader_is_lost() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_leader_is_replaced_without_a_request() {
     let (mut cluster, leader) = idle_cluster().await;
-    cluster
-        .net
-        .cut
-        .lock()
-        .unwrap()
-        .insert(cluster.node(leader).node());
+    cluster.isolate(leader);
     cluster.kill(leader).await;
     assert_ne!(cluster.leader().await, leader);
     // The group is idle again only when every member responds.

@@ -81,6 +81,11 @@ fn patient() -> Timeouts {
 }
 
 impl Cluster {
+    /// Cuts a node off from the others.
+    pub(crate) fn isolate(&self, n: usize) {
+        self.net.cut.lock().unwrap().insert(self.node(n).node());
+    }
+
     pub async fn of(size: usize, snapshot_every: u64) -> Self {
         Self::form(size, snapshot_every, false, patient()).await
     }

@@ -189,20 +189,8 @@ fn keys(node: &Node, selector: &str, default: &str, all: &[Key], findings: &mut 
     }
     if let Some(pattern) = node.get("pattern")
         && let Some(text) = pattern.text().and_then(crate::expr::rewrite::literal_text)
-        && let Err(error) = regex::Regex::new(&text)
     {
-        let error = error.to_string();
-        let cause = error
-            .lines()
-            .last()
-            .unwrap_or_default()
-            .trim_start_matches("error: ");
-        let message = format!("`pattern` is not a valid regular expression: {cause}");
-        findings.error(
-            pattern.at,
-            message,
-            "use RE2 syntax, without lookaround or backreferences",
-        );
+        crate::check::compiles("`pattern`", pattern.at, &text, findings);
     }
 }
 
