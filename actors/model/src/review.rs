@@ -178,6 +178,13 @@ fn describe(action: &Value) -> String {
             vec![items("values").map(named).collect::<Vec<_>>().join("; ")]
         }
         "undo" => vec!["restore".into(), text(&action["restores"])],
+        // A narrow table must not cut off what is changed.
+        "file" => {
+            let mut all = settings(action);
+            all.sort_by_key(|s| (!s.starts_with("operation="), !s.starts_with("path=")));
+            all.insert(0, "file".into());
+            all
+        }
         kind => [kind.to_owned()]
             .into_iter()
             .chain(settings(action))
@@ -237,6 +244,10 @@ mod tests {
             (
                 json!({"type": "process", "grace": {"secs": 5, "nanos": 0}, "match": {"name": "java", "pid": null}, "signal": "TERM"}),
                 "process grace=5s name=java signal=TERM",
+            ),
+            (
+                json!({"type": "file", "append": true, "operation": "edit", "path": "/etc/hosts"}),
+                "file operation=edit path=/etc/hosts append=true",
             ),
         ] {
             assert_eq!(describe(&action), expected);
