@@ -56,6 +56,7 @@ pub use network::{Alive, Lane, MAX_FRAME_BYTES, NoPeers, PeerTransport, REQUEST,
 pub use segments::SegmentChain;
 pub use store::StoreError;
 pub use store::log::SyncTimes;
+pub use store::sled_dir::SledDir;
 pub use types::{Group, Peer};
 
 use crate::mirror::Mirror;

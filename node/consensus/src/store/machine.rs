@@ -265,6 +265,7 @@ impl Machine {
             return Err(e);
         }
         inner.since_checkpoint = 0;
+        inner.state = inner.state.take().map(StateStore::compacted).transpose()?;
         Ok(())
     }
 

@@ -1,5 +1,5 @@
 //! The cluster's state on disk: the Raft log (`log`, on the write-ahead log of `wal`), the applied state
-//! (`state`, the home of sled), the newest snapshot (`snapshot`), and the state machine that ties
+//! (`state`, in a `sled_dir`), the newest snapshot (`snapshot`), and the state machine that ties
 //! them to the chain (`machine`).
 //!
 //! The log is what makes a command durable: nothing is acknowledged before its entry is on the
@@ -10,6 +10,7 @@
 
 pub(crate) mod log;
 pub(crate) mod machine;
+pub(crate) mod sled_dir;
 pub(crate) mod snapshot;
 pub(crate) mod state;
 pub(crate) mod syncs;

@@ -2,16 +2,15 @@
 //! and how far they were applied, changed together or not at all.
 
 use super::StoreError;
+use super::sled_dir::SledDir;
 use crate::ledger::{Change, Ledger, Row};
 use crate::types::{LogId, Membership};
 use hale_model::{Digest, wire};
 use serde::{Deserialize, Serialize};
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
 const CHECKSUM_BYTES: usize = 8;
-const CACHE_BYTES: u64 = 8 << 20;
 /// The key of what is no row of the ledger; rows' keys begin with another byte.
 const APPLIED: &[u8] = b"applied";
 const ROW: u8 = b'/';
@@ -26,23 +25,15 @@ pub(crate) struct Progress {
 /// The applied state.
 pub(crate) struct StateStore {
     path: PathBuf,
-    db: sled::Db,
+    dir: SledDir,
 }
 
 impl StateStore {
     /// Opens the state in `path`, or makes an empty one, and reads it all.
     pub(crate) fn open(path: &Path) -> Result<(Self, Progress, Ledger), StoreError> {
         // sled asserts on some kinds of damage; an assertion is an answer too, not a crash.
-        let opened = std::panic::catch_unwind(|| {
-            sled::Config::new()
-                .path(path)
-                .cache_capacity(CACHE_BYTES)
-                .flush_every_ms(None)
-                .mode(sled::Mode::LowSpace)
-                .open()
-        });
-        let db = match opened {
-            Ok(Ok(db)) => db,
+        let dir = match std::panic::catch_unwind(|| SledDir::open(path)) {
+            Ok(Ok(dir)) => dir,
             Ok(Err(sled::Error::Io(e))) if e.to_string().contains("lock") => {
                 return Err(StoreError::InUse {
                     path: path.to_owned(),
@@ -54,7 +45,7 @@ impl StateStore {
         };
         let store = Self {
             path: path.to_owned(),
-            db,
+            dir,
         };
         let (progress, ledger) = store.load()?;
         Ok((store, progress, ledger))
@@ -63,7 +54,7 @@ impl StateStore {
     fn load(&self) -> Result<(Progress, Ledger), StoreError> {
         let damaged = |what: String| StoreError::damaged(&self.path, what);
         let (mut progress, mut rows) = (Progress::default(), vec![]);
-        for found in self.db.iter() {
+        for found in self.dir.db().iter() {
             let (key, value) = found.map_err(|e| damaged(e.to_string()))?;
             let value = unsealed(&key, &value)
                 .ok_or_else(|| damaged("a value does not match its checksum".into()))?;
@@ -96,7 +87,7 @@ impl StateStore {
     /// Stores these rows instead of all there were.
     pub(crate) fn replace(&self, rows: Vec<(Row, Vec<u8>)>, progress: &Progress) -> io::Result<()> {
         let mut batch = sled::Batch::default();
-        for key in self.db.iter().keys() {
+        for key in self.dir.db().iter().keys() {
             batch.remove(key.map_err(io::Error::other)?);
         }
         for (row, bytes) in rows {
@@ -109,14 +100,20 @@ impl StateStore {
     fn apply(&self, mut batch: sled::Batch, progress: &Progress) -> io::Result<()> {
         let progress = wire::encode(progress).map_err(io::Error::other)?;
         batch.insert(APPLIED, sealed(APPLIED, &progress));
-        self.db.apply_batch(batch).map_err(io::Error::other)?;
-        self.db.flush().map_err(io::Error::other)?;
-        // sled's flush only asks for write-back (sync_file_range); this waits for the disk.
-        File::open(self.path.join("db"))?.sync_data()
+        self.dir.db().apply_batch(batch)?;
+        self.dir.sync()
+    }
+
+    /// Reclaims leaked disk space, if there is enough of it.
+    pub(crate) fn compacted(mut self) -> io::Result<Self> {
+        if self.dir.needs_compaction() {
+            self.dir = self.dir.compact(&[])?;
+        }
+        Ok(self)
     }
 
     pub(crate) fn disk_bytes(&self) -> u64 {
-        self.db.size_on_disk().unwrap_or(0)
+        self.dir.size()
     }
 }
 

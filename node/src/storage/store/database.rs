@@ -4,15 +4,15 @@
 //! partition counts its writes and rows, and a separate witness file records the write count.
 
 use super::{Changes, FORMAT, Part, Row, StoreError};
+use hale_consensus::SledDir;
 use hale_model::Digest;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
 
-/// How long to wait for the previous owner to release the file lock.
-const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
+const MARKER_FILE: &str = "FORMAT";
+const WITNESS_FILE: &str = "written";
 const CHECKSUM_BYTES: usize = 8;
 /// The key of a partition's counters. It cannot collide with other keys, which are text.
 const COUNT_KEY: &[u8] = b"\0count";
@@ -43,7 +43,7 @@ impl Counters {
 /// An open sled database with one tree per partition.
 pub(super) struct Database {
     path: PathBuf,
-    db: sled::Db,
+    dir: SledDir,
     trees: Vec<sled::Tree>,
     counts: Vec<Mutex<Counters>>,
     witness: File,
@@ -60,7 +60,7 @@ impl Database {
             what,
         };
         fs::create_dir_all(path).map_err(io)?;
-        let marker = path.join("FORMAT");
+        let marker = path.join(MARKER_FILE);
         match fs::read_to_string(&marker) {
             Ok(text) if text.trim() == FORMAT => {}
             // An empty marker is left by a power loss during creation.
@@ -78,15 +78,8 @@ impl Database {
             Err(e) => return Err(io(e)),
         }
         // sled panics on some kinds of corruption. Report that as damage instead of crashing.
-        let database = std::panic::catch_unwind(|| {
-            let db = open_sled(path)?;
-            let trees = Part::ALL
-                .iter()
-                .map(|p| db.open_tree(p.name()))
-                .collect::<Result<_, _>>()?;
-            Ok::<_, sled::Error>((db, trees))
-        });
-        let (db, trees) = match database {
+        let database = std::panic::catch_unwind(|| SledDir::open(path).and_then(with_trees));
+        let (dir, trees) = match database {
             Ok(Ok(parts)) => parts,
             Ok(Err(sled::Error::Io(e))) => return Err(io(e)),
             Ok(Err(e)) => return Err(damaged(e.to_string())),
@@ -97,11 +90,11 @@ impl Database {
             .truncate(false)
             .read(true)
             .write(true)
-            .open(path.join("written"))
+            .open(path.join(WITNESS_FILE))
             .map_err(io)?;
         let store = Self {
             path: path.to_owned(),
-            db,
+            dir,
             trees,
             counts: Part::ALL.map(|_| Mutex::default()).into(),
             witness,
@@ -114,7 +107,17 @@ impl Database {
 
     /// Returns the size on disk in bytes.
     pub(super) fn size(&self) -> u64 {
-        self.db.size_on_disk().unwrap_or(0)
+        self.dir.size()
+    }
+
+    pub(super) fn needs_compaction(&self) -> bool {
+        self.dir.needs_compaction()
+    }
+
+    pub(super) fn compact(mut self) -> sled::Result<Self> {
+        self.trees.clear();
+        (self.dir, self.trees) = with_trees(self.dir.compact(&[MARKER_FILE, WITNESS_FILE])?)?;
+        Ok(self)
     }
 
     fn count(&self, part: Part) -> MutexGuard<'_, Counters> {
@@ -205,11 +208,7 @@ impl Database {
         batch.insert(COUNT_KEY, with_checksum(&count.bytes()));
         tree.apply_batch(batch).map_err(|e| self.write_error(e))?;
         *current = count;
-        tree.flush().map_err(|e| self.write_error(e))?;
-        // sled's flush only starts write-back (sync_file_range); this waits for the disk.
-        File::open(self.path.join("db"))
-            .and_then(|f| f.sync_data())
-            .map_err(|e| self.write_error(e))?;
+        self.dir.sync().map_err(|e| self.write_error(e))?;
         // The witness must never be ahead of the data. If it lags, it can only miss a loss.
         let writes = count.writes.to_be_bytes();
         let mut witness = writes.to_vec();
@@ -251,26 +250,10 @@ impl Database {
     }
 }
 
-/// Opens sled, waiting for an exiting process or for sled's own threads to release the lock.
-fn open_sled(path: &Path) -> Result<sled::Db, sled::Error> {
-    let started = Instant::now();
-    loop {
-        let database = sled::Config::new()
-            .path(path)
-            .cache_capacity(8 << 20)
-            .flush_every_ms(None)
-            .mode(sled::Mode::LowSpace)
-            .open();
-        match database {
-            Err(sled::Error::Io(e))
-                if e.to_string().contains("could not acquire lock")
-                    && started.elapsed() < LOCK_TIMEOUT =>
-            {
-                std::thread::park_timeout(Duration::from_millis(20));
-            }
-            other => return other,
-        }
-    }
+fn with_trees(dir: SledDir) -> sled::Result<(SledDir, Vec<sled::Tree>)> {
+    let trees = Part::ALL.iter().map(|part| dir.db().open_tree(part.name()));
+    let trees = trees.collect::<Result<_, _>>()?;
+    Ok((dir, trees))
 }
 
 /// Writes the format marker of a new store, atomically and durably.

@@ -106,6 +106,9 @@ impl HostStore {
         changes: impl IntoIterator<Item = (Vec<u8>, Option<Vec<u8>>)>,
     ) -> Result<(), StoreError> {
         let changes: Changes = changes.into_iter().collect();
+        if self.with(Database::needs_compaction) == Some(true) {
+            self.compact();
+        }
         let result = self.with(|database| database.write(part, &changes));
         match result {
             Some(Err(StoreError::Write { source, .. })) if self.has_free_space() => {
@@ -135,6 +138,23 @@ impl HostStore {
     fn with<T>(&self, f: impl FnOnce(&Database) -> T) -> Option<T> {
         let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
         database.as_ref().map(f)
+    }
+
+    /// Reclaims leaked disk space, unless another thread just has. A failure closes the store.
+    fn compact(&self) {
+        let mut database = self
+            .database
+            .write()
+            .unwrap_or_else(PoisonError::into_inner);
+        match database
+            .take_if(|d| d.needs_compaction())
+            .map(Database::compact)
+        {
+            Some(Ok(compacted)) => *database = Some(compacted),
+            Some(Err(error)) => tracing::error!(path = %self.path.display(), %error,
+                "failed to open the local store after a compaction; retrying"),
+            None => {}
+        }
     }
 
     /// Closes the store if it is open, then reopens it from disk.

@@ -26,6 +26,35 @@ fn writes_survive_a_restart() {
 }
 
 #[test]
+fn concurrent_writes_beside_large_rows_lose_nothing_and_take_bounded_space() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("state");
+    let store = HostStore::open(&path).unwrap();
+    let large = Vec::from_iter((1..10).map(|n| (vec![n], vec![n; 40_000])));
+    let parts = [Part::Journal, Part::Incidents];
+    // Each round splits and merges a page, and sled leaks its file.
+    let churn = |part| {
+        let rows = large.iter().cloned().map(|(key, value)| (key, Some(value)));
+        store.write(part, rows).unwrap();
+        for _ in 0..100 {
+            for value in [Some(vec![]), None] {
+                let rows = (10..24).map(|n| (vec![n], value.clone()));
+                store.write(part, rows).unwrap();
+            }
+        }
+    };
+    let directory = || std::os::unix::fs::MetadataExt::ino(&fs::metadata(&path).unwrap());
+    // The open handle keeps the original's inode from being reused.
+    let (_original, before) = (File::open(&path).unwrap(), directory());
+    std::thread::scope(|scope| drop(parts.map(|part| scope.spawn(move || churn(part)))));
+    assert_ne!(directory(), before, "the store was never compacted");
+    assert!(store.size() < 16 << 20, "{} bytes", store.size());
+    drop(store);
+    let store = HostStore::open(&path).unwrap();
+    assert!(parts.iter().all(|part| store.scan(*part).unwrap() == large));
+}
+
+#[test]
 fn lost_rows_are_reported_as_damage() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("state");

@@ -28,7 +28,7 @@ use std::thread::JoinHandle;
 pub(super) use self::open::OpenError;
 
 /// Room for this many bytes is taken at once; a frame may go beyond.
-const SEGMENT_BYTES: u64 = 8 << 20;
+const SEGMENT_BYTES: u64 = 2 << 20;
 /// Of so many syncs the times are kept, for the percentiles.
 const TIMES_KEPT: usize = 1024;
 

@@ -1,0 +1,276 @@
+//! A sled database whose writes are durable and whose size is bounded.
+//!
+//! sled 0.34 stores each page over 128 KiB in a file of its own, a blob. It syncs neither blobs nor
+//! its log, and never deletes the blob of a page that is split or merged just after it was written.
+//! [`SledDir`] syncs both, and reclaims leaked blobs by replacing the directory with a copy.
+
+use super::locked;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+const CACHE_BYTES: u64 = 8 << 20;
+/// Blobs may grow by this much, or by a quarter of the database, before a compaction is due.
+const MIN_GROWTH_BYTES: u64 = 4 << 20;
+/// A compaction must leave this much space free.
+const MIN_FREE_BYTES: u64 = 256 << 20;
+/// How long to wait for sled's threads, or for an exiting process, to release a database.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// An open sled database and its directory.
+pub struct SledDir {
+    path: PathBuf,
+    db: sled::Db,
+    /// The length of each blob when it was last synced.
+    blobs: Mutex<BTreeMap<PathBuf, u64>>,
+    /// The size of the blobs above which a compaction is due.
+    max_blob_bytes: u64,
+}
+
+impl SledDir {
+    /// Opens or creates the database in `path`.
+    ///
+    /// # Errors
+    /// Fails if it is damaged, unreadable or in use. sled panics on some kinds of damage.
+    pub fn open(path: &Path) -> sled::Result<Self> {
+        // If it stays locked, sled reports that.
+        let _ = wait_until_closed(path);
+        let db = sled::Config::new()
+            .path(path)
+            .cache_capacity(CACHE_BYTES)
+            .flush_every_ms(None)
+            .mode(sled::Mode::LowSpace)
+            .open()?;
+        let path = path.canonicalize()?;
+        // Either side of a compaction's exchange may be left over. Both are redundant.
+        let _ = fs::remove_dir_all(staging(&path));
+        Ok(Self {
+            blobs: Mutex::new(list_blobs(&path)?),
+            max_blob_bytes: MIN_GROWTH_BYTES.max(db.size_on_disk()? / 4),
+            path,
+            db,
+        })
+    }
+
+    /// Returns the database.
+    pub fn db(&self) -> &sled::Db {
+        &self.db
+    }
+
+    /// Returns the size on disk in bytes.
+    pub fn size(&self) -> u64 {
+        self.db.size_on_disk().unwrap_or(0)
+    }
+
+    /// Waits until the disk has all earlier writes.
+    ///
+    /// # Errors
+    /// Fails if the disk does. The database must then be reopened.
+    pub fn sync(&self) -> io::Result<()> {
+        // This only starts write-back (sync_file_range).
+        self.db.flush()?;
+        let mut synced = locked(&self.blobs);
+        let blobs = list_blobs(&self.path)?;
+        let is_new = |(blob, len): &(&PathBuf, &u64)| synced.get(*blob) != Some(*len);
+        let new: Vec<_> = blobs.iter().filter(is_new).collect();
+        for (blob, _) in &new {
+            unless_deleted(sync_path(blob))?;
+        }
+        if !new.is_empty() {
+            sync_path(&self.path.join("blobs"))?;
+        }
+        *synced = blobs;
+        drop(synced);
+        File::open(self.path.join("db"))?.sync_data()
+    }
+
+    /// Returns whether [`Self::compact`] is due.
+    pub fn needs_compaction(&self) -> bool {
+        self.blob_bytes() > self.max_blob_bytes
+    }
+
+    fn blob_bytes(&self) -> u64 {
+        locked(&self.blobs).values().sum()
+    }
+
+    /// Atomically replaces the directory with a copy of its rows and of the files `companions`. If
+    /// that fails, the original stays in use. The caller must have dropped its trees.
+    ///
+    /// # Errors
+    /// Fails only if the database cannot be reopened.
+    pub fn compact(self, companions: &[&str]) -> sled::Result<Self> {
+        let (path, staging) = (self.path.clone(), staging(&self.path));
+        let (mut this, result) = match self.copy_to(&staging, companions) {
+            Err(error) => (self, Err(error)),
+            Ok(()) => {
+                drop(self);
+                // sled deletes blobs by path, so it must have finished with the original.
+                let exchange = || renameat_with(CWD, &staging, CWD, &path, RenameFlags::EXCHANGE);
+                let result = wait_until_closed(&path).and_then(|()| Ok(exchange()?));
+                sync_path(path.parent().unwrap_or(&path))?;
+                (Self::open(&path)?, result)
+            }
+        };
+        if let Err(error) = result {
+            tracing::warn!(path = %path.display(), %error, "failed to compact a database; will retry when it has grown");
+            let _ = fs::remove_dir_all(staging);
+        }
+        this.max_blob_bytes = this.blob_bytes() + MIN_GROWTH_BYTES.max(this.size() / 4);
+        Ok(this)
+    }
+
+    /// Writes a durable copy, and compares it with the original.
+    fn copy_to(&self, target: &Path, companions: &[&str]) -> io::Result<()> {
+        let disk = rustix::fs::statvfs(&self.path)?;
+        if disk.f_bavail.saturating_mul(disk.f_frsize) < MIN_FREE_BYTES + self.size() {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        fs::create_dir(target)?;
+        fs::set_permissions(target, fs::metadata(&self.path)?.permissions())?;
+        for name in companions {
+            fs::hard_link(self.path.join(name), target.join(name))?;
+        }
+        let copy = Self::open(target)?;
+        for name in self.db.tree_names() {
+            let tree = copy.tree(&name)?;
+            for row in &self.tree(&name)? {
+                let (key, value) = row?;
+                tree.insert(key, value)?;
+            }
+        }
+        copy.sync()?;
+        drop(copy);
+        let copy = Self::open(target)?;
+        for name in self.db.tree_names() {
+            if !copy.tree(&name)?.iter().eq(&self.tree(&name)?) {
+                return Err(io::Error::other("the copy differs from the original"));
+            }
+        }
+        copy.sync()?;
+        drop(copy);
+        wait_until_closed(target)?;
+        for entry in fs::read_dir(target)? {
+            sync_path(&entry?.path())?;
+        }
+        sync_path(target)
+    }
+
+    fn tree(&self, name: &[u8]) -> sled::Result<sled::Tree> {
+        match self.db.name() == name {
+            true => Ok((*self.db).clone()),
+            false => self.db.open_tree(name),
+        }
+    }
+}
+
+fn staging(path: &Path) -> PathBuf {
+    path.with_added_extension("compacting")
+}
+
+fn sync_path(path: &Path) -> io::Result<()> {
+    File::open(path)?.sync_all()
+}
+
+/// sled's threads delete blobs at any time.
+fn unless_deleted<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn list_blobs(dir: &Path) -> io::Result<BTreeMap<PathBuf, u64>> {
+    let mut blobs = BTreeMap::new();
+    for entry in fs::read_dir(dir.join("blobs"))? {
+        let entry = entry?;
+        blobs.extend(unless_deleted(entry.metadata())?.map(|m| (entry.path(), m.len())));
+    }
+    Ok(blobs)
+}
+
+fn wait_until_closed(dir: &Path) -> io::Result<()> {
+    let (file, began) = (File::open(dir.join("db"))?, Instant::now());
+    while let Err(error) = file.try_lock() {
+        if began.elapsed() > LOCK_TIMEOUT {
+            return Err(error.into());
+        }
+        std::thread::park_timeout(Duration::from_millis(5));
+    }
+    // Closing would not release the lock while a child process that is being started shares it.
+    file.unlock()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Splits and merges a page of large rows until a compaction is due.
+    fn bloated(path: &Path) -> SledDir {
+        let dir = SledDir::open(path).unwrap();
+        dir.db.open_tree("other").unwrap().insert("a", "1").unwrap();
+        for key in 0..10 {
+            dir.db.insert([key], vec![key; 20_000]).unwrap();
+        }
+        for _ in 0..500 {
+            for key in 10..24 {
+                dir.db.insert([key], "temporary").unwrap();
+            }
+            for key in 10..24 {
+                dir.db.remove([key]).unwrap();
+            }
+            dir.sync().unwrap();
+            if dir.needs_compaction() {
+                return dir;
+            }
+        }
+        panic!("sled no longer leaks blobs");
+    }
+
+    fn rows(dir: &SledDir) -> Vec<(sled::IVec, sled::IVec)> {
+        let other = dir.tree(b"other").unwrap();
+        dir.db.iter().chain(&other).map(Result::unwrap).collect()
+    }
+
+    #[test]
+    fn a_compaction_keeps_rows_and_companions_and_frees_leaked_blobs() {
+        let top = tempfile::tempdir().unwrap();
+        let (real, link) = (top.path().join("real"), top.path().join("link"));
+        fs::create_dir(&real).unwrap();
+        std::os::unix::fs::symlink(&real, &link).unwrap();
+        fs::write(real.join("FORMAT"), "1").unwrap();
+        let dir = bloated(&link);
+        let before = rows(&dir);
+        let dir = dir.compact(&["FORMAT"]).unwrap();
+        assert!(dir.blob_bytes() < MIN_GROWTH_BYTES / 2 && !dir.needs_compaction());
+        assert!(link.is_symlink() && !staging(&real).exists());
+        assert_eq!(fs::read_to_string(link.join("FORMAT")).unwrap(), "1");
+        drop(dir);
+        assert!(before.len() == 11 && rows(&SledDir::open(&link).unwrap()) == before);
+    }
+
+    #[test]
+    fn a_failed_compaction_keeps_the_original_and_is_not_repeated_at_once() {
+        let top = tempfile::tempdir().unwrap();
+        let dir = bloated(&top.path().join("state"));
+        let before = rows(&dir);
+        let dir = dir.compact(&["missing"]).unwrap();
+        assert!(rows(&dir) == before && !dir.needs_compaction());
+        assert!(!staging(&dir.path).exists());
+    }
+
+    #[test]
+    fn the_copy_of_an_interrupted_compaction_is_removed() {
+        let top = tempfile::tempdir().unwrap();
+        let path = top.path().join("state");
+        let dir = bloated(&path);
+        let before = rows(&dir);
+        dir.copy_to(&staging(&path), &[]).unwrap();
+        drop(dir);
+        assert!(rows(&SledDir::open(&path).unwrap()) == before);
+        assert!(!staging(&path).exists());
+    }
+}
