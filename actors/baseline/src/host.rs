@@ -116,6 +116,8 @@ struct Series {
     asked: bool,
     seen_at: Timestamp,
     unsaved: bool,
+    /// The store may have a row for it.
+    is_stored: bool,
     save_turn: u8,
 }
 
@@ -392,12 +394,13 @@ impl HostBaselines {
         } else if self.series.len() - self.external >= self.config.max_series {
             self.evict_built_in();
         }
+        let is_stored =
+            self.gone.remove(&sample.series) || self.restored.contains_key(&sample.series);
         let mut baseline = match self.restored.remove(&sample.series) {
             Some(restored) => *restored,
             None => self.begun(sample, at),
         };
         baseline.set_profile(self.config.profile_for(sample, &self.tags));
-        self.gone.remove(&sample.series);
         let series = Series {
             sample: sample.clone(),
             baseline,
@@ -410,6 +413,7 @@ impl HostBaselines {
             asked: false,
             seen_at: at,
             unsaved: false,
+            is_stored,
             save_turn: (self.external % usize::from(SAVE_TURNS)) as u8,
         };
         self.series.insert(sample.series.clone(), Box::new(series));
@@ -545,7 +549,7 @@ impl HostBaselines {
                 Ok(bytes) => rows.push((name(key), Some(bytes))),
                 Err(error) => tracing::warn!(series = %key, %error, "failed to encode a baseline"),
             }
-            series.unsaved = false;
+            (series.unsaved, series.is_stored) = (false, true);
         }
         let jobs = self.jobs.unsaved();
         rows.extend(jobs.map(|bytes| (JOBS_ROW.to_vec(), Some(bytes))));
@@ -562,6 +566,10 @@ impl HostBaselines {
                 Some(series) => series.unsaved = true,
                 None => drop(self.gone.insert(key)),
             }
+        }
+        // The store may fail for long. Rows that stay behind are removed at the next start.
+        while self.gone.len() > self.config.max_series + self.external {
+            self.gone.pop_first();
         }
     }
 

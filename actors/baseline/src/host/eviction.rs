@@ -41,12 +41,14 @@ impl HostBaselines {
         let oldest: Vec<SeriesKey> = ages.into_iter().map(|(_, key)| key.clone()).collect();
         let count = oldest.len();
         for key in oldest {
-            self.series.remove(&key);
-            self.gone.insert(key);
+            if self
+                .series
+                .remove(&key)
+                .is_some_and(|series| series.is_stored)
+            {
+                self.gone.insert(key);
+            }
             self.evicted += 1;
-        }
-        while self.gone.len() > self.config.max_series + self.external {
-            self.gone.pop_first();
         }
         count
     }
@@ -85,6 +87,17 @@ mod tests {
             rate,
             ..Sample::counter(SeriesKey::new(name), value)
         }
+    }
+
+    #[test]
+    fn every_saved_series_of_a_burst_is_removed_from_the_store() {
+        let mut host = host();
+        let burst = (0..100).map(|n| external(format!("job.n{n}"), 1.0, Some(1.0)));
+        observe(&mut host, 0, burst.collect());
+        assert_eq!(host.unsaved().len(), 100);
+        observe(&mut host, 3600, vec![]);
+        let removed = host.unsaved().into_iter().filter(|(_, row)| row.is_none());
+        assert_eq!((removed.count(), host.len()), (90, 10));
     }
 
     #[test]
