@@ -12,9 +12,9 @@ pub use endpoint::{Answer, BATCH, Endpoint};
 use crate::catalogue::Entry;
 use crate::confidence::Policy;
 use crate::embed::Embedder;
-use crate::incident::{Change, Correlator, Saved, Settings};
+use crate::incident::{Change, Settings};
 use crate::rank::Ranker;
-use crate::schedule::{Attempts, CORRELATOR_KEY, Effect, Event, Record, Scheduler};
+use crate::schedule::{Attempts, Effect, Event, Scheduler};
 use evaluation::Evaluation;
 use hale_model::ledger::{History, Window};
 use hale_model::port::Port;
@@ -26,7 +26,11 @@ use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
+
+/// Limit on concurrent evaluations. More would compete for the CPU until their probes time out.
+const MAX_EVALUATIONS: usize = 8;
 
 /// The actor.
 #[derive(Debug, Default, Clone, Copy)]
@@ -85,8 +89,8 @@ pub struct Ports {
     pub consumers: Port<ConsumersAsked, Vec<Consumer>>,
     /// Returns all persisted keys and values.
     pub load: Port<(), Vec<(String, Vec<u8>)>>,
-    /// Writes and deletes keys atomically.
-    pub save: Port<Vec<Kept>>,
+    /// Writes and deletes keys atomically. Returns whether it succeeded.
+    pub save: Port<Vec<Kept>, bool>,
 }
 
 /// The actor's start-up arguments.
@@ -150,6 +154,7 @@ pub struct State {
     scheduler: Scheduler,
     software: Arc<BTreeMap<ServiceName, String>>,
     ports: Ports,
+    evaluations: Arc<Semaphore>,
     ranker: Option<Arc<Ranker>>,
     endpoint: Option<Arc<endpoint::Asked>>,
     /// The task that has the endpoint embed the current library. It ends with the actor.
@@ -176,9 +181,10 @@ impl Actor for DecisionActor {
             ports,
         } = arguments;
         let state = State {
-            scheduler: restore(settings, &ports).await,
+            scheduler: Scheduler::restore(now(), settings, (ports.load)(()).await),
             software: Arc::new(software),
             ports,
+            evaluations: Arc::new(Semaphore::new(MAX_EVALUATIONS)),
             ranker: None,
             endpoint: endpoint.map(|e| Arc::new(endpoint::Asked::new(e))),
             embedding: JoinSet::new(),
@@ -247,7 +253,11 @@ impl State {
         let mut queue = VecDeque::from(effects);
         while let Some(effect) = queue.pop_front() {
             match effect {
-                Effect::Save(writes) => (self.ports.save)(writes).await,
+                Effect::Save(writes) => {
+                    if !(self.ports.save)(writes).await {
+                        self.scheduler.on_save_failed();
+                    }
+                }
                 Effect::ReportChange(change) => (self.ports.changed)(*change).await,
                 Effect::ReportDecision(decided) => (self.ports.decided)(*decided).await,
                 Effect::ReportStillFailing(id) => {
@@ -280,8 +290,9 @@ impl State {
             endpoint: self.endpoint.clone(),
             ports: self.ports.clone(),
         };
-        let myself = myself.clone();
+        let (myself, evaluations) = (myself.clone(), Arc::clone(&self.evaluations));
         tokio::spawn(async move {
+            let _turn = evaluations.acquire().await;
             // The inner task turns a panic into an error that can be reported.
             let event = match tokio::spawn(evaluation.run()).await {
                 Ok(Ok((decided, probes))) => Event::Evaluated(Box::new(decided), probes),
@@ -323,23 +334,4 @@ fn build_index(myself: ActorRef<Message>, generation: u64, playbooks: Vec<Entry>
         }
         Err(e) => tracing::error!("failed to index playbooks; no decisions will be made: {e}"),
     });
-}
-
-async fn restore(settings: Settings, ports: &Ports) -> Scheduler {
-    let mut stored: BTreeMap<String, Vec<u8>> = (ports.load)(()).await.into_iter().collect();
-    let saved = stored.remove(CORRELATOR_KEY);
-    let saved = saved.and_then(|bytes| decode::<Saved>(CORRELATOR_KEY, &bytes));
-    let correlator = Correlator::restore(settings, saved.unwrap_or_default());
-    let records = stored
-        .iter()
-        .filter_map(|(key, bytes)| decode::<Record>(key, bytes));
-    Scheduler::new(now(), correlator, records.collect())
-}
-
-/// Decodes a stored value. One that is corrupt or from an incompatible version is logged and
-/// skipped; a fault that persists opens a new incident.
-fn decode<T: for<'de> serde::Deserialize<'de>>(key: &str, bytes: &[u8]) -> Option<T> {
-    serde_json::from_slice(bytes)
-        .inspect_err(|e| tracing::warn!("failed to decode stored value `{key}`; skipping it: {e}"))
-        .ok()
 }

@@ -327,7 +327,10 @@ impl Correlator {
     fn triggered(&self, observed: &Observed) -> Vec<Subject> {
         let persisted = observed.anomalies.iter().filter(|a| {
             let rounds = self.pending.get(&a.reading.series).copied().unwrap_or(0);
-            a.severity >= Severity::Warning && rounds >= self.settings.persist_rounds
+            // An anomaly outlasts its last abnormal reading. One that had to wait, as for a
+            // cooldown, may therefore belong to a fault that is over.
+            let is_current = rounds == self.settings.persist_rounds || a.reading.at >= observed.at;
+            a.severity >= Severity::Warning && rounds >= self.settings.persist_rounds && is_current
         });
         let by_series: BTreeSet<Subject> =
             persisted.map(|a| Subject::of_series(&a.reading)).collect();

@@ -150,7 +150,7 @@ async fn house_that_shows(
                     None => disk.remove(&key),
                 };
             }
-            async {}
+            async { true }
         }),
     };
     let arguments = Arguments {

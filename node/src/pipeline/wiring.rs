@@ -98,9 +98,10 @@ impl Context {
                                 .into_iter()
                                 .map(|(k, v)| (k.into_bytes(), v))
                                 .collect();
-                            if let Err(e) = context.save(Part::Incidents, rows).await {
-                                tracing::error!("failed to save incidents: {e}");
-                            }
+                            let saved = context.save(Part::Incidents, rows).await;
+                            saved
+                                .inspect_err(|e| tracing::error!("failed to save incidents: {e}"))
+                                .is_ok()
                         },
                     ),
                 };

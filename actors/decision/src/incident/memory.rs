@@ -12,12 +12,19 @@ const HORIZON: Duration = Duration::from_secs(30 * 86_400);
 /// The most endings that are remembered: over a hundred a day.
 const MAX_PAST: usize = 4096;
 
-/// An incident that ended.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+/// An incident that ended. Ordered by its end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Remembered {
-    signature: Digest,
-    opened_at: Timestamp,
     ended_at: Timestamp,
+    opened_at: Timestamp,
+    signature: Digest,
+}
+
+impl Remembered {
+    /// Returns a name that is unique on the host.
+    pub(crate) fn id(&self) -> String {
+        format!("{}/{}", self.ended_at.as_millis(), self.signature.short())
+    }
 }
 
 /// The incidents that ended.
@@ -78,7 +85,7 @@ impl Memory {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Saved {
     open: Vec<Open>,
-    past: Vec<Remembered>,
+    pub(crate) past: Vec<Remembered>,
 }
 
 impl Saved {

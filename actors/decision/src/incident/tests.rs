@@ -361,7 +361,11 @@ fn the_like_of_it_does_not_open_again_while_it_cools_down() {
         play(&mut correlator, (10..40).map(|s| round(s, &bad, &[]))),
         ""
     );
-    let again = play(&mut correlator, (80..84).map(|s| round(s, &bad, &[])));
+    let stale = play(&mut correlator, (76..80).map(|s| round(s, &bad, &[])));
+    assert_eq!(stale, "", "its last abnormal reading is old");
+    let mut fresh = bad;
+    fresh[0].reading.at = at(80);
+    let again = play(&mut correlator, (80..84).map(|s| round(s, &fresh, &[])));
     assert!(again.starts_with("80s opened"), "{again}");
     assert_eq!(correlator.open().next().unwrap().recurrence_30d, 1);
 }

@@ -28,6 +28,7 @@ mod delays;
 mod evaluation;
 mod incident_store;
 mod maintenance;
+mod persistence;
 mod post_check;
 mod recheck;
 pub(crate) mod search;
@@ -35,24 +36,20 @@ mod transient;
 
 pub use attempts::Attempts;
 pub use delays::Timer;
-pub(crate) use incident_store::Record;
 pub use incident_store::Why;
 pub use maintenance::WindowQuery;
 pub use recheck::RecheckState;
 
-use crate::incident::{Change, Correlator};
+use crate::incident::{Change, Correlator, Remembered};
 use attention::Attention;
 use delays::{DECLINED_RETRY_DELAY, FALLBACK_DELAY};
 use hale_model::ledger::Window;
 use hale_model::{Decision, Digest, Incident, IncidentId, Observed, ServiceName, Timestamp};
-use incident_store::IncidentStore;
+use incident_store::{IncidentStore, Record};
 use post_check::PostCheck;
 use recheck::Recheck;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-
-/// The store key of the correlator's state. Every other key is an incident ID.
-pub(crate) const CORRELATOR_KEY: &str = "correlator";
 
 /// A decision and the incident it was made for.
 #[derive(Debug, Clone, PartialEq)]
@@ -130,6 +127,8 @@ pub enum Effect {
 pub struct Scheduler {
     correlator: Correlator,
     store: IncidentStore,
+    /// The ended incidents that have a row in the local store.
+    stored_endings: BTreeSet<Remembered>,
     /// Has an entry only for incidents that wait for something.
     states: BTreeMap<IncidentId, IncidentState>,
     has_index: bool,
@@ -181,7 +180,7 @@ struct Deferred {
 impl Scheduler {
     /// Creates a scheduler from persisted state. Open incidents that are undecided or held are
     /// evaluated once an index is ready; the others are probed once for pending conditions.
-    pub(crate) fn new(now: Instant, correlator: Correlator, records: Vec<Record>) -> Self {
+    fn new(now: Instant, correlator: Correlator, records: Vec<Record>) -> Self {
         let mut store = IncidentStore::new(records);
         let mut lost = store.list(std::iter::empty());
         lost.retain(|i| i.resolved_at.is_none() && correlator.open().all(|open| open.id != i.id));
@@ -202,6 +201,7 @@ impl Scheduler {
             states: correlator.open().map(restored).collect(),
             correlator,
             store,
+            stored_endings: BTreeSet::new(),
             has_index: false,
             lost,
             effects: vec![],
@@ -302,7 +302,9 @@ impl Scheduler {
             return;
         }
         // The fault that was just fixed may have blocked the remediation of other incidents.
-        let open: Vec<IncidentId> = self.correlator.open().map(|i| i.id.clone()).collect();
+        let mut open: Vec<IncidentId> = self.correlator.open().map(|i| i.id.clone()).collect();
+        // Those whose checks pass again need none, and would run the probes of every candidate.
+        open.retain(|other| !self.correlator.is_recovering(other));
         for other in open {
             if self.store.allow_retry(&other) || self.deferred(&other).is_some() {
                 self.evaluate(now, &other);
@@ -389,14 +391,6 @@ impl Scheduler {
         let incident = current.as_ref().unwrap_or(&decided.incident);
         let writes = self.store.put(incident);
         self.save(writes);
-    }
-
-    /// Persists `writes` together with the correlator's state.
-    fn save(&mut self, mut writes: Vec<Kept>) {
-        if let Ok(bytes) = serde_json::to_vec(&self.correlator.save()) {
-            writes.push((CORRELATOR_KEY.to_owned(), Some(bytes)));
-        }
-        self.effects.push(Effect::Save(writes));
     }
 }
 

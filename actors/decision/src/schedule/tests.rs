@@ -5,7 +5,8 @@ mod attention;
 mod simulation;
 
 use super::incident_store::{MAX_DECISIONS, MAX_INCIDENTS};
-use super::{CORRELATOR_KEY, Event, RecheckState};
+use super::persistence::CORRELATOR_KEY;
+use super::{Event, RecheckState};
 use hale_model::Route::{Ask, Escalate, Execute};
 use hale_model::{IncidentId, PlaybookName};
 use proptest::prelude::*;
@@ -110,6 +111,22 @@ fn a_notification_waits_for_a_run_on_another_incident() {
         &[Verdict(Ask, "b"), Start("web", Down)],
         "eval@2 eval@4 eval@7 eval@17 ask:b@47",
     );
+}
+
+#[test]
+fn a_fix_makes_another_incident_be_evaluated_unless_its_checks_pass() {
+    let log_length = |passes| {
+        let escalated = [Verdict(Escalate, "b"), Start("web", Check), Wait(10)];
+        let fixed = [Verdict(Execute, "a"), Start("db", Down), Wait(2)];
+        let mut simulation = run(&[]);
+        (escalated.into_iter().chain(fixed)).for_each(|step| simulation.step(step));
+        let before = simulation.log.len();
+        for step in [CheckPasses(passes), Stop("db"), Wait(10)] {
+            simulation.step(step);
+        }
+        simulation.log.len() - before
+    };
+    assert!(log_length(true) < log_length(false));
 }
 
 #[test]
@@ -287,7 +304,8 @@ fn the_oldest_resolved_incidents_are_evicted() {
     }
     let incidents = simulation.scheduler.incidents();
     assert_eq!(incidents.len(), MAX_INCIDENTS);
-    assert_eq!(simulation.disk.len(), MAX_INCIDENTS + 1);
+    let records = simulation.disk.keys().filter(|key| key.starts_with("inc_"));
+    assert_eq!(records.count(), MAX_INCIDENTS);
     assert!(incidents.iter().any(|i| i.resolved_at.is_none()));
 }
 

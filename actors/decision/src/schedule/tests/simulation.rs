@@ -1,7 +1,7 @@
 //! A driver with a virtual clock and scripted evaluations.
 
-use crate::incident::{Change, Correlator, Doubt, Settings};
-use crate::schedule::{CORRELATOR_KEY, Decided, Effect, Event, RecheckState, Scheduler, Timer};
+use crate::incident::{Change, Doubt, Settings};
+use crate::schedule::{Decided, Effect, Event, RecheckState, Scheduler, Timer};
 use hale_model::ledger::Window;
 use hale_model::{
     Anomaly, BaselineStats, Bounds, Confidence, Decision, EventSource, Harm, Incident, IncidentId,
@@ -127,12 +127,7 @@ fn restore(now: Instant, disk: &BTreeMap<String, Vec<u8>>) -> Scheduler {
         persist_rounds: 1,
         ..Settings::default()
     };
-    let saved = disk.get(CORRELATOR_KEY);
-    let saved = saved.map(|bytes| serde_json::from_slice(bytes).unwrap());
-    let records = disk.iter().filter(|(key, _)| *key != CORRELATOR_KEY);
-    let records = records.map(|(_, bytes)| serde_json::from_slice(bytes).unwrap());
-    let correlator = Correlator::restore(settings, saved.unwrap_or_default());
-    Scheduler::new(now, correlator, records.collect())
+    Scheduler::restore(now, settings, disk.clone())
 }
 
 impl Simulation {

@@ -1,0 +1,122 @@
+//! The scheduler's rows in the local store.
+//!
+//! | Key | Value |
+//! | --- | --- |
+//! | an incident ID | its record |
+//! | `correlator` | the open incidents; before 0.10, also the ended ones |
+//! | `ended/…` | one ended incident, for counting recurrences |
+//!
+//! Every save rewrites `correlator`, so the thousands of ended incidents are kept out of it.
+
+use super::{Effect, Kept, Scheduler};
+use crate::incident::{Correlator, Remembered, Saved, Settings};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+pub(super) const CORRELATOR_KEY: &str = "correlator";
+const ENDED_PREFIX: &str = "ended/";
+
+impl Scheduler {
+    /// Creates a scheduler from stored rows. Being generic, it is compiled with the binary and shares
+    /// its decoders; at this crate's optimization level they would take another 190 kB.
+    pub(crate) fn restore(
+        now: Instant,
+        settings: Settings,
+        rows: impl IntoIterator<Item = (String, Vec<u8>)>,
+    ) -> Self {
+        let (mut saved, mut ended, mut records) = (Saved::default(), BTreeSet::new(), vec![]);
+        for (key, bytes) in rows {
+            if key == CORRELATOR_KEY {
+                saved = decode(&key, &bytes).unwrap_or_default();
+            } else if key.starts_with(ENDED_PREFIX) {
+                ended.extend(decode::<Remembered>(&key, &bytes));
+            } else {
+                records.extend(decode(&key, &bytes));
+            }
+        }
+        saved.past.extend(&ended);
+        saved.past.sort_unstable();
+        saved.past.dedup();
+        Self {
+            stored_endings: ended,
+            ..Self::new(now, Correlator::restore(settings, saved), records)
+        }
+    }
+
+    /// Makes the next save write every ended incident.
+    pub(crate) fn on_save_failed(&mut self) {
+        self.stored_endings.clear();
+    }
+
+    /// Persists `writes` together with the correlator's state.
+    pub(super) fn save(&mut self, mut writes: Vec<Kept>) {
+        let mut saved = self.correlator.save();
+        let ended = BTreeSet::from_iter(std::mem::take(&mut saved.past));
+        let key = |ending: &Remembered| format!("{ENDED_PREFIX}{}", ending.id());
+        let stored = &self.stored_endings;
+        writes.extend(stored.difference(&ended).map(|old| (key(old), None)));
+        writes.extend((ended.difference(stored)).filter_map(|new| encode(key(new), new)));
+        writes.extend(encode(CORRELATOR_KEY.to_owned(), &saved));
+        self.stored_endings = ended;
+        self.effects.push(Effect::Save(writes));
+    }
+}
+
+fn encode(key: String, value: &impl Serialize) -> Option<Kept> {
+    Some((key, Some(serde_json::to_vec(value).ok()?)))
+}
+
+/// Decodes a stored value. One that is corrupt or from an incompatible version is logged and
+/// skipped; a fault that persists opens a new incident.
+fn decode<T: DeserializeOwned>(key: &str, bytes: &[u8]) -> Option<T> {
+    serde_json::from_slice(bytes)
+        .inspect_err(|e| tracing::warn!("failed to decode stored value `{key}`; skipping it: {e}"))
+        .ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::schedule::Event;
+    use hale_model::{Digest, Timestamp};
+    use serde_json::json;
+    use std::collections::BTreeMap;
+
+    fn restore(rows: Vec<Kept>) -> Scheduler {
+        let rows = rows.into_iter().map(|(key, value)| (key, value.unwrap()));
+        Scheduler::restore(Instant::now(), Settings::default(), rows)
+    }
+
+    /// Forgets the incidents that opened up to a second, and returns the writes.
+    fn forget_until(scheduler: &mut Scheduler, second: i64) -> Vec<Kept> {
+        let found = BTreeMap::from([(Digest::of(b"fault"), Timestamp::from_secs(second))]);
+        match scheduler
+            .on(Instant::now(), Event::CausesFound(found))
+            .pop()
+        {
+            Some(Effect::Save(writes)) => writes,
+            other => panic!("expected a save, got {other:?}"),
+        }
+    }
+
+    #[test]
+    fn ended_incidents_of_an_earlier_release_move_to_rows_that_are_written_once() {
+        let past = [1, 2, 3]
+            .map(Timestamp::from_secs)
+            .map(|at| json!({"signature": Digest::of(b"fault"), "opened_at": at, "ended_at": at}));
+        let old = json!({"open": [], "past": past});
+        let mut scheduler = restore(Vec::from_iter(encode(CORRELATOR_KEY.into(), &old)));
+        let migrated = forget_until(&mut scheduler, 0);
+        assert_eq!(migrated.len(), 4);
+        assert_eq!(forget_until(&mut scheduler, 0), migrated[3..]);
+        scheduler.on_save_failed();
+        assert_eq!(forget_until(&mut scheduler, 0), migrated);
+
+        let mut restarted = restore(migrated.clone());
+        assert_eq!(json!(restarted.correlator.save()), old);
+        let removal = [(migrated[0].0.clone(), None), migrated[3].clone()];
+        assert_eq!(forget_until(&mut restarted, 1), removal);
+    }
+}
