@@ -187,3 +187,17 @@ async fn a_check_with_an_interval_lets_rounds_go_by() {
     assert_eq!(up(&second, "often-tcp"), Some(1.0));
     assert_eq!(up(&second, "seldom-tcp"), None);
 }
+
+#[tokio::test]
+async fn a_check_runs_while_the_thread_of_its_caller_is_busy() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let mut health = health(&format!(
+        r#"[{{"service": "shop", "http": "http://{address}/"}}]"#
+    ));
+    let (accepted, connection) = std::sync::mpsc::channel();
+    std::thread::spawn(move || accepted.send(listener.accept().is_ok()));
+    let blocks = async { connection.recv_timeout(Duration::from_secs(30)) };
+    let (_, has_connected) = tokio::join!(biased; read(&mut health), blocks);
+    assert_eq!(has_connected, Ok(true));
+}

@@ -5,13 +5,29 @@ use crate::config::{HealthConfig, Probe};
 use crate::error::Error;
 use hale_host::health::{Attempt, Failure};
 use hale_model::{EventKind, Harm, Level, Sample, SeriesKey, ServiceName, Timestamp};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinSet;
 
 /// Less of a difference, in seconds, is the machine and not the service.
 const LATENCY_GRAIN_S: f64 = 0.005;
 /// For so many seconds a service has to be slow before that matters.
 const SLOW_LASTS_S: u32 = 15;
+
+/// Returns the runtime of the checks. On the actors' threads, a check would measure Hale's own
+/// diagnoses as the service's latency, and the resulting incidents would cause more diagnoses.
+fn runtime() -> Handle {
+    static OWN: LazyLock<Option<Runtime>> = LazyLock::new(|| {
+        let mut builder = Builder::new_multi_thread();
+        builder.worker_threads(1).thread_name("hale-health");
+        let failed =
+            |error: &_| tracing::warn!(%error, "failed to start the thread of the health checks");
+        builder.enable_all().build().inspect_err(failed).ok()
+    });
+    OWN.as_ref()
+        .map_or_else(Handle::current, |own| own.handle().clone())
+}
 
 /// All checks of the host.
 #[derive(Debug)]
@@ -105,7 +121,7 @@ impl Health {
             check.due = now + check.pause;
             check.quick_due = now + check.interval.mul_f64(0.9);
             let check = check.clone();
-            running.spawn(async move { (i, check.run().await) });
+            running.spawn_on(async move { (i, check.run().await) }, &runtime());
         }
         let mut found = Found::default();
         while let Some(done) = running.join_next().await {
