@@ -4,6 +4,7 @@
 //! in progress, failing dependencies and the hourly circuit breaker. The other rules back the
 //! `systemd_unit` and `concurrency_check` steps.
 
+mod closed_listener;
 mod disruption;
 mod downstream;
 pub(crate) mod operator_activity;
@@ -196,6 +197,7 @@ impl<'a> Guards<'a> {
             || self.is_unattended() && steps.any(|step| step.runs_a_script(self.env))
         {
             self.await_startup(&own).await?;
+            self.await_listener(&own).await?;
         }
         Ok(())
     }

@@ -128,7 +128,7 @@ impl Guards<'_> {
     }
 
     /// A run for a service that has become healthy is no longer needed, unless an operator started it.
-    fn recovered(&self, subject: &Subject, was_failing: bool) -> Result<(), Verdict> {
+    pub(super) fn recovered(&self, subject: &Subject, was_failing: bool) -> Result<(), Verdict> {
         let is_own = subject.service.is_some() && subject.service == self.intent.plan.service;
         match self.intent.mode {
             Mode::Autonomous | Mode::Approved { .. } if is_own && was_failing => {
