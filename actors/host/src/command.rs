@@ -2,6 +2,7 @@
 //! bounded output. A timeout, a stop request or dropping the future kills the whole group.
 
 use crate::Stop;
+use crate::programs::find_binary;
 use hale_model::ConfigDuration;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
@@ -313,7 +314,11 @@ impl Runner {
     }
 
     fn command(&self, program: &str, argv: &[impl AsRef<str>]) -> Command {
-        let mut command = Command::new(program);
+        // With a path, std uses posix_spawn. With a bare name it forks, which copies the node's page
+        // tables and makes its next write to each page fault.
+        let found = (self.env.get("PATH")).and_then(|path| find_binary(program, path));
+        let mut command = Command::new(found.unwrap_or_else(|| program.into()));
+        command.arg0(program);
         command.args(argv.iter().skip(1).map(AsRef::as_ref));
         command.env_clear().envs(&self.env).process_group(0);
         if let Some(cwd) = &self.cwd {
