@@ -6,12 +6,13 @@ use crate::support::next_tick;
 use std::ops::Range;
 use std::time::Duration;
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(15);
+const CHECK_INTERVAL: Duration = Duration::from_secs(12);
 /// Growth of the resident memory that is worth a release.
 const MIN_GROWTH_BYTES: usize = 2 << 20;
 
 /// Gives each large allocation its own mapping. sled allocates 34 MB of zeros in blocks of 512 KiB
-/// and more, which glibc would otherwise take from the heap and fill.
+/// and more, which glibc would otherwise take from the heap and fill. Limits the arenas, of which
+/// glibc creates 8 per core, and each of which keeps the fragments of its own peak.
 #[allow(unsafe_code, reason = "see the module's documentation")]
 pub(super) fn tune_allocator() {
     #[cfg(target_env = "gnu")]
@@ -19,6 +20,7 @@ pub(super) fn tune_allocator() {
     unsafe {
         libc::mallopt(libc::M_MMAP_THRESHOLD, 512 << 10);
         libc::mallopt(libc::M_TRIM_THRESHOLD, 2 << 20);
+        libc::mallopt(libc::M_ARENA_MAX, 2);
     }
 }
 
@@ -33,6 +35,8 @@ pub(super) async fn release_when_idle() {
         if resident > *settled.get_or_insert(resident) + MIN_GROWTH_BYTES && is_idle {
             let _ = tokio::task::spawn_blocking(release).await;
             settled = None;
+        } else if !is_idle {
+            let _ = tokio::task::spawn_blocking(trim_heap).await;
         }
     }
 }
@@ -44,15 +48,21 @@ fn resident_bytes() -> Option<usize> {
     Some(kib << 10)
 }
 
-/// Frees the heap's unused pages, and unmaps the pages of the binary, which holds the model. Those
-/// stay in the page cache for as long as the kernel has room.
+/// Frees the heap's unused pages.
 #[allow(unsafe_code, reason = "see the module's documentation")]
-fn release() {
+fn trim_heap() {
     #[cfg(target_env = "gnu")]
     // SAFETY: `malloc_trim` has no preconditions, and takes the allocator's locks.
     unsafe {
         libc::malloc_trim(0)
     };
+}
+
+/// Trims the heap, and unmaps the pages of the binary, which holds the model. Those stay in the page
+/// cache for as long as the kernel has room.
+#[allow(unsafe_code, reason = "see the module's documentation")]
+fn release() {
+    trim_heap();
     let smaps = std::fs::read_to_string("/proc/self/smaps").unwrap_or_default();
     for range in unmodified_ranges(&smaps, (release as *const ()).addr()) {
         let start = std::ptr::without_provenance_mut(range.start);
