@@ -28,8 +28,8 @@ pub(super) struct Active {
     pub(super) synced: u64,
 }
 
-/// What a file is made longer with before it is written to.
-static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
+/// A file is extended with zeros in writes of this size.
+const FILL_BYTES: usize = 64 << 10;
 
 impl Active {
     pub(super) fn create(dir: &Path, header: FileHeader) -> Result<Self, AuditError> {
@@ -60,11 +60,12 @@ impl Active {
     pub(super) fn write(&mut self, bytes: &[u8], ahead: u64) -> std::io::Result<()> {
         let end = self.end + bytes.len() as u64;
         if end > self.allocated && ahead > 0 {
+            let zeros = vec![0; FILL_BYTES];
             while self.allocated < end + ahead {
-                let some = (end + ahead - self.allocated).min(ZEROS.len() as u64);
+                let some = (end + ahead - self.allocated).min(FILL_BYTES as u64);
                 match self
                     .file
-                    .write_all_at(&ZEROS[..some as usize], self.allocated)
+                    .write_all_at(&zeros[..some as usize], self.allocated)
                 {
                     Ok(()) => self.allocated += some,
                     // There may still be room for the batch itself.
