@@ -33,13 +33,14 @@ fn a_node_outside_the_group_answers_whatever_it_is_asked() {
     let member = &fleet.members[outside];
     let other = &fleet.members[watches];
 
-    // While the ledger is idle, each of its long polls takes 5 s. It stays ready all that time.
+    // While the ledger is idle, its long polls time out after 5 s. After 10 s the heartbeats slow
+    // down too. It stays ready all that time.
     let is_ready = || member.ask("/readyz").is_some();
     wait_until("the node outside the group is ready", SETTLED, is_ready);
     let began = std::time::Instant::now();
-    wait_until("a long poll has timed out", SETTLED, || {
+    wait_until("2 idle heartbeats have passed", SETTLED, || {
         assert!(is_ready(), "it is not ready after {:?}", began.elapsed());
-        began.elapsed().as_secs() >= 6
+        began.elapsed().as_secs() >= 19
     });
 
     // What it writes goes through the leader, and it sees at once what it wrote.

@@ -77,6 +77,7 @@ async fn stay_idle(shell: &Shell, running: &Running, last: LogId) -> bool {
         let round = async {
             let is_accepted = sent.join_all().await.into_iter().all(|accepted| accepted);
             if is_accepted {
+                idle.record_heartbeat();
                 tokio::time::sleep_until(next).await;
             }
             is_accepted

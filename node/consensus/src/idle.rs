@@ -17,9 +17,11 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// The interval of idle heartbeats. It must stay below the 3 s after which members, also those of
-/// older releases, consider the leader lost.
-pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
+/// The interval of idle heartbeats. It must stay below the 5 s for which a node outside the group
+/// waits for a member's next update.
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(4);
+/// The longest time without contact between the leader and a member of a healthy, idle group.
+pub const MAX_IDLE_SILENCE: Duration = Duration::from_secs(5);
 /// How long a request to the leader may remain unanswered before the voters are woken.
 const WAKE_DELAY: Duration = Duration::from_millis(50);
 /// The minimum time between two wake-up calls for unanswered requests.
@@ -32,6 +34,7 @@ pub(crate) struct Idle(Arc<State>);
 #[derive(Default)]
 struct State {
     is_idle: watch::Sender<bool>,
+    heartbeat_at: Mutex<Option<Instant>>,
     woken_at: Mutex<Option<Instant>>,
     called_at: Mutex<Option<Instant>>,
 }
@@ -47,9 +50,20 @@ impl Idle {
         self.0.is_idle.subscribe()
     }
 
-    /// Records an idle heartbeat, sent or received.
+    /// Starts or continues an idle period.
     pub(crate) fn enter(&self) {
-        self.0.is_idle.send_replace(true);
+        (self.0.is_idle).send_if_modified(|is_idle| !std::mem::replace(is_idle, true));
+    }
+
+    /// Records an idle heartbeat that this node has accepted, or that all members have.
+    pub(crate) fn record_heartbeat(&self) {
+        *locked(&self.0.heartbeat_at) = Some(Instant::now());
+        self.0.is_idle.send_if_modified(|is_idle| *is_idle);
+    }
+
+    /// Returns whether the last idle heartbeat still explains a silence, also just after a wake-up.
+    pub(crate) fn excuses_silence(&self) -> bool {
+        locked(&self.0.heartbeat_at).is_some_and(|at| at.elapsed() < MAX_IDLE_SILENCE)
     }
 
     /// Records Raft traffic. Returns whether the group was idle.
@@ -105,6 +119,7 @@ impl Shell {
         }
         self.role.record_leader_contact();
         self.asker.idle.enter();
+        self.asker.idle.record_heartbeat();
         Reply::Taken
     }
 

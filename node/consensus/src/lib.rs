@@ -49,6 +49,7 @@ pub mod voters;
 pub use chain_store::ChainStore;
 pub use config::{Config, Timeouts};
 pub use handover::HandoverError;
+pub use idle::MAX_IDLE_SILENCE;
 pub use ledger::{Ledger, LedgerEvent, StateError, Tip, may_forward};
 pub use metrics::Metrics;
 pub use mirror::Copy;
@@ -287,6 +288,15 @@ impl Consensus {
     /// Returns whether this node is in a Raft group that sends only idle heartbeats.
     pub fn is_idle(&self) -> bool {
         self.shell.asker.idle.is_idle()
+    }
+
+    /// Checks the leader if it may be idle, so that a lost one is replaced now and not only when its
+    /// next heartbeat is missed. Waits for at most one election.
+    pub async fn check_idle_leader(&self) {
+        if self.is_idle() || !self.is_raft_member() && self.shell.is_led() {
+            let election = self.shell.config.timeouts.election_max * 2;
+            let _ = timeout(election, self.confirm()).await;
+        }
     }
 
     /// Who is in the Raft group, as far as this node knows.

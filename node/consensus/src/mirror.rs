@@ -209,7 +209,7 @@ impl Mirror {
     }
 
     /// Returns whether `me` is outside the group, with a long poll waiting at a member that had a
-    /// leader. An idle member responds only when the poll times out, but at once when it loses its leader.
+    /// leader. An idle member responds only after a heartbeat, but at once when it loses its leader.
     pub(crate) fn is_following(&self, me: &NodeId) -> bool {
         let is_fresh = self.is_fresh();
         let known = locked(&self.known);

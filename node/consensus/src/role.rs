@@ -1,5 +1,6 @@
 //! This node's Raft role, the current leader, and the freshness of the local ledger.
 
+use crate::idle::MAX_IDLE_SILENCE;
 use crate::network::Followed;
 use crate::shell::{Running, Shell};
 use crate::store::locked;
@@ -168,8 +169,16 @@ impl Shell {
             return false;
         };
         running.leads(&self.me.node)
-            || self.role.silence() < LEADER_CONTACT_TIMEOUT
+            || self.role.silence() < self.contact_timeout()
             || votes && running.group().voters.len() == 1
+    }
+
+    /// Returns the time without contact after which the leader, or its quorum, counts as lost.
+    fn contact_timeout(&self) -> Duration {
+        match self.asker.idle.excuses_silence() {
+            true => MAX_IDLE_SILENCE,
+            false => LEADER_CONTACT_TIMEOUT,
+        }
     }
 
     /// Returns whether a leader's lease holds on this node.
@@ -222,7 +231,8 @@ impl Shell {
         loop {
             let mut idle = self.asker.idle.watch();
             if *idle.borrow_and_update() {
-                let _ = tokio::time::timeout(LEADER_CONTACT_TIMEOUT, idle.changed()).await;
+                // A missed heartbeat ends the idle period.
+                let _ = tokio::time::timeout(MAX_IDLE_SILENCE * 2, idle.changed()).await;
             } else {
                 tokio::time::sleep(interval).await;
             }
@@ -239,7 +249,7 @@ impl Shell {
     /// Returns whether a leader was recently confirmed by a quorum, in contact, or reported.
     pub(crate) fn is_led(&self) -> bool {
         let alone = self.running().is_ok_and(|r| r.group().voters.len() == 1) && self.leads();
-        let is_in_contact = self.age().is_some_and(|age| age < LEADER_CONTACT_TIMEOUT);
+        let is_in_contact = self.age().is_some_and(|age| age < self.contact_timeout());
         alone || is_in_contact || !self.is_raft_member() && self.mirror.is_following(&self.me.node)
     }
 
@@ -311,13 +321,15 @@ impl Shell {
     }
 
     /// Returns the update for a node outside the group, once the ledger changes or `wait` elapses.
-    /// Returns `None` if this node is not a member.
+    /// An idle group responds after each heartbeat instead, because that node distrusts an update
+    /// that is 3 s old. Returns `None` if this node is not a member.
     pub(crate) async fn follower_update(
         &self,
         after: u64,
         wait: Duration,
     ) -> std::io::Result<Option<Followed>> {
-        let deadline = tokio::time::Instant::now() + wait;
+        let mut deadline = tokio::time::Instant::now() + wait;
+        let mut idle = self.asker.idle.watch();
         let mut applied = self.ledger.watch_applied();
         loop {
             let running = self.running().map_err(std::io::Error::other)?;
@@ -330,15 +342,19 @@ impl Shell {
             let age = self.age().unwrap_or(Duration::from_secs(3600));
             let now = *applied.borrow_and_update();
             let is_over = tokio::time::Instant::now() >= deadline || self.is_stopping();
-            if now != after || is_over || age > LEADER_CONTACT_TIMEOUT {
+            let max_age = self.contact_timeout();
+            if now != after || is_over || age > max_age {
                 let mut reported = since(&running, after).await?;
                 reported.group = group;
                 reported.age_ms = age.as_millis() as u64;
                 return Ok(Some(reported));
             }
-            let stale_at = tokio::time::Instant::now() + (LEADER_CONTACT_TIMEOUT - age);
+            let stale_at = tokio::time::Instant::now() + (max_age - age);
             tokio::select! {
                 _ = applied.changed() => {}
+                Ok(()) = idle.changed() => if *idle.borrow() {
+                    deadline = tokio::time::Instant::now();
+                },
                 // A change of the leader or the members is also an update.
                 changed = server.changed() => changed.map_err(std::io::Error::other)?,
                 () = tokio::time::sleep_until(deadline.min(stale_at)) => {}

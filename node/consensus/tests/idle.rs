@@ -32,13 +32,16 @@ async fn an_idle_group_keeps_its_leader_with_few_messages() {
     let (cluster, leader) = idle_cluster().await;
     let (term, requests) = (cluster.node(leader).metrics().term, &cluster.net.requests);
     let before = requests.load(Ordering::Relaxed);
-    tokio::time::sleep(Duration::from_secs(6)).await;
+    for _ in 0..60 {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        let mut nodes = cluster.nodes.iter().flatten();
+        assert!(nodes.all(|n| n.is_raft_member() && n.metrics().leader.is_some()));
+    }
     // At the normal pace, the leader would send 80.
     let sent = requests.load(Ordering::Relaxed) - before;
-    assert!((4..40).contains(&sent), "{sent} requests");
+    assert!((2..40).contains(&sent), "{sent} requests");
     for n in 0..3 {
         let node = cluster.node(n);
-        assert!(node.is_raft_member() && node.metrics().leader.is_some());
         let record = written(&node, append(n as u8, "after a pause")).await;
         until_idle(&cluster).await;
         let reader = cluster.node((n + 1) % 3);
@@ -50,7 +53,7 @@ async fn an_idle_group_keeps_its_leader_with_few_messages() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_wakes_the_voters_when_the_leader_is_lost() {
     let (mut cluster, leader) = idle_cluster().await;
-    // Stop the leader just after a heartbeat, so that no voter misses the next one for 2 s.
+    // Stop the leader just after a heartbeat, so that no voter misses the next one for 4 s.
     let writer = cluster.node((leader + 1) % 3);
     let is_fresh = || writer.is_idle() && writer.age().unwrap() < Duration::from_millis(100);
     until("an idle heartbeat arrives", is_fresh).await;
@@ -64,6 +67,18 @@ async fn a_write_wakes_the_voters_when_the_leader_is_lost() {
     let command = append(((leader + 1) % 3) as u8, "needs a leader");
     let (_, silence) = tokio::join!(written(&writer, command), woken);
     assert!(silence < Duration::from_secs(2), "woken by its own timer");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn checking_a_lost_leader_wakes_the_voters() {
+    let (mut cluster, leader) = idle_cluster().await;
+    let voter = cluster.node((leader + 1) % 3);
+    let is_fresh = || voter.is_idle() && voter.age().unwrap() < Duration::from_millis(100);
+    until("an idle heartbeat arrives", is_fresh).await;
+    cluster.isolate(leader);
+    cluster.kill(leader).await;
+    voter.check_idle_leader().await;
+    assert!(!voter.is_idle());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -10,7 +10,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-const SUMMARY_INTERVAL: Duration = Duration::from_secs(10);
+const SUMMARY_INTERVAL: Duration = Duration::from_secs(8);
 /// Pruning runs once per `prune_after`, within these limits.
 const MIN_PRUNE_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_PRUNE_INTERVAL: Duration = Duration::from_secs(3600);

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 /// A voter is highlighted when the leader has had no contact with it for this long.
-const CONTACT_WARNING_AGE: Duration = Duration::from_secs(3);
+const CONTACT_WARNING_AGE: Duration = hale_consensus::MAX_IDLE_SILENCE;
 /// The output states its age when it is at least this old.
 const STALE_AGE: Duration = Duration::from_secs(8);
 

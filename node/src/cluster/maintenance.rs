@@ -3,6 +3,7 @@
 
 use super::gossip::contact;
 use super::{NodeInfo, Shared};
+use crate::support::next_tick;
 use hale_consensus::LedgerEvent;
 use hale_membership::{Contact, Event};
 use std::net::SocketAddr;
@@ -15,7 +16,7 @@ use tokio::task::JoinSet;
 /// Interval between attempts to find peers while none is alive.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval between checks while at least [`MANY_PEERS`] are alive. Losing them all takes longer.
-const CONNECTED_INTERVAL: Duration = Duration::from_secs(6);
+const CONNECTED_INTERVAL: Duration = REFRESH_INTERVAL;
 const MANY_PEERS: usize = 3;
 /// Maximum number of known nodes contacted in one attempt.
 const MAX_CONTACTS: usize = 8;
@@ -23,7 +24,7 @@ const MAX_CONTACTS: usize = 8;
 /// removal. Its new requests are not served.
 const DISCONNECT_DELAY: Duration = Duration::from_millis(300);
 /// Interval at which the profile and the address book are refreshed.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(6);
 
 pub(super) fn spawn(on: &Handle, shared: &Arc<Shared>, info: &NodeInfo) {
     on.spawn(discover_peers(Arc::downgrade(shared)));
@@ -50,12 +51,11 @@ async fn discover_peers(shared: Weak<Shared>) {
             dial_seeds(&shared).await;
         }
         drop(shared);
-        let interval = if alive < MANY_PEERS {
-            DISCOVERY_INTERVAL
+        if alive < MANY_PEERS {
+            tokio::time::sleep(DISCOVERY_INTERVAL.mul_f64(0.75 + jitter() / 2.0)).await;
         } else {
-            CONNECTED_INTERVAL
-        };
-        tokio::time::sleep(interval.mul_f64(0.75 + jitter() / 2.0)).await;
+            next_tick(CONNECTED_INTERVAL).await;
+        }
     }
 }
 
@@ -142,7 +142,7 @@ async fn enforce_removals(shared: Weak<Shared>) {
 async fn refresh(shared: Weak<Shared>, info: NodeInfo) {
     let mut last = None;
     loop {
-        tokio::time::sleep(REFRESH_INTERVAL.mul_f64(0.75 + jitter() / 2.0)).await;
+        next_tick(REFRESH_INTERVAL).await;
         let Some(shared) = shared.upgrade() else {
             return;
         };

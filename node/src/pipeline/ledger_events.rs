@@ -88,6 +88,7 @@ impl Context {
         self.pending
             .add_evidence(self.deps.library.snapshot().digests().into_keys());
         self.apply_closed_notes();
+        self.notifier.wake();
     }
 
     fn on_ledger_event(&self, event: LedgerEvent) {
@@ -120,7 +121,8 @@ impl Context {
             LedgerEvent::Signal(host) if host == self.deps.host => {
                 self.slots.telemetry.send(hale_telemetry::Message::Collect);
             }
-            LedgerEvent::Outbox => self.notifier.wake(),
+            // A removal resolves the alerts of its host.
+            LedgerEvent::Outbox | LedgerEvent::Removed { .. } => self.notifier.wake(),
             LedgerEvent::Rules(_) => self.pending.wake(),
             LedgerEvent::Appended {
                 kind: EntryKind::Note,

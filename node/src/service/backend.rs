@@ -516,6 +516,7 @@ impl Backend for NodeBackend {
     fn voters(&self) -> Reply<VotersView> {
         let may_forward = self.may_forward;
         boxed(&self.node, move |n| async move {
+            n.consensus.check_idle_leader().await;
             let own = n.voters();
             // Only the leader knows each voter's replication progress.
             let leader = own.leader.filter(|l| *l != n.key.node_id() && may_forward);
@@ -533,7 +534,10 @@ impl Backend for NodeBackend {
     }
 
     fn leader(&self) -> Reply<LeaderView> {
-        boxed(&self.node, |n| async move { Ok(n.leader()) })
+        boxed(&self.node, |n| async move {
+            n.consensus.check_idle_leader().await;
+            Ok(n.leader())
+        })
     }
 
     fn transfer_leadership(&self, request: TransferRequest) -> Reply<LeaderView> {

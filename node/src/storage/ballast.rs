@@ -20,7 +20,7 @@ pub(crate) const RELEASE_BELOW_BYTES: u64 = 40 << 20;
 pub(crate) const RESERVE_ABOVE_BYTES: u64 = 256 << 20;
 /// Interval between checks of the free space, below and above [`AMPLE_MIB`].
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-const AMPLE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+const AMPLE_CHECK_INTERVAL: Duration = crate::support::IDLE_INTERVAL;
 const AMPLE_MIB: u64 = 2048;
 /// Delay before the next check when the ballast cannot be created.
 const RETRY_DELAY: Duration = Duration::from_secs(60);

@@ -192,6 +192,9 @@ impl Endpoint {
             stream.send_frame(frame).await?;
             stream.finish();
             let answer = stream.recv().await?.ok_or(TransportError::NoAnswer)?;
+            // Dropping a stream whose end is unread sends STOP_SENDING, which the peer must
+            // acknowledge. The end usually arrives with the response.
+            let _ = tokio::time::timeout(Duration::ZERO, stream.recv()).await;
             Ok(answer.into_bytes())
         };
         tokio::time::timeout_at(by, asked)

@@ -2,8 +2,8 @@
 //! back in time is handed on. A sensor that takes longer is told as soon as it is done, and is
 //! not asked again before.
 //!
-//! Between 2 rounds, extra cycles read the sources of events: every 2 s, when a source wakes the loop,
-//! and every second while a failure is unconfirmed or an incident is followed.
+//! Between 2 rounds, extra cycles read the sources of events: every 2 s if one must be polled, when
+//! a source wakes the loop, and every second while a failure is unconfirmed or an incident is followed.
 
 use super::specs::{self, QUICK, Spec};
 use super::wakers::Waker;
@@ -88,8 +88,16 @@ impl Slot {
     /// Returns whether an extra cycle reads the sensor.
     fn is_due(&self, hint: Hint) -> bool {
         match self.spec {
-            Spec::System => hint == Hint::Changed,
-            Spec::Kernel(_) => hint != Hint::Unchanged,
+            Spec::System | Spec::Kernel(_) => hint == Hint::Changed,
+            _ => self.quick,
+        }
+    }
+
+    /// Returns whether the sensor can have events for which nothing wakes the loop.
+    fn needs_polls(&self) -> bool {
+        match self.spec {
+            // It has a waker unless its log is unreadable.
+            Spec::Kernel(_) => false,
             _ => self.quick,
         }
     }
@@ -232,6 +240,8 @@ impl Rounds {
                 || self.slots.iter().any(|slot| slot.is_unconfirmed)
                 || lock(&self.shared.followed).series().is_some();
             let next_extra = last + if is_urgent { FAST_INTERVAL } else { QUICK };
+            let wants_extra =
+                has_extra_cycles && (is_urgent || self.slots.iter().any(Slot::needs_polls));
             tokio::select! {
                 tick = ticks.tick() => {
                     let behind = tick.saturating_duration_since(due).as_nanos();
@@ -244,7 +254,7 @@ impl Rounds {
                 Some(reload) = reloads.recv() => return reload,
                 () = self.shared.wake.notified(), if has_extra_cycles && !is_woken => is_woken = true,
                 // Just before a regular cycle, an extra one would only keep its sensors busy.
-                () = sleep_until(next_extra), if has_extra_cycles && next_extra + SENSOR_TIMEOUT < due => {
+                () = sleep_until(next_extra), if wants_extra && next_extra + SENSOR_TIMEOUT < due => {
                     (last, is_woken) = (Instant::now(), false);
                     self.go(Cycle::Quick).await;
                 }

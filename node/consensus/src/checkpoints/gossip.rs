@@ -53,11 +53,17 @@ pub(super) async fn run(shell: Arc<Shell>) {
     let mut last: Option<(Instant, Vec<String>)> = None;
     while !shell.is_stopping() {
         tokio::time::sleep(GOSSIP_INTERVAL.mul_f64(0.75 + jitter() / 2.0)).await;
-        let notes = shell.notes_to_share();
+        let (applied, notes) = (shell.applied(), shell.notes_to_share());
         let is_repeated = |(at, sent): &(Instant, Vec<String>)| {
             *sent == notes && notes.len() == 1 && at.elapsed() < IDLE_INTERVAL
         };
         if notes.is_empty() || last.as_ref().is_some_and(is_repeated) {
+            let waited = last.as_ref().map_or(Duration::ZERO, |(at, _)| at.elapsed());
+            tokio::select! {
+                () = shell.wait_for_applied(applied + 1) => {}
+                () = shell.checkpoints.conflict_found.notified() => {}
+                () = tokio::time::sleep(IDLE_INTERVAL.saturating_sub(waited)) => {}
+            }
             continue;
         }
         let Some(alive) = shell.asker.transport.alive() else {
@@ -181,6 +187,7 @@ impl Shell {
         seen.raised.push_front(note.clone());
         seen.evidence = Some((Instant::now(), notes.to_vec()));
         drop(seen);
+        self.checkpoints.conflict_found.notify_one();
         // The first evidence stays until an operator has dealt with it.
         if self.conflict().is_some() {
             return;

@@ -22,7 +22,7 @@ use hale_audit::note::{Note, SignatureLine};
 use hale_model::port::Port;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
 /// How long a request for a fresh checkpoint waits.
@@ -46,6 +46,8 @@ pub(crate) struct Checkpoints {
     /// Serializes the checks and writes of this node's signing state.
     signing: Mutex<()>,
     seen: Mutex<gossip::Seen>,
+    /// Wakes the gossip to pass on new evidence.
+    conflict_found: Notify,
 }
 
 impl Consensus {

@@ -1,7 +1,7 @@
 //! Moves this node's notices to the ledger, or to the local outbox while the ledger is unavailable.
 //! Only this task changes the local alerts, which keeps the order of a host's notices.
 
-use super::{Cluster, Engine, POLL_INTERVAL, lock, wait};
+use super::{Cluster, Engine, lock, wait};
 use hale_model::ledger::Answer;
 use hale_model::notify::{Notice, OutboxChange};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ impl<C: Cluster> Engine<C> {
                 self.wake();
                 self.save().await;
             } else {
-                wait(&mut changes, POLL_INTERVAL).await;
+                wait(&mut changes, self.poll_interval()).await;
             }
         }
     }

@@ -97,6 +97,12 @@ impl Local {
         is_any
     }
 
+    /// Returns whether nothing waits to be sent or handed to the ledger.
+    pub(super) fn is_settled(&self) -> bool {
+        let is_handed_over = self.recoveries.is_empty() && self.next_to_adopt().is_none();
+        self.inbox.is_empty() && self.outbox.is_drained() && is_handed_over
+    }
+
     /// Returns the receiver of each undelivered message.
     pub(super) fn queued(&self) -> impl Iterator<Item = &Receiver> {
         let new = self.inbox.iter().flat_map(|notice| &notice.receivers);

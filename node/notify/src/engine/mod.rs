@@ -32,6 +32,8 @@ use tokio::task::JoinHandle;
 
 /// The longest time between two looks at the clock and the cluster.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The same while nothing is queued. Only the removal of old alerts then depends on the clock.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What the engine needs of its node.
 pub trait Cluster: Send + Sync + 'static {
@@ -310,6 +312,15 @@ impl<C: Cluster> Engine<C> {
     /// Returns whether every node understands the cluster's outbox.
     fn has_shared_outbox(&self) -> bool {
         self.cluster.read(Ledger::rules) >= RULES_WITH_USERS
+    }
+
+    /// Returns how long a task may sleep unless [`Self::wake`] is called.
+    fn poll_interval(&self) -> Duration {
+        let is_empty = lock(&self.state).local.is_settled();
+        match is_empty && self.cluster.read(|ledger| ledger.outbox().is_drained()) {
+            true => IDLE_POLL_INTERVAL,
+            false => POLL_INTERVAL,
+        }
     }
 
     async fn save(&self) -> bool {

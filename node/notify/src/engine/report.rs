@@ -13,18 +13,23 @@ impl<C: Cluster> Engine<C> {
         let mut maintained: Option<Instant> = None;
         loop {
             self.report_finished().await;
+            let own: BTreeSet<_> = self.settings().notifiers.keys().cloned().collect();
+            let known = self.cluster.read(|ledger| ledger.receivers(&me).cloned());
+            let is_registered = known.unwrap_or_default() == own;
             // This node's copy can lag behind its proposals, so these are repeated only slowly.
             if self.has_shared_outbox() && maintained.is_none_or(|t| t.elapsed() >= POLL_INTERVAL) {
                 maintained = Some(Instant::now());
-                let own: BTreeSet<_> = self.settings().notifiers.keys().cloned().collect();
-                let known = self.cluster.read(|ledger| ledger.receivers(&me).cloned());
-                if known.unwrap_or_default() != own {
+                if !is_registered {
                     let register = OutboxChange::Receivers(own);
                     self.cluster.propose(register).await.ok();
                 }
                 self.sweep_shared().await;
             }
-            wait(&mut changes, POLL_INTERVAL).await;
+            let interval = match is_registered {
+                true => self.poll_interval(),
+                false => POLL_INTERVAL,
+            };
+            wait(&mut changes, interval).await;
         }
     }
 

@@ -1,7 +1,7 @@
 //! Delivers the messages of one receiver, one at a time.
 
 use super::schedule::{Queue, retry_delay};
-use super::{Cluster, Engine, Finished, POLL_INTERVAL, State, lock, wait};
+use super::{Cluster, Engine, Finished, State, lock, wait};
 use crate::http::Failure;
 use crate::notifiers::Attempt;
 use hale_consensus::ledger::outbox::Outbox;
@@ -72,7 +72,7 @@ impl<C: Cluster> Engine<C> {
                 None => self.next_confirmed(&receiver, &mut memory).await,
             };
             let Some(due) = due else {
-                wait(&mut changes, POLL_INTERVAL).await;
+                wait(&mut changes, self.poll_interval()).await;
                 continue;
             };
             let Some(in_flight) = InFlight::begin(&self.state) else {

@@ -21,6 +21,7 @@ struct World {
     status: Mutex<Option<Respond>>,
     accepted: Mutex<Vec<Value>>,
     url: OnceLock<String>,
+    engines: Mutex<Vec<std::sync::Weak<Engine<Node>>>>,
 }
 
 fn key(n: u8) -> Keypair {
@@ -71,7 +72,11 @@ impl Cluster for Node {
         }
         let node = key(self.0).node_id();
         let command = Command::Outbox { node, change };
-        Ok(lock(&self.1.ledger).apply(1, command).answer)
+        let answer = lock(&self.1.ledger).apply(1, command).answer;
+        for engine in lock(&self.1.engines).iter().filter_map(|e| e.upgrade()) {
+            engine.wake();
+        }
+        Ok(answer)
     }
 
     async fn save(&self, state: Vec<u8>) -> Result<(), String> {
@@ -133,7 +138,10 @@ impl World {
 
     fn start(self: &Arc<Self>, n: u8) -> Arc<Engine<Node>> {
         let saved = lock(&self.disks).get(&n).cloned();
-        Engine::start(Node(n, Arc::clone(self)), &self.config(), saved.as_deref()).unwrap()
+        let node = Node(n, Arc::clone(self));
+        let engine = Engine::start(node, &self.config(), saved.as_deref()).unwrap();
+        lock(&self.engines).push(Arc::downgrade(&engine));
+        engine
     }
 
     /// Waits until the webhook has accepted as many messages, and compares their types and hosts.

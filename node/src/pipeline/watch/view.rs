@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A node that acknowledged a Raft message within this time is alive, whatever gossip says.
-const MAX_RAFT_SILENCE: Duration = Duration::from_secs(3);
+const MAX_RAFT_SILENCE: Duration = hale_consensus::MAX_IDLE_SILENCE;
 /// Interval at which voters and learners compare their clock with the voters'.
 const GROUP_CLOCK_INTERVAL: Duration = Duration::from_secs(10);
 /// The same for the other nodes, of which there may be thousands, and for an idle group whose

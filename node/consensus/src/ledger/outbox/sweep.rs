@@ -25,6 +25,11 @@ fn is_released(notice: &Notice, silences: &[Silence], now: Timestamp) -> bool {
 }
 
 impl Outbox {
+    /// Returns whether no message is queued or withheld.
+    pub fn is_drained(&self) -> bool {
+        self.messages.is_empty() && self.withheld.is_empty()
+    }
+
     /// Returns whether [`Outbox::sweep`] would change anything.
     pub fn needs_sweep(&self, now: Timestamp, silences: &[Silence]) -> bool {
         self.messages().any(|message| is_due(message, now))
