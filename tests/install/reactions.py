@@ -16,6 +16,8 @@ def test_reactions(world: World) -> None:
     host.write("/etc/hale/hale.toml", CONFIG)
     host.sh("systemctl enable --now worker")
     start(host)
+    # Hale restarts nothing within 10 s of a package installation, its own included.
+    host.wait("test $(($(date +%s) - $(stat -c %Y /var/lib/dpkg/status))) -gt 10")
 
     began = time.monotonic()
     host.sh("systemctl kill --signal KILL worker")

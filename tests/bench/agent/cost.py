@@ -16,6 +16,8 @@ import lab
 
 # Hale's collection interval. node_exporter is scraped as often, and Monit's sample file has it too.
 INTERVAL = 30
+# Gossip slows down 60 s after the last change of membership has spread.
+WARM_UP_INTERVALS = 3
 FAULTS = {"killed service": signal.SIGKILL, "health check returns 500": signal.SIGUSR1}
 
 
@@ -46,24 +48,29 @@ def idle(seconds: int) -> None:
     pids = {"node_exporter": exporter.pid, "single node": lab.Node("single").run("node").pid}
     pids |= {seat: node.pid for seat, node in start_cluster().items()}
 
-    def scrape(times: int) -> None:
-        for _ in range(times):
-            lab.wait("node_exporter responds", lambda: lab.fetch(f"http://{address}/metrics"))
-            time.sleep(INTERVAL)
+    def scrape() -> dict[str, tuple[float, float]]:
+        """Takes one interval, and returns the resident and the anonymous memory at its end."""
+        lab.wait("node_exporter responds", lambda: lab.fetch(f"http://{address}/metrics"))
+        time.sleep(INTERVAL)
+        return {
+            name: (lab.memory_mb(pid, "VmRSS"), lab.memory_mb(pid, "RssAnon"))
+            for name, pid in pids.items()
+        }
 
-    scrape(2)
+    for _ in range(WARM_UP_INTERVALS):
+        scrape()
     before, began = {name: lab.cpu_ms(pid) for name, pid in pids.items()}, time.monotonic()
-    scrape(seconds // INTERVAL)
+    memory = [scrape() for _ in range(seconds // INTERVAL)]
     minutes = (time.monotonic() - began) / 60
     cpu = {name: (lab.cpu_ms(pid) - before[name]) / minutes for name, pid in pids.items()}
-    resident = {name: lab.memory_mb(pid, "VmRSS") for name, pid in pids.items()}
+    resident = {name: statistics.median(m[name][0] for m in memory) for name in pids}
     print("| Idle | CPU per minute | Ratio | Resident memory | Ratio | Of that, anonymous |")
     print("| --- | --- | --- | --- | --- | --- |")
-    for name, pid in pids.items():
+    for name in pids:
         print(
             f"| {name} | {cpu[name]:.0f} ms | {cpu[name] / cpu['node_exporter']:.1f} "
             f"| {resident[name]:.0f} MB | {resident[name] / resident['node_exporter']:.1f} "
-            f"| {lab.memory_mb(pid, 'RssAnon'):.0f} MB |"
+            f"| {statistics.median(m[name][1] for m in memory):.0f} MB |"
         )
 
 

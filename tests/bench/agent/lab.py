@@ -93,8 +93,7 @@ class Shop:
         self.control.write_text(
             f'#!/bin/sh\n[ "$1" = start ] || {{ kill -9 "$(cat {self.pid_file})"; sleep 0.1; }}\n'
             f'[ "$1" = stop ] && exit 0\n'
-            f"setsid /usr/bin/python3 {TOP}/shop.py {self.port} >/dev/null 2>&1 &\n"
-            f"echo $! >{self.pid_file}\n"
+            f"setsid /usr/bin/python3 {TOP}/shop.py {self.port} {self.pid_file} >/dev/null 2>&1 &\n"
         )
         self.control.chmod(0o755)
         start(self.home, str(self.control), "start").wait()

@@ -1,8 +1,13 @@
-"""A service that answers 200, or 500 from SIGUSR1 until it is restarted. Usage: shop.py PORT"""
+"""A service that answers 200, or 500 from SIGUSR1 until it is restarted.
+
+Usage: shop.py PORT PID_FILE
+"""
 
 import http.server
+import os
 import signal
 import sys
+from pathlib import Path
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -20,4 +25,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 signal.signal(signal.SIGUSR1, lambda *_: setattr(Handler, "status", 500))
-http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+server = http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler)
+# Of two concurrent starts, only one gets here.
+Path(sys.argv[2]).write_text(str(os.getpid()))
+server.serve_forever()

@@ -6,18 +6,22 @@ Needs root and a release build (or HALE_BIN).
 
 import argparse
 import itertools
+import re
 import signal
 import socket
 import statistics
 import sys
 import time
+from collections import Counter
+from contextlib import suppress
 from pathlib import Path
 
 import lab
 
 # The caches of incidents, approvals and log entries take some hundreds of faults to fill.
-SERVICES = 36
 FAULT_INTERVAL = 2
+# With fewer, a service would fail during the cooldown of its last incident, and count as flapping.
+SERVICES = 64
 SERIES_PER_SECOND = 20
 # The default limits on series take over an hour to reach. These take 17 minutes: a silent StatsD
 # series is reported for 120 more cycles, and keeps its baseline for 15 minutes after that.
@@ -28,6 +32,10 @@ max_series = 500
 interval = "1s"
 statsd = "127.0.0.1:{port}"
 limits.statsd_series = 200
+[breakers]
+runs_per_hour = {runs_per_hour}
+[playbooks.params.service_restart]
+max_recurrence = 10000
 """
 WARM_UP_MINUTES = 26
 # After the warm-up, the second half of the run may exceed the first by this factor.
@@ -52,23 +60,32 @@ def measure(node: lab.Node) -> dict[str, float]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--minutes", type=int, default=52)
-    seconds = parser.parse_args().minutes * 60
+    parser.add_argument(
+        "--approvals",
+        action="store_true",
+        help="keep the circuit breaker, so that faults end in approval requests instead of runs",
+    )
+    options = parser.parse_args()
+    seconds = options.minutes * 60
     if seconds < (WARM_UP_MINUTES + 10) * 60:
         parser.error(f"--minutes must be at least {WARM_UP_MINUTES + 10}")
     lab.enter()
     shops, port = [lab.Shop(f"shop{n}") for n in range(SERVICES)], next(lab.PORTS)
-    config = CONFIG.format(port=port) + "".join(shop.section() for shop in shops)
+    config = CONFIG.format(port=port, runs_per_hour=6 if options.approvals else 0)
+    config += "".join(shop.section() for shop in shops)
     node = lab.Node("soak", config).run("node")
     sender, names = socket.socket(type=socket.SOCK_DGRAM), itertools.count()
-    samples = []
+    samples, began = [], time.monotonic()
     for second in range(seconds):
         lines = (f"job.n{next(names)}.items:{second % 7}|g" for _ in range(SERIES_PER_SECOND))
         sender.sendto("\n".join(lines).encode(), ("127.0.0.1", port))
         if second % FAULT_INTERVAL == FAULT_INTERVAL - 1:
             turn = second // FAULT_INTERVAL
-            shops[turn % SERVICES].send(signal.SIGUSR1)
-            # Hale's budgets end its restarts, and then a person's restart ends the incident.
-            if not (earlier := shops[(turn - 12) % SERVICES]).is_healthy():
+            # It may be in the middle of a restart.
+            with suppress(ProcessLookupError, ValueError):
+                shops[turn % SERVICES].send(signal.SIGUSR1)
+            # A person restarts what Hale has not.
+            if not (earlier := shops[(turn - 5) % SERVICES]).is_healthy():
                 lab.start(earlier.home, str(earlier.control), "restart").wait()
             try:
                 samples.append(measure(node))
@@ -77,19 +94,19 @@ def main() -> None:
         if second % 60 == 59:
             values = ", ".join(f"{value:.0f}" for value in samples[-1].values())
             print(f"minute {second // 60 + 1}: {values}", file=sys.stderr, flush=True)
-        time.sleep(1)
+        time.sleep(max(0, began + second + 1 - time.monotonic()))
     start, has_grown = len(samples) * WARM_UP_MINUTES * 60 // seconds, False
     middle = (start + len(samples)) // 2
     parts = (samples[:start], samples[start:middle], samples[middle:])
-    entries = node.call("/v1/audit/entries?kind=record&limit=1")["entries"]
-    print(f"{seconds // FAULT_INTERVAL} faults, {next(names)} series\n")
+    outcomes = Counter(re.findall(r'outcome="(\w+)"', (node.home / "output").read_text()))
+    print(f"{seconds // FAULT_INTERVAL} faults, {next(names)} series, records: {dict(outcomes)}\n")
     print("| Median | Warm-up | First half | Second half |\n| --- | --- | --- | --- |")
     for name in samples[0]:
         warm_up, first, second_half = (statistics.median(s[name] for s in part) for part in parts)
         print(f"| {name} | {warm_up:.1f} | {first:.1f} | {second_half:.1f} |")
         has_grown |= second_half > first * MAX_GROWTH
-    if has_grown or not entries:
-        sys.exit("resource use has grown, or no incident was recorded")
+    if has_grown or not outcomes["success"]:
+        sys.exit("resource use has grown, or no incident was remediated")
 
 
 main()
