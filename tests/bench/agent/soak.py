@@ -19,9 +19,11 @@ from pathlib import Path
 import lab
 
 # The caches of incidents, approvals and log entries take some hundreds of faults to fill.
-FAULT_INTERVAL = 2
-# With fewer, a service would fail during the cooldown of its last incident, and count as flapping.
-SERVICES = 64
+APPROVAL_FAULT_INTERVAL = 2
+# A host runs one restart at a time, which takes 2 to 3 s.
+RUN_FAULT_INTERVAL = 4
+# A service that failed more often would do so in the cooldown of its last incident.
+SECONDS_PER_SERVICE = 128
 SERIES_PER_SECOND = 20
 # The default limits on series take over an hour to reach. These take 17 minutes: a silent StatsD
 # series is reported for 120 more cycles, and keeps its baseline for 15 minutes after that.
@@ -37,9 +39,13 @@ runs_per_hour = {runs_per_hour}
 [playbooks.params.service_restart]
 max_recurrence = 10000
 """
-WARM_UP_MINUTES = 26
+WARM_UP_MINUTES = 18
 # After the warm-up, the second half of the run may exceed the first by this factor.
 MAX_GROWTH = 1.1
+# The Raft log swings between 1,000 and 6,000 entries, in a cycle that can be longer than half a
+# run. It has a fixed limit instead.
+RAFT_LOG = "Raft log, MB"
+MAX_RAFT_LOG_MB = 24
 
 
 def measure(node: lab.Node) -> dict[str, float]:
@@ -47,13 +53,14 @@ def measure(node: lab.Node) -> dict[str, float]:
         return sum(path.stat().st_blocks for path in top.rglob("*")) * 512 / 1e6
 
     ballast = sum(path.stat().st_blocks for path in node.data.glob("*ballast*")) * 512 / 1e6
+    raft_log = megabytes(node.data / "ledger/log")
+    logs = raft_log + megabytes(node.data / "chain")
     return {
         "anonymous memory, MB": lab.memory_mb(node.pid, "RssAnon"),
         "resident memory, MB": lab.memory_mb(node.pid, "VmRSS"),
         "file descriptors": len(list(Path(f"/proc/{node.pid}/fd").iterdir())),
-        "disk without the audit log, MB": megabytes(node.data)
-        - megabytes(node.data / "chain")
-        - ballast,
+        RAFT_LOG: raft_log,
+        "other files without the audit log, MB": megabytes(node.data) - logs - ballast,
     }
 
 
@@ -69,8 +76,10 @@ def main() -> None:
     seconds = options.minutes * 60
     if seconds < (WARM_UP_MINUTES + 10) * 60:
         parser.error(f"--minutes must be at least {WARM_UP_MINUTES + 10}")
+    interval = APPROVAL_FAULT_INTERVAL if options.approvals else RUN_FAULT_INTERVAL
+    services = SECONDS_PER_SERVICE // interval
     lab.enter()
-    shops, port = [lab.Shop(f"shop{n}") for n in range(SERVICES)], next(lab.PORTS)
+    shops, port = [lab.Shop(f"shop{n}") for n in range(services)], next(lab.PORTS)
     config = CONFIG.format(port=port, runs_per_hour=6 if options.approvals else 0)
     config += "".join(shop.section() for shop in shops)
     node = lab.Node("soak", config).run("node")
@@ -79,13 +88,13 @@ def main() -> None:
     for second in range(seconds):
         lines = (f"job.n{next(names)}.items:{second % 7}|g" for _ in range(SERIES_PER_SECOND))
         sender.sendto("\n".join(lines).encode(), ("127.0.0.1", port))
-        if second % FAULT_INTERVAL == FAULT_INTERVAL - 1:
-            turn = second // FAULT_INTERVAL
+        if second % interval == interval - 1:
+            turn = second // interval
             # It may be in the middle of a restart.
             with suppress(ProcessLookupError, ValueError):
-                shops[turn % SERVICES].send(signal.SIGUSR1)
+                shops[turn % services].send(signal.SIGUSR1)
             # A person restarts what Hale has not.
-            if not (earlier := shops[(turn - 5) % SERVICES]).is_healthy():
+            if not (earlier := shops[(turn - 5) % services]).is_healthy():
                 lab.start(earlier.home, str(earlier.control), "restart").wait()
             try:
                 samples.append(measure(node))
@@ -99,12 +108,13 @@ def main() -> None:
     middle = (start + len(samples)) // 2
     parts = (samples[:start], samples[start:middle], samples[middle:])
     outcomes = Counter(re.findall(r'outcome="(\w+)"', (node.home / "output").read_text()))
-    print(f"{seconds // FAULT_INTERVAL} faults, {next(names)} series, records: {dict(outcomes)}\n")
+    print(f"{seconds // interval} faults, {next(names)} series, records: {dict(outcomes)}\n")
     print("| Median | Warm-up | First half | Second half |\n| --- | --- | --- | --- |")
     for name in samples[0]:
         warm_up, first, second_half = (statistics.median(s[name] for s in part) for part in parts)
         print(f"| {name} | {warm_up:.1f} | {first:.1f} | {second_half:.1f} |")
-        has_grown |= second_half > first * MAX_GROWTH
+        has_grown |= name != RAFT_LOG and second_half > first * MAX_GROWTH
+    has_grown |= max(sample[RAFT_LOG] for sample in samples) > MAX_RAFT_LOG_MB
     if has_grown or not outcomes["success"]:
         sys.exit("resource use has grown, or no incident was remediated")
 

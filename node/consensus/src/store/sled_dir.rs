@@ -2,7 +2,8 @@
 //!
 //! sled 0.34 stores each page over 128 KiB in a file of its own, a blob. It syncs neither blobs nor
 //! its log, and never deletes the blob of a page that is split or merged just after it was written.
-//! [`SledDir`] syncs both, and reclaims leaked blobs by replacing the directory with a copy.
+//! One small page also keeps a whole segment of the log in use. [`SledDir`] syncs blobs and log, and
+//! reclaims their space by replacing the directory with a copy.
 
 use super::locked;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -14,8 +15,10 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 const CACHE_BYTES: u64 = 8 << 20;
-/// Blobs may grow by this much, or by a quarter of the database, before a compaction is due.
+/// A database may grow by this much, or by a quarter, before a compaction is due.
 const MIN_GROWTH_BYTES: u64 = 4 << 20;
+/// A larger one may double, because its compaction delays writes for seconds.
+const LARGE_BYTES: u64 = 64 << 20;
 /// A compaction must leave this much space free.
 const MIN_FREE_BYTES: u64 = 256 << 20;
 /// How long to wait for sled's threads, or for an exiting process, to release a database.
@@ -27,8 +30,8 @@ pub struct SledDir {
     db: sled::Db,
     /// The length of each blob when it was last synced.
     blobs: Mutex<BTreeMap<PathBuf, u64>>,
-    /// The size of the blobs above which a compaction is due.
-    max_blob_bytes: u64,
+    /// The size above which a compaction is due.
+    max_bytes: u64,
 }
 
 impl SledDir {
@@ -50,7 +53,8 @@ impl SledDir {
         let _ = fs::remove_dir_all(staging(&path));
         Ok(Self {
             blobs: Mutex::new(list_blobs(&path)?),
-            max_blob_bytes: MIN_GROWTH_BYTES.max(db.size_on_disk()? / 4),
+            // All blobs may have leaked.
+            max_bytes: size_limit(log_bytes(&path)),
             path,
             db,
         })
@@ -90,7 +94,7 @@ impl SledDir {
 
     /// Returns whether [`Self::compact`] is due.
     pub fn needs_compaction(&self) -> bool {
-        self.blob_bytes() > self.max_blob_bytes
+        log_bytes(&self.path) + self.blob_bytes() > self.max_bytes
     }
 
     fn blob_bytes(&self) -> u64 {
@@ -119,7 +123,7 @@ impl SledDir {
             tracing::warn!(path = %path.display(), %error, "failed to compact a database; will retry when it has grown");
             let _ = fs::remove_dir_all(staging);
         }
-        this.max_blob_bytes = this.blob_bytes() + MIN_GROWTH_BYTES.max(this.size() / 4);
+        this.max_bytes = size_limit(this.size());
         Ok(this)
     }
 
@@ -165,6 +169,17 @@ impl SledDir {
             false => self.db.open_tree(name),
         }
     }
+}
+
+fn size_limit(compact_bytes: u64) -> u64 {
+    match compact_bytes < LARGE_BYTES {
+        true => compact_bytes + MIN_GROWTH_BYTES.max(compact_bytes / 4),
+        false => compact_bytes * 2,
+    }
+}
+
+fn log_bytes(dir: &Path) -> u64 {
+    fs::metadata(dir.join("db")).map_or(0, |file| file.len())
 }
 
 fn staging(path: &Path) -> PathBuf {
@@ -250,6 +265,24 @@ mod tests {
         assert_eq!(fs::read_to_string(link.join("FORMAT")).unwrap(), "1");
         drop(dir);
         assert!(before.len() == 11 && rows(&SledDir::open(&link).unwrap()) == before);
+    }
+
+    #[test]
+    fn small_lasting_rows_between_large_updates_take_bounded_space() {
+        let top = tempfile::tempdir().unwrap();
+        let mut dir = SledDir::open(&top.path().join("state")).unwrap();
+        for n in 0..1000_u32 {
+            dir.db.insert(n.to_be_bytes(), "lasting").unwrap();
+            let other = dir.tree(b"other").unwrap();
+            other.insert("hot", vec![n as u8; 60_000]).unwrap();
+            drop(other);
+            dir.sync().unwrap();
+            if dir.needs_compaction() {
+                dir = dir.compact(&[]).unwrap();
+            }
+        }
+        assert!(dir.size() < 2 * MIN_GROWTH_BYTES, "{} bytes", dir.size());
+        assert_eq!(rows(&dir).len(), 1001);
     }
 
     #[test]
