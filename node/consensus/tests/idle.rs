@@ -22,6 +22,17 @@ async fn idle_cluster() -> (Cluster, usize) {
     (cluster, leader)
 }
 
+/// Stops the leader just after a heartbeat, so that no voter misses the next one for 4 s.
+async fn idle_cluster_without_its_leader() -> (Cluster, usize) {
+    let (mut cluster, leader) = idle_cluster().await;
+    let voter = cluster.node((leader + 1) % 3);
+    let is_fresh = || voter.is_idle() && voter.age().unwrap() < Duration::from_millis(100);
+    until("an idle heartbeat arrives", is_fresh).await;
+    cluster.isolate(leader);
+    cluster.kill(leader).await;
+    (cluster, leader)
+}
+
 async fn until_idle(cluster: &Cluster) {
     let nodes = || cluster.nodes.iter().flatten();
     until("the group is idle", || nodes().all(|n| n.is_idle())).await;
@@ -52,13 +63,8 @@ async fn an_idle_group_keeps_its_leader_with_few_messages() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_wakes_the_voters_when_the_leader_is_lost() {
-    let (mut cluster, leader) = idle_cluster().await;
-    // Stop the leader just after a heartbeat, so that no voter misses the next one for 4 s.
+    let (cluster, leader) = idle_cluster_without_its_leader().await;
     let writer = cluster.node((leader + 1) % 3);
-    let is_fresh = || writer.is_idle() && writer.age().unwrap() < Duration::from_millis(100);
-    until("an idle heartbeat arrives", is_fresh).await;
-    cluster.isolate(leader);
-    cluster.kill(leader).await;
     let other = cluster.node((leader + 2) % 3);
     let woken = async {
         until("the other voter wakes", || !other.is_idle()).await;
@@ -71,12 +77,8 @@ async fn a_write_wakes_the_voters_when_the_leader_is_lost() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn checking_a_lost_leader_wakes_the_voters() {
-    let (mut cluster, leader) = idle_cluster().await;
+    let (cluster, leader) = idle_cluster_without_its_leader().await;
     let voter = cluster.node((leader + 1) % 3);
-    let is_fresh = || voter.is_idle() && voter.age().unwrap() < Duration::from_millis(100);
-    until("an idle heartbeat arrives", is_fresh).await;
-    cluster.isolate(leader);
-    cluster.kill(leader).await;
     voter.check_idle_leader().await;
     assert!(!voter.is_idle());
 }
