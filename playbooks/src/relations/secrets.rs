@@ -5,7 +5,7 @@ use crate::expr::Template;
 use crate::finding::{Findings, Place};
 use crate::node::{Kind, Node};
 
-/// Secrets may go where nothing is kept and nobody looks: bound values, headers, a command's
+/// Secrets may go only where they are not stored or shown: bound values, headers, a command's
 /// environment. Its arguments stand in the process list for all to read.
 pub(super) fn check(steps: &[Placed<'_>], findings: &mut Findings) {
     for step in steps {
