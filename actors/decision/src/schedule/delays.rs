@@ -52,7 +52,8 @@ pub(super) const RECHECK_SCHEDULE: [Duration; 6] =
 /// Extends the deferral while the incident's checks pass again. If the incident resolves in the
 /// meantime, no notification is sent.
 pub(super) const RECOVERY_POLL_INTERVAL: Duration = secs(1);
-/// Limit on those extensions, from the deadline.
+/// Limit on those extensions, from the deadline, and on postponing re-evaluations, from the time
+/// when the checks began to pass.
 pub(super) const MAX_RECOVERY_WAIT: Duration = secs(60);
 
 // After a decision is published.

@@ -30,6 +30,7 @@ impl Scheduler {
             return;
         }
         let state = self.state(id);
+        state.is_postponed = false;
         if state.is_held {
             return;
         }

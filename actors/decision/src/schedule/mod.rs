@@ -6,6 +6,7 @@
 //! | Event | Transition |
 //! | --- | --- |
 //! | incident opens or changes | Evaluate, unless it is held, being remediated or out of decisions. |
+//! | checks pass again | Postpone re-evaluations and pending probes, for at most 60 s. |
 //! | incident resolves | Drop its deferred decision. If a run fixed it, evaluate the others. |
 //! | evaluation ends, incident changed | Discard the result and evaluate again, at most twice. |
 //! | evaluation ends, a run can start | Publish. |
@@ -31,6 +32,7 @@ mod maintenance;
 mod persistence;
 mod post_check;
 mod recheck;
+mod recovering;
 pub(crate) mod search;
 mod transient;
 
@@ -157,6 +159,10 @@ struct IncidentState {
     superseded: Option<Box<Decided>>,
     /// A maintenance window holds the incident.
     is_held: bool,
+    /// Since when its failed checks have been passing again.
+    recovering_since: Option<Instant>,
+    /// A re-evaluation waits to see whether the incident resolves.
+    is_postponed: bool,
     recheck: Option<Recheck>,
     post_check: Option<PostCheck>,
 }
@@ -270,6 +276,7 @@ impl Scheduler {
 
     fn on_cycle(&mut self, now: Instant, observed: &Observed) {
         let changes = self.correlate(observed);
+        self.track_recoveries(now);
         if !changes.is_empty() {
             let writes = changes.iter().flat_map(|c| self.store.put(c.incident()));
             let writes = writes.collect();
@@ -282,9 +289,10 @@ impl Scheduler {
             if is_resolved {
                 self.on_resolved(now, &id);
             } else {
-                self.evaluate(now, &id);
+                self.reevaluate(now, &id);
             }
         }
+        self.run_postponed(now);
         self.run_post_checks(now, observed);
         self.run_rechecks(now);
         self.run_escalations(observed.at);
@@ -326,7 +334,7 @@ impl Scheduler {
             Timer::Publish => self.on_deadline(now, id),
             Timer::Reevaluate => {
                 if self.deferred(id).is_some() {
-                    self.evaluate(now, id);
+                    self.reevaluate(now, id);
                 }
             }
             Timer::DeclinedRetry => {
@@ -348,6 +356,9 @@ impl Scheduler {
                 self.state(&id).recheck = None;
                 continue;
             };
+            if self.is_about_to_resolve(now, &id) {
+                continue;
+            }
             let state = self.state(&id);
             let is_due = state.recheck.as_mut().is_some_and(|r| r.take_turn(now));
             if is_due && state.evaluation.is_none() && self.has_index && !self.store.has_run(&id) {

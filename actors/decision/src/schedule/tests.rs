@@ -100,9 +100,26 @@ fn a_recovering_incident_is_given_60_more_seconds() {
             step,
         ]
     };
-    let evaluations = "eval@0 eval@2 eval@5 eval@15 eval@45";
-    check(&after(Stop("db")), evaluations);
-    check(&after(Until(1)), &format!("{evaluations} ask:a@66"));
+    check(&after(Stop("db")), "eval@0");
+    check(&after(Until(1)), "eval@0 eval@61 ask:a@66");
+}
+
+#[test]
+fn a_postponed_evaluation_starts_as_soon_as_the_fault_shows_again() {
+    for relapse in [CheckPasses(false), Start("db", Logged)] {
+        let recovery = [
+            Verdict(Ask, "a"),
+            pending(),
+            Start("db", Check),
+            Until(0),
+            CheckPasses(true),
+        ];
+        let later = [Until(20), Verdict(Execute, "b"), relapse];
+        check(
+            &[&recovery[..], &later].concat(),
+            "eval@0 eval@21 execute:b@21",
+        );
+    }
 }
 
 #[test]
