@@ -4,12 +4,12 @@ use crate::finding::{Findings, Place, nearest};
 use crate::node::{Kind, Node};
 use hale_model::event::{FieldType, matches_wildcard};
 use hale_model::{Event, EventKind};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
 /// One entry of `signature.events`.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct EventPattern {
     /// The kinds that match.
     pub kinds: Vec<EventKind>,

@@ -7,7 +7,7 @@ pub mod mode;
 
 use crate::expr::{Expr, Template};
 use hale_model::{Digest, Direction, PlaybookName, Route};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -105,19 +105,19 @@ impl Playbook {
 }
 
 /// What an incident that a playbook fits looks like.
-#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Signature {
     /// Series that move, and which way.
     pub series: Vec<SeriesPattern>,
     /// Events that Hale reports.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<crate::EventPattern>,
     /// Regular expressions (RE2 syntax, case-insensitive) over log templates and messages.
     pub logs: Vec<String>,
 }
 
 /// A series that moves.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SeriesPattern {
     /// A glob over the metric's path: `database.connections_*`.
     pub metric: String,
@@ -126,7 +126,7 @@ pub struct SeriesPattern {
 }
 
 /// How far a playbook is proven.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Proof {
     /// Its text was checked, no more: it asks until it has earned more.
@@ -151,7 +151,7 @@ impl Proof {
 }
 
 /// How much a playbook or step can change.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Impact {
     /// Restarts or reloads a failed service, frees space held by logs, caches and core dumps, ends
     /// idle stateless sessions, or retries a job that is safe to repeat.
@@ -172,7 +172,7 @@ impl Impact {
 }
 
 /// Marks playbooks that have the same effect as others, so that they do not compete in ranking.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Remedy {
     /// Restarts the incident's service, whatever the product.
     GenericRestart,

@@ -2,7 +2,7 @@
 //!
 //! An incident needs only a few of the built-in playbooks, and an idle node none.
 
-use crate::{Playbook, library, parse_linted};
+use crate::{Header, Playbook, library, parse_linted};
 use hale_model::{Digest, PlaybookName};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -63,10 +63,10 @@ pub struct LazyPlaybook {
 
 impl LazyPlaybook {
     /// Refers to a playbook of the built-in library.
-    pub fn built_in(playbook: &Playbook) -> Self {
+    pub fn built_in(header: &Header) -> Self {
         Self {
-            name: playbook.name.clone(),
-            digest: playbook.digest,
+            name: header.name.clone(),
+            digest: header.digest,
             resident: None,
         }
     }
@@ -81,10 +81,10 @@ impl LazyPlaybook {
 
 impl From<Playbook> for LazyPlaybook {
     fn from(playbook: Playbook) -> Self {
-        let header = Self::built_in(&playbook);
         Self {
+            name: playbook.name.clone(),
+            digest: playbook.digest,
             resident: Some(Arc::new(playbook)),
-            ..header
         }
     }
 }
@@ -111,7 +111,7 @@ mod tests {
     fn a_modified_playbook_is_never_replaced_by_the_built_in_one() {
         let mut playbook = parse_linted(&library::built_in("service_restart").unwrap()).unwrap();
         playbook.digest = Digest::of(b"edited");
-        assert_eq!(LazyPlaybook::built_in(&playbook).get(), None);
+        assert_eq!(LazyPlaybook::built_in(&Header::from(&playbook)).get(), None);
         let resident = LazyPlaybook::from(playbook.clone());
         assert_eq!(resident.get().as_deref(), Some(&playbook));
     }

@@ -17,6 +17,7 @@ pub mod facts;
 mod finding;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+mod header;
 pub mod language;
 mod lazy;
 mod library;
@@ -38,6 +39,7 @@ pub use events::EventPattern;
 pub use expr::{Env, EvalError, Expr, Prepared, Template};
 pub use facts::target_settings;
 pub use finding::{Finding, FindingSeverity, Place};
+pub use header::Header;
 pub use language::{
     Action, FailAction, Impact, Parameter, ParameterType, Playbook, Probe, Proof, Remedy,
     ScopeKind, SeriesPattern, Signature, Step, Weight,

@@ -3,9 +3,7 @@
 
 use crate::log_pattern::LogPattern;
 use hale_model::{Direction, PlaybookName, Route};
-use hale_playbooks::language::UnitOperation;
-use hale_playbooks::language::host::{ServiceOperation, ServiceStep};
-use hale_playbooks::{Action, EventPattern, Playbook, Probe, Remedy, SeriesPattern, Step, Weight};
+use hale_playbooks::{EventPattern, Header, Playbook, Remedy, SeriesPattern};
 use serde::Deserialize;
 
 /// One thing that can be chosen.
@@ -66,54 +64,34 @@ pub struct CatalogueLine {
     pub description: String,
 }
 
-/// The names of a playbook's probes of a kind.
-fn probes(playbook: &Playbook, is_one: impl Fn(&Probe) -> bool) -> Vec<String> {
-    let those = playbook.diagnose.iter().filter(|probe| is_one(probe));
-    those.map(|probe| probe.step.name.clone()).collect()
-}
-
-fn restarts_its_service(step: &Step) -> bool {
-    matches!(
-        &step.action,
-        Action::SystemdUnit { unit, operation: UnitOperation::Restart, .. }
-            if unit.as_str() == "${service.unit}"
-    ) || matches!(
-        &step.action,
-        Action::Service(ServiceStep {
-            unit: None,
-            operation: ServiceOperation::Restart,
-            ..
-        })
-    )
-}
-
 impl From<&Playbook> for Entry {
-    fn from(p: &Playbook) -> Self {
+    fn from(playbook: &Playbook) -> Self {
+        Header::from(playbook).into()
+    }
+}
+
+impl From<Header> for Entry {
+    fn from(header: Header) -> Self {
+        let logs = header.signature.logs.iter();
         Self {
-            name: p.name.clone(),
-            version: p.version.clone(),
-            description: p.description.clone(),
-            tags: p.tags.clone(),
-            services: p.services.clone(),
-            aliases: p.aliases.clone(),
-            not_when: p.not_when.clone(),
-            series: p.signature.series.clone(),
-            events: p.signature.events.clone(),
-            logs: p
-                .signature
-                .logs
-                .iter()
-                .map(|l| LogPattern::new(l))
-                .collect(),
-            idempotent: p.idempotent,
-            max_route: p.max_route,
+            logs: logs.map(|text| LogPattern::new(text)).collect(),
+            series: header.signature.series,
+            events: header.signature.events,
+            name: header.name,
+            version: header.version,
+            description: header.description,
+            tags: header.tags,
+            services: header.services,
+            aliases: header.aliases,
+            not_when: header.not_when,
+            idempotent: header.idempotent,
+            max_route: header.max_route,
+            rechecked: header.rechecked,
+            decisive: header.decisive,
+            measuring: header.measuring,
+            begins_with_a_restart: header.begins_with_a_restart,
+            remedy: header.remedy,
             has_probes: true,
-            rechecked: probes(p, |probe| probe.ripens),
-            decisive: probes(p, |probe| probe.weight == Weight::Decisive),
-            measuring: probes(p, |probe| probe.measures),
-            begins_with_a_restart: p.target.is_empty()
-                && p.steps.first().is_some_and(restarts_its_service),
-            remedy: p.remedy,
             is_person: false,
         }
     }

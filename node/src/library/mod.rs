@@ -15,7 +15,7 @@ use hale_decision::autonomy::Origin;
 use hale_decision::catalogue::Entry;
 use hale_model::ledger::Publication;
 use hale_model::{Digest, PlaybookName};
-use hale_playbooks::{Finding, Impact, LazyPlaybook, Playbook, Proof};
+use hale_playbooks::{Finding, Header, Impact, LazyPlaybook, Playbook, Proof};
 use published::PUBLISHED_SOURCE;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -24,6 +24,9 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 /// The `source` of built-in playbooks.
 const BUILT_IN_SOURCE: &str = "library";
+
+/// The headers of the built-in playbooks, from `build.rs`.
+const BUILT_IN_HEADERS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/headers.deflate"));
 
 /// A playbook with its source.
 #[derive(Debug, Clone)]
@@ -71,20 +74,20 @@ impl LoadedPlaybook {
         text.or_else(built_in).unwrap_or_default()
     }
 
-    fn built_in(playbook: &Playbook) -> Self {
+    fn built_in(header: Header) -> Self {
         Self {
-            playbook: LazyPlaybook::built_in(playbook),
+            playbook: LazyPlaybook::built_in(&header),
             source: BUILT_IN_SOURCE.to_owned(),
-            version: playbook.version.clone(),
-            impact: playbook.effective_impact(),
-            declared_proof: playbook.proof,
-            entry: Arc::new(Entry::from(playbook)),
+            version: header.version.clone(),
+            impact: header.impact,
+            declared_proof: header.proof,
+            entry: Arc::new(header.into()),
             text: None,
         }
     }
 
     fn new(playbook: Playbook, text: &str, source: &str) -> Self {
-        let summary = Self::built_in(&playbook);
+        let summary = Self::built_in(Header::from(&playbook));
         Self {
             playbook: playbook.into(),
             source: source.to_owned(),
@@ -183,12 +186,10 @@ impl Library {
     /// Loads all playbooks. An invalid custom file is skipped and reported, so that it does not
     /// prevent remediation with the others.
     pub(crate) fn load(config: &PlaybooksConfig) -> (Self, LoadReport) {
-        // A test lints every built-in playbook.
-        let built_in = hale_playbooks::built_in_playbooks()
-            .map(|p| LoadedPlaybook::built_in(&p))
-            .collect();
+        // The build script has checked that they unpack.
+        let headers = Header::unpack(BUILT_IN_HEADERS).unwrap_or_default();
         Self {
-            built_in,
+            built_in: headers.into_iter().map(LoadedPlaybook::built_in).collect(),
             ..Self::default()
         }
         .reload(config)

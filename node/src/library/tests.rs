@@ -171,3 +171,13 @@ fn a_test_file_is_neither_loaded_nor_published() {
     assert_eq!(fixture.library.reload(&fixture.config).1.findings, []);
     assert_eq!(read_directory(fixture.dir.path()).unwrap().len(), 1);
 }
+
+#[test]
+fn the_packed_headers_are_those_of_the_parsed_playbooks() {
+    let packed = Header::unpack(BUILT_IN_HEADERS).unwrap();
+    assert_eq!(packed.len(), hale_playbooks::built_in_names().count());
+    for header in packed {
+        let playbook = LazyPlaybook::built_in(&header).get().unwrap();
+        assert_eq!(Header::from(&*playbook), header);
+    }
+}
