@@ -1,7 +1,7 @@
 //! The live event feed: a bounded ring buffer that each subscriber reads at its own pace. A slow
 //! subscriber never blocks the node; it misses evicted events and sees a gap in `seq`.
 
-use hale_model::TimelineEvent;
+use hale_model::{IncidentId, TimelineEvent};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
@@ -15,9 +15,25 @@ pub struct Feed(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    ring: Mutex<VecDeque<Arc<TimelineEvent>>>,
+    ring: Mutex<VecDeque<Arc<Retained>>>,
     /// The sequence number of the last published event.
     last: watch::Sender<u64>,
+}
+
+/// An event whose `detail` is JSON text, which takes a fraction of the memory of a parsed value.
+#[derive(Debug)]
+struct Retained {
+    event: TimelineEvent,
+    detail: Box<str>,
+}
+
+impl Retained {
+    fn restore(&self) -> TimelineEvent {
+        TimelineEvent {
+            detail: serde_json::from_str(&self.detail).unwrap_or_default(),
+            ..self.event.clone()
+        }
+    }
 }
 
 impl Default for Feed {
@@ -36,17 +52,17 @@ impl Feed {
         }))
     }
 
-    /// Assigns the next `seq` to an event, publishes it and returns it.
-    pub fn publish(&self, event: TimelineEvent) -> Arc<TimelineEvent> {
+    /// Assigns the next `seq` to an event and publishes it.
+    pub fn publish(&self, mut event: TimelineEvent) {
+        let detail = event.detail.take().to_string().as_str().into();
         let mut ring = self.ring();
         let seq = *self.0.last.borrow() + 1;
-        let published = Arc::new(TimelineEvent { seq, ..event });
+        event.seq = seq;
         if ring.len() == MAX_RETAINED_EVENTS {
             ring.pop_front();
         }
-        ring.push_back(published.clone());
+        ring.push_back(Arc::new(Retained { event, detail }));
         self.0.last.send_replace(seq);
-        published
     }
 
     /// Returns the sequence number of the last published event, or 0.
@@ -55,14 +71,25 @@ impl Feed {
     }
 
     /// Returns up to `limit` retained events after `seq`, oldest first.
-    pub fn after(&self, seq: u64, limit: usize) -> Vec<Arc<TimelineEvent>> {
+    pub fn after(&self, seq: u64, limit: usize) -> Vec<TimelineEvent> {
         let ring = self.ring();
-        let start = ring.partition_point(|h| h.seq <= seq);
-        ring.range(start..).take(limit).cloned().collect()
+        let start = ring.partition_point(|retained| retained.event.seq <= seq);
+        let found: Vec<_> = ring.range(start..).take(limit).cloned().collect();
+        drop(ring);
+        found.iter().map(|retained| retained.restore()).collect()
+    }
+
+    /// Returns the retained events of an incident, oldest first.
+    pub fn of_incident(&self, id: &IncidentId) -> Vec<TimelineEvent> {
+        let ring = self.ring();
+        let found = ring
+            .iter()
+            .filter(|r| r.event.incident.as_ref() == Some(id));
+        found.map(|retained| retained.restore()).collect()
     }
 
     /// Waits for at least one event after `seq` and returns up to `limit`.
-    pub async fn next(&self, seq: u64, limit: usize) -> Vec<Arc<TimelineEvent>> {
+    pub async fn next(&self, seq: u64, limit: usize) -> Vec<TimelineEvent> {
         let mut last = self.0.last.subscribe();
         loop {
             let found = self.after(seq, limit);
@@ -74,7 +101,7 @@ impl Feed {
         }
     }
 
-    fn ring(&self) -> MutexGuard<'_, VecDeque<Arc<TimelineEvent>>> {
+    fn ring(&self) -> MutexGuard<'_, VecDeque<Arc<Retained>>> {
         // Every operation leaves the buffer consistent, so a poisoned lock is safe to use.
         self.0.ring.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -109,6 +136,21 @@ mod tests {
         assert!(all.windows(2).all(|w| w[1].seq == w[0].seq + 1));
         assert_eq!(all.last().unwrap().seq, feed.last());
         assert_eq!(feed.after(feed.last() - 3, 2).len(), 2);
+    }
+
+    #[test]
+    fn an_event_keeps_its_detail() {
+        let detail = serde_json::json!({"sum": 0.1 + 0.2, "list": [u64::MAX, null, "ä\"\n"]});
+        let (feed, event) = (
+            Feed::new(),
+            TimelineEvent {
+                seq: 1,
+                detail,
+                ..event()
+            },
+        );
+        feed.publish(event.clone());
+        assert_eq!(feed.after(0, 1), [event]);
     }
 
     #[tokio::test]

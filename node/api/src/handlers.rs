@@ -31,7 +31,6 @@ use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use hale_model::{SeriesKey, TimelineEvent};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -300,7 +299,7 @@ pub(crate) async fn events(c: Call) -> Answered {
     ))
 }
 
-fn lines(batch: &[Arc<TimelineEvent>], sse: bool) -> Vec<u8> {
+fn lines(batch: &[TimelineEvent], sse: bool) -> Vec<u8> {
     if batch.is_empty() {
         return if sse {
             b":\n\n".to_vec()
@@ -310,7 +309,7 @@ fn lines(batch: &[Arc<TimelineEvent>], sse: bool) -> Vec<u8> {
     }
     let mut out = Vec::new();
     for event in batch {
-        let text = serde_json::to_string(&**event).unwrap_or_default();
+        let text = serde_json::to_string(event).unwrap_or_default();
         let line = match sse {
             true => format!(
                 "id: {}\nevent: {}\ndata: {text}\n\n",

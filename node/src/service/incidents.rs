@@ -60,16 +60,11 @@ impl NodeState {
 
     pub(crate) async fn why(&self, id: IncidentId) -> Result<Why, Problem> {
         let (incident, decisions) = self.incident_with_decisions(&id).await?;
-        let events = self.feed.after(0, usize::MAX);
-        let story = events
-            .iter()
-            .filter(|event| event.incident.as_ref() == Some(&id))
-            .map(|event| (**event).clone());
         let cached: Option<CachedOutcome> = self.cache.outcome(&id);
         Ok(Why {
             incident: self.row(&incident, decisions.last()),
             decision: decisions.last().cloned(),
-            story: story.collect(),
+            story: self.feed.of_incident(&id),
             outcome: self.outcome(&id),
             entry: cached.map(|e| e.entry),
         })
