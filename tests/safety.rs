@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use hale_tests::{
-    Guarded, Node, Playbook, SOON, Scene, Scratch, check, command, wait_for, wait_until,
+    Guarded, Node, Playbook, SOON, Scene, Scratch, Service, check, command, wait_for, wait_until,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -180,6 +180,29 @@ fn a_paused_service_is_resumed_only_with_approval_or_keep_running() {
         }
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
         assert_eq!(stat.contains(") T "), !keep_running, "{stat}");
+    }
+}
+
+#[test]
+fn a_running_service_that_closes_its_port_is_repaired_only_if_it_does_not_reopen_it() {
+    for reopens in [true, false] {
+        let scratch = Scratch::new();
+        let process = Guarded::spawn(Command::new("sleep").arg("600"));
+        let pid_file = scratch.write("echo.pid", process.pid().to_string());
+        let config = mode("auto") + &format!("[services.echo]\npid_file = {pid_file:?}\n");
+        let restart = command("restart", &[&Scene::note(&scratch), "restarted"]);
+        let mut scene = start(scratch, playbook().step(restart), &config);
+        let mut events = scene.node.events();
+        let (port, broken) = (scene.service.port, scene.service.broken.clone());
+        // Closes the port that the node checks.
+        scene.service = Service::start(&broken);
+        if reopens {
+            let is_waiting = || scene.node.log().contains("to reopen its port");
+            wait_until("the run waits", SOON, is_waiting);
+            scene.service = Service::start_on(port, &broken);
+        }
+        let record = scene.record(&mut events, "echo");
+        assert_eq!(scene.did().is_empty(), reopens, "{record:#}");
     }
 }
 

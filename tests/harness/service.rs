@@ -26,7 +26,15 @@ impl Service {
     /// # Panics
     /// If there is no port for it.
     pub fn start(broken: &Path) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        Self::start_on(0, broken)
+    }
+
+    /// Like [`Self::start`], on a given port.
+    ///
+    /// # Panics
+    /// If the port is in use.
+    pub fn start_on(port: u16, broken: &Path) -> Self {
+        let listener = TcpListener::bind(("127.0.0.1", port)).unwrap();
         let port = listener.local_addr().unwrap().port();
         let stop = Arc::new(AtomicBool::new(false));
         let (stopping, marker) = (stop.clone(), broken.to_owned());

@@ -25,8 +25,8 @@ impl Guards<'_> {
             if health["is_up"] == true {
                 return self.recovered(service, was_closed);
             }
-            was_closed = matches!(health["failure"].as_str(), Some("refused" | "no_socket"));
-            if !was_closed
+            let is_closed = matches!(health["failure"].as_str(), Some("refused" | "no_socket"));
+            if !is_closed
                 || !self
                     .pids(service)
                     .await
@@ -34,6 +34,9 @@ impl Guards<'_> {
                     .any(process::is_running)
             {
                 break;
+            }
+            if !std::mem::replace(&mut was_closed, true) {
+                tracing::info!(subject = %service.name, "waiting for a running service to reopen its port");
             }
             sleep(POLL_INTERVAL).await;
         }
