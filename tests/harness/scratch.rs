@@ -2,8 +2,11 @@
 
 use std::fs;
 use std::net::{TcpListener, UdpSocket};
+use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 /// A directory that others may enter (PostgreSQL runs as another user), removed when dropped.
@@ -80,13 +83,26 @@ impl Scratch {
     }
 }
 
+const PORTS_PER_PROGRAM: u16 = 400;
+
+/// Returns the first port of a range, and a socket whose name keeps other test programs out of it.
+fn claim_port_range() -> (u16, UnixListener) {
+    const RANGES: u32 = 50;
+    let claim = |n: u32| {
+        let first = 12_000 + ((std::process::id() + n) % RANGES) as u16 * PORTS_PER_PROGRAM;
+        let name = SocketAddr::from_abstract_name(format!("hale-test-ports-{first}")).ok()?;
+        Some((first, UnixListener::bind_addr(&name).ok()?))
+    };
+    (0..RANGES).find_map(claim).unwrap()
+}
+
 /// A port that is free on loopback for TCP and UDP, below those that the system gives to clients:
 /// it stays free while whatever has it is down.
 pub fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
-    let base = 12_000 + (std::process::id() % 200) as u16 * 100;
+    static RANGE: LazyLock<(u16, UnixListener)> = LazyLock::new(claim_port_range);
     loop {
-        let port = base + NEXT.fetch_add(1, Ordering::Relaxed) % 400;
+        let port = RANGE.0 + NEXT.fetch_add(1, Ordering::Relaxed) % PORTS_PER_PROGRAM;
         let is_free = TcpListener::bind(("127.0.0.1", port)).is_ok()
             && UdpSocket::bind(("127.0.0.1", port)).is_ok();
         if is_free {
