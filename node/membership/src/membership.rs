@@ -471,7 +471,10 @@ impl Membership {
             out.push(Effect::Exchange { with: *with });
         }
         self.forget_profiles();
-        self.exchange_at = self.now + self.spread(self.settings.tuning.exchange_period);
+        // Nodes that start together can miss each other's arrival, so the first pauses are short.
+        // Each equals the uptime, which doubles it.
+        let period = self.settings.tuning.exchange_period;
+        self.exchange_at = self.now + self.spread(self.now.clamp(period / 10, period));
         self.timers.set(self.exchange_at, Alarm::Exchange);
     }
 

@@ -238,3 +238,15 @@ fn three_identities_and_the_largest_profile_fit_a_packet() {
     let whole = bytes.len() + tally + length + crate::MAX_PROFILE_BYTES;
     assert!(whole <= MAX_PACKET_BYTES, "{whole}");
 }
+
+#[test]
+fn only_a_node_that_has_just_started_repeats_its_exchange_within_seconds() {
+    let exchanges =
+        |effects: Vec<Effect>| effects.iter().any(|e| matches!(e, Effect::Exchange { .. }));
+    for (uptime, repeats) in [(0, true), (100, false)] {
+        let (mut node, now) = (node(1), Duration::from_secs(uptime));
+        assert!(exchanges(node.on(now, everything(&[id(2), id(3)]))));
+        let later = node.on(now + Duration::from_secs(4), Event::Tick);
+        assert_eq!(exchanges(later), repeats);
+    }
+}
