@@ -34,10 +34,15 @@ max_series = 500
 interval = "1s"
 statsd = "127.0.0.1:{port}"
 limits.statsd_series = 200
-[breakers]
-runs_per_hour = {runs_per_hour}
 [playbooks.params.service_restart]
 max_recurrence = 10000
+"""
+# Without these settings, repairs give way to approval requests.
+ALWAYS_REPAIR = """
+[breakers]
+runs_per_hour = 0
+[decision.autonomy]
+root_cause_after = 0
 """
 WARM_UP_MINUTES = 18
 # After the warm-up, the second half of the run may exceed the first by this factor.
@@ -66,11 +71,11 @@ def measure(node: lab.Node) -> dict[str, float]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--minutes", type=int, default=52)
+    parser.add_argument("--minutes", type=int, default=80)
     parser.add_argument(
         "--approvals",
         action="store_true",
-        help="keep the circuit breaker, so that faults end in approval requests instead of runs",
+        help="keep the limits on repeated runs, so that faults end in approval requests",
     )
     options = parser.parse_args()
     seconds = options.minutes * 60
@@ -80,7 +85,7 @@ def main() -> None:
     services = SECONDS_PER_SERVICE // interval
     lab.enter()
     shops, port = [lab.Shop(f"shop{n}") for n in range(services)], next(lab.PORTS)
-    config = CONFIG.format(port=port, runs_per_hour=6 if options.approvals else 0)
+    config = CONFIG.format(port=port) + ("" if options.approvals else ALWAYS_REPAIR)
     config += "".join(shop.section() for shop in shops)
     node = lab.Node("soak", config).run("node")
     sender, names = socket.socket(type=socket.SOCK_DGRAM), itertools.count()
@@ -101,7 +106,8 @@ def main() -> None:
             except (FileNotFoundError, ProcessLookupError):
                 pass  # A file or a child process ended during the measurement.
         if second % 60 == 59:
-            values = ", ".join(f"{value:.0f}" for value in samples[-1].values())
+            columns = zip(*(s.values() for s in samples[-60 // interval :]), strict=True)
+            values = ", ".join(f"{statistics.median(column):.1f}" for column in columns)
             print(f"minute {second // 60 + 1}: {values}", file=sys.stderr, flush=True)
         time.sleep(max(0, began + second + 1 - time.monotonic()))
     start, has_grown = len(samples) * WARM_UP_MINUTES * 60 // seconds, False
