@@ -459,3 +459,38 @@ fn the_facts_of_a_full_server_are_read_over_the_kept_connection() {
     let leaked: Vec<String> = leaked.iter().map(|s| s.pid.to_string()).collect();
     assert_eq!(listed, leaked);
 }
+
+/// Playbooks compare these times with their limits, so a coarser one would spare an overdue session.
+#[test]
+fn idle_times_are_not_rounded_down_by_more_than_a_millisecond() {
+    let Some(cluster) = Cluster::start("idle_times_are_not_rounded_down", 60) else {
+        return;
+    };
+    prepare(&cluster);
+    let scratch = Scratch::new();
+    let node = manual_node(&scratch, &cluster, "hale", "postgres");
+    let statements = ["SELECT 1", "BEGIN"].repeat(20).into_iter();
+    let _sessions: Vec<Session> = statements
+        .map(|sql| session_after(&cluster, "app", &[sql]))
+        .collect();
+
+    let facts = node.cli(&["facts", "--json"]).succeeded().json();
+
+    let postgres = &facts["facts"]["postgres"];
+    for list in ["idle_sessions", "idle_transactions"] {
+        let sessions = postgres[list].as_array().unwrap();
+        assert_eq!(sessions.len(), 20, "{postgres:#}");
+        for session in sessions {
+            let rows = cluster.sql(&format!(
+                "SELECT {} - extract(epoch FROM state_change) FROM pg_stat_activity WHERE pid = {}",
+                postgres["read_at"], session["pid"]
+            ));
+            let at_least: f64 = rows[0][0].as_deref().unwrap().parse().unwrap();
+            let reported = session["idle_seconds"].as_f64().unwrap();
+            assert!(
+                reported + 0.001 >= at_least,
+                "{list}: {reported} s for {at_least} s"
+            );
+        }
+    }
+}

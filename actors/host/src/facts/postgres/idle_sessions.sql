@@ -1,5 +1,5 @@
 -- Follows session_state.sql. $2 and $3 are the role and the database of the pool, if it has one.
-SELECT a.pid, round(extract(epoch FROM now() - a.state_change)::numeric, 1)::float8 AS idle_seconds,
+SELECT a.pid, round(extract(epoch FROM now() - a.state_change)::numeric, 3)::float8 AS idle_seconds,
        r.rolsuper AS is_superuser
 FROM pg_stat_activity a JOIN pg_roles r ON r.oid = a.usesysid
 WHERE a.backend_type = 'client backend' AND a.state = 'idle'

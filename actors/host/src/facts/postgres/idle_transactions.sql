@@ -8,7 +8,7 @@
   SELECT queue.blocker, waits.pid FROM queue JOIN waits ON waits.blocker = queue.pid
 )
 SELECT a.pid, a.application_name AS application,
-       round(extract(epoch FROM now() - a.state_change)::numeric, 1)::float8 AS idle_seconds,
+       round(extract(epoch FROM now() - a.state_change)::numeric, 3)::float8 AS idle_seconds,
        (SELECT count(*) FROM queue WHERE blocker = a.pid) AS blocks,
        EXISTS (SELECT FROM with_state s WHERE s.pid = a.pid) AS has_state,
        r.rolsuper AS is_superuser
