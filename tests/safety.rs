@@ -206,6 +206,45 @@ fn a_running_service_that_closes_its_port_is_repaired_only_if_it_does_not_reopen
     }
 }
 
+#[test]
+fn a_new_process_is_starting_only_until_it_passes_a_check_between_two_cycles() {
+    for has_passed in [true, false] {
+        let scratch = Scratch::new();
+        let restart = command("restart", &[&Scene::note(&scratch), "restarted"]);
+        let steps = playbook().step(restart).step(repair(&scratch));
+        steps.write(&scratch);
+        let pid_file = scratch.path("echo.pid");
+        let config = mode("auto") + &format!("[services.echo]\npid_file = {pid_file:?}\n");
+        let mut scene = Scene::prepare("echo", scratch, &config, "");
+        // Only the first collection cycle is a regular one.
+        let hourly = scene.node.sections().replace("250ms", "1h");
+        scene.node.reconfigure(&hourly);
+        scene.node.start_again();
+        let wait_for_checks = |count: usize| {
+            let total = scene.service.requests() + count;
+            wait_until("it is checked", SOON, || scene.service.requests() >= total);
+        };
+        wait_for_checks(2);
+        let mut events = scene.node.events();
+        if !has_passed {
+            scene.service.break_it();
+        }
+        let process = Guarded::spawn(Command::new("sleep").arg("600"));
+        std::fs::write(&pid_file, process.pid().to_string()).unwrap();
+        let is_waiting = || scene.node.log().contains("waiting for a start");
+        if has_passed {
+            // A check in the process's first second does not count.
+            wait_for_checks(2);
+            scene.service.break_it();
+            scene.record(&mut events, "echo");
+        } else {
+            wait_until("the run waits", SOON, is_waiting);
+        }
+        assert_eq!(is_waiting(), !has_passed, "{}", scene.node.log());
+        assert_eq!(scene.did().is_empty(), !has_passed);
+    }
+}
+
 /// Starts a webhook, and returns its URL and the requests that it receives.
 fn webhook() -> (String, mpsc::Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

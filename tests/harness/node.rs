@@ -58,6 +58,11 @@ impl Node {
         sections.clone_into(&mut self.sections);
     }
 
+    /// Returns the configuration after `[node]`.
+    pub fn sections(&self) -> &str {
+        &self.sections
+    }
+
     /// Starts it and waits until it is ready.
     ///
     /// # Panics

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ pub struct Service {
     pub port: u16,
     /// While this file is there, every answer is 503. Removing it heals the service.
     pub broken: PathBuf,
+    requests: Arc<AtomicUsize>,
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
@@ -38,6 +39,8 @@ impl Service {
         let port = listener.local_addr().unwrap().port();
         let stop = Arc::new(AtomicBool::new(false));
         let (stopping, marker) = (stop.clone(), broken.to_owned());
+        let requests = Arc::new(AtomicUsize::new(0));
+        let answered = requests.clone();
         let thread = std::thread::spawn(move || {
             for stream in listener.incoming() {
                 if stopping.load(Ordering::Relaxed) {
@@ -45,12 +48,14 @@ impl Service {
                 }
                 if let Ok(stream) = stream {
                     answer(stream, marker.exists());
+                    answered.fetch_add(1, Ordering::Relaxed);
                 }
             }
         });
         Self {
             port,
             broken: broken.to_owned(),
+            requests,
             stop,
             thread: Some(thread),
         }
@@ -67,6 +72,11 @@ impl Service {
     /// Whether it is broken.
     pub fn is_broken(&self) -> bool {
         self.broken.exists()
+    }
+
+    /// Returns the number of requests that it has answered.
+    pub fn requests(&self) -> usize {
+        self.requests.load(Ordering::Relaxed)
     }
 
     /// Where it answers.

@@ -14,7 +14,8 @@ use crate::sensors::{Evidence, lock, top};
 use hale_model::port::Port;
 use hale_model::series::MAX_LABEL_BYTES;
 use hale_model::{
-    Batch, Consumer, HostName, IncidentId, SeriesKey, ServiceName, SourceStatus, TraceEvidence,
+    Batch, Consumer, HostName, IncidentId, Sample, SeriesKey, ServiceName, SourceStatus, Timestamp,
+    TraceEvidence,
 };
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use rounds::Rounds;
@@ -46,6 +47,8 @@ pub struct Arguments {
     pub config: TelemetryConfig,
     /// Where batches go. The rounds wait for it: while it is busy, rounds are skipped and counted.
     pub hand_on: Port<Batch, ()>,
+    /// Receives the start and the samples of an extra cycle that has no events, and so no batch.
+    pub quiet_cycle: Port<(Timestamp, Vec<Sample>), ()>,
     /// The file to keep the positions in followed logs in; its directory must exist.
     pub log_positions: Option<PathBuf>,
 }
@@ -141,14 +144,9 @@ impl Actor for Telemetry {
         myself: ActorRef<Message>,
         arguments: Arguments,
     ) -> Result<State, ActorProcessingErr> {
-        let Arguments {
-            config,
-            hand_on,
-            log_positions,
-        } = arguments;
-        config.validate()?;
-        let shared = Arc::new(share(&config)?);
-        let rounds = Rounds::new(&config, Arc::clone(&shared), hand_on, log_positions).await?;
+        arguments.config.validate()?;
+        let shared = Arc::new(share(&arguments.config)?);
+        let rounds = Rounds::new(arguments, Arc::clone(&shared)).await?;
         let (reloads, pending) = mpsc::channel(MAX_PENDING_RELOADS);
         let rounds = tokio::spawn(async move {
             let ended = tokio::spawn(rounds.run(pending));

@@ -33,6 +33,7 @@ impl Node {
         let arguments = Arguments {
             config,
             hand_on,
+            quiet_cycle: port(|_| async {}),
             log_positions: None,
         };
         let (actor, _) = Actor::spawn(None, Telemetry, arguments).await.unwrap();
@@ -259,6 +260,7 @@ async fn a_configuration_that_makes_no_sense_is_refused_with_what_to_write() {
     let arguments = Arguments {
         config,
         hand_on: port(|_| async {}),
+        quiet_cycle: port(|_| async {}),
         log_positions: None,
     };
     let refused = Actor::spawn(None, Telemetry, arguments)

@@ -5,6 +5,7 @@
 mod attention;
 pub(crate) mod autonomy;
 pub(crate) mod cache;
+mod check_results;
 mod ledger_events;
 mod maintenance;
 mod notes;
@@ -96,6 +97,7 @@ struct Context {
     notifier: Notifier,
     shadow: ShadowTracker,
     resolving: resolving::Resolving,
+    checks: check_results::CheckResults,
     safety: safety::Safety,
     inbox: relay::Inbox,
     pending: promotion::PendingUpdates,
@@ -125,6 +127,7 @@ impl Pipeline {
             notifier: notifier.clone(),
             shadow: ShadowTracker::default(),
             resolving: resolving::Resolving::default(),
+            checks: check_results::CheckResults::default(),
             safety: safety::Safety::default(),
             inbox: relay::Inbox::default(),
             pending: promotion::PendingUpdates::default(),

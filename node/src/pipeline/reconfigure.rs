@@ -57,8 +57,8 @@ impl Context {
             tracing::warn!("the sensors are busy; they will change after this collection cycle");
         }
         // The last result of a removed check would otherwise count as a failure forever.
-        self.safety
-            .forget_checks(|service| has_lost_a_check(previous, next, service));
+        self.checks
+            .forget(|service| has_lost_a_check(previous, next, service));
     }
 }
 

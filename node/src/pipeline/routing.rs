@@ -28,7 +28,7 @@ impl Context {
         let (consensus, node) = (&self.deps.consensus, self.deps.key.node_id());
         consensus.read_stale(|ledger| self.inbox.deliver(ledger, &node, &mut batch));
         self.deps.cache.store_samples(&batch, MAX_CACHED_SERIES);
-        self.safety.observe(&batch);
+        self.checks.observe(batch.at, &batch.samples);
         let observe = |reply| hale_baseline::actor::Message::Observe(Box::new(batch), reply);
         if self
             .slots
@@ -157,10 +157,7 @@ impl Context {
             confidence = decision.confidence.total,
             "{}", decision.rationale
         );
-        let checks = incident
-            .service
-            .as_ref()
-            .and_then(|s| self.safety.checks(s));
+        let checks = incident.service.as_ref().and_then(|s| self.checks.get(s));
         if checks.is_some_and(|c| c.failing_at.is_some()) {
             self.resolving.forget(&incident.id);
         }

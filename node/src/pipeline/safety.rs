@@ -3,11 +3,10 @@
 use super::{CALL_TIMEOUT, Context, context_port};
 use crate::support::now;
 use hale_consensus::ledger::RULES_WITH_SAFETY;
-use hale_executor::guards::{self, Checks};
+use hale_executor::guards;
 use hale_model::ledger::{Answer, Command, HOST_SHARE_BREAKER, LedgerError, Refusal};
 use hale_model::{
-    Batch, ExecutionId, ExecutionReport, OutcomeStatus, PlaybookName, SeriesKey, ServiceName,
-    Timestamp,
+    ExecutionId, ExecutionReport, OutcomeStatus, PlaybookName, ServiceName, Timestamp,
 };
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,21 +17,13 @@ const HOUR: Duration = Duration::from_secs(3600);
 /// The file that keeps the hourly count across restarts.
 const RECENT_RUNS_FILE: &str = "unattended-runs.json";
 
-/// The state of the guards and circuit breakers.
+/// The state of the circuit breakers.
 #[derive(Debug, Default)]
 pub(super) struct Safety {
-    checks: Mutex<BTreeMap<ServiceName, ServiceChecks>>,
     /// The unattended runs of the last hour; none until the file is read.
     runs: tokio::sync::Mutex<Option<BTreeMap<ExecutionId, Timestamp>>>,
     /// The runs for which the host share breaker has notified.
     notified: Mutex<BTreeMap<ExecutionId, Timestamp>>,
-}
-
-#[derive(Debug, Default)]
-struct ServiceChecks {
-    /// The checks whose latest result is a failure.
-    failing: BTreeMap<SeriesKey, Timestamp>,
-    passed_at: Option<Timestamp>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -40,45 +31,6 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Safety {
-    /// Records the health check results of a collection cycle.
-    pub(super) fn observe(&self, batch: &Batch) {
-        let mut all = lock(&self.checks);
-        let mut seen = vec![];
-        for sample in &batch.samples {
-            let passes = match sample.series.metric.as_str() {
-                "health.up" | "database.up" | "redis.up" => sample.value > 0.0,
-                "check.state" => sample.value == 0.0,
-                _ => continue,
-            };
-            let Some(service) = &sample.service else {
-                continue;
-            };
-            let failing = &mut all.entry(service.clone()).or_default().failing;
-            match passes {
-                true => failing.remove(&sample.series),
-                false => failing.insert(sample.series.clone(), batch.at),
-            };
-            seen.push(service);
-        }
-        for service in seen {
-            if let Some(checks) = all.get_mut(service).filter(|c| c.failing.is_empty()) {
-                checks.passed_at = Some(batch.at);
-            }
-        }
-    }
-
-    /// Discards the check results of the selected services.
-    pub(super) fn forget_checks(&self, is_selected: impl Fn(&ServiceName) -> bool) {
-        lock(&self.checks).retain(|service, _| !is_selected(service));
-    }
-
-    pub(super) fn checks(&self, service: &ServiceName) -> Option<Checks> {
-        lock(&self.checks).get(service).map(|checks| Checks {
-            failing_at: checks.failing.values().max().copied(),
-            passed_at: checks.passed_at,
-        })
-    }
-
     /// Counts an unattended run unless `limit` runs began within the last hour. 0 is no limit.
     async fn count(
         &self,
@@ -138,7 +90,7 @@ impl Context {
                 fresh.unwrap_or_else(|_| consensus.read_stale(active))
             }),
             checks: context_port(self, |context, service| async move {
-                context.safety.checks(&service)
+                context.checks.get(&service)
             }),
             traces: context_port(self, |context, service| async move {
                 let message = |reply| hale_telemetry::Message::Traces(service, reply);

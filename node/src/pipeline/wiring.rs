@@ -12,7 +12,7 @@ use hale_decision::actor::{ConsumersAsked, DecisionActor, DiagnosisAsked, Endpoi
 use hale_executor::actor::{self as executor, Executor};
 use hale_executor::journal::JournalWrite;
 use hale_model::ledger::{Answer, Command, LedgerError};
-use hale_model::{Diagnosis, PlaybookName, Reading, ServiceName};
+use hale_model::{Diagnosis, PlaybookName, Reading, Sample, ServiceName, Timestamp};
 use hale_telemetry::{ConsumersQuery, Telemetry};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +22,8 @@ const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(17);
 
 /// The playbook and service whose history is requested.
 type HistoryRequest = (PlaybookName, Option<ServiceName>);
+/// The start and the samples of a collection cycle without a batch.
+type QuietCycle = (Timestamp, Vec<Sample>);
 
 impl Context {
     pub(super) fn telemetry(self: &Arc<Self>) -> Child {
@@ -33,6 +35,9 @@ impl Context {
             move || hale_telemetry::Arguments {
                 config: context.deps.config.current().telemetry.clone(),
                 hand_on: context_port(&context, Self::on_batch),
+                quiet_cycle: context_port(&context, |context, cycle: QuietCycle| async move {
+                    context.checks.observe_quiet(cycle.0, &cycle.1);
+                }),
                 log_positions: Some(context.deps.log_positions.clone()),
             },
         )
@@ -78,7 +83,7 @@ impl Context {
                     policy: context_port(&context, |context, request: PolicyAsked| async move {
                         let service = request.service.as_ref();
                         let mut policy = context.levels(|l| l.of(&request.playbook, service).1);
-                        let checks = service.and_then(|service| context.safety.checks(service));
+                        let checks = service.and_then(|service| context.checks.get(service));
                         policy.checks_pass = checks.is_some_and(|c| c.failing_at.is_none());
                         policy
                     }),

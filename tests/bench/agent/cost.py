@@ -11,6 +11,7 @@ import signal
 import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
+from typing import NamedTuple
 
 import lab
 
@@ -18,7 +19,19 @@ import lab
 INTERVAL = 30
 # Gossip slows down 60 s after the last change of membership has spread.
 WARM_UP_INTERVALS = 3
-FAULTS = {"killed service": signal.SIGKILL, "health check returns 500": signal.SIGUSR1}
+
+
+class Fault(NamedTuple):
+    signal: signal.Signals
+    # If set, the service is restarted this many seconds before the fault.
+    uptime: int | None = None
+
+
+FAULTS = {
+    "killed service": Fault(signal.SIGKILL),
+    "health check returns 500": Fault(signal.SIGUSR1),
+    "the same, 5 s after a start": Fault(signal.SIGUSR1, uptime=5),
+}
 
 
 def start_cluster() -> dict[str, lab.Node]:
@@ -89,13 +102,14 @@ def start_monit(shops: list[lab.Shop]) -> None:
     lab.start(home, "monit", "-I", "-c", str(config))
 
 
-def trial(
-    shop: lab.Shop, node: lab.Node | None, fault: signal.Signals, delay: float
-) -> list[float]:
+def trial(shop: lab.Shop, node: lab.Node | None, fault: Fault, delay: float) -> list[float]:
     """Returns the seconds until the service responds again and, with Hale, until the record."""
     time.sleep(delay)
+    if fault.uptime:
+        lab.start(shop.home, str(shop.control), "restart").wait()
+        time.sleep(fault.uptime)
     began = time.monotonic()
-    shop.send(fault)
+    shop.send(fault.signal)
     lab.wait(f"{shop.name} fails", lambda: not shop.is_healthy())
     lab.wait(f"{shop.name} is repaired", shop.is_healthy)
     times = [time.monotonic() - began]

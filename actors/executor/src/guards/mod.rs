@@ -64,7 +64,8 @@ pub struct Permit {
 pub struct Checks {
     /// When one failed, if its latest result is a failure.
     pub failing_at: Option<Timestamp>,
-    /// When all of them last passed, if they did since the node started.
+    /// When they last passed, if they did since the node started. A later time counts if each of
+    /// the failing checks has passed since then.
     pub passed_at: Option<Timestamp>,
 }
 

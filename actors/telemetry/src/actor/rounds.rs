@@ -7,7 +7,7 @@
 
 use super::specs::{self, QUICK, Spec};
 use super::wakers::Waker;
-use super::{Reconfigure, Shared, followed};
+use super::{Arguments, Reconfigure, Shared, followed};
 use crate::config::TelemetryConfig;
 use crate::error::Error;
 use crate::limits::{Drops, Gate};
@@ -38,6 +38,7 @@ const STALE_ROUNDS: u64 = 5;
 pub(super) struct Rounds {
     shared: Arc<Shared>,
     hand_on: super::Port<Batch, ()>,
+    quiet_cycle: super::Port<(Timestamp, Vec<Sample>), ()>,
     log_positions: Option<PathBuf>,
     interval: Duration,
     slots: Vec<Slot>,
@@ -140,16 +141,13 @@ struct Gathered {
 }
 
 impl Rounds {
-    pub(super) async fn new(
-        config: &TelemetryConfig,
-        shared: Arc<Shared>,
-        hand_on: super::Port<Batch, ()>,
-        log_positions: Option<PathBuf>,
-    ) -> Result<Self, Error> {
+    pub(super) async fn new(arguments: Arguments, shared: Arc<Shared>) -> Result<Self, Error> {
+        let config = &arguments.config;
         let mut rounds = Self {
             shared,
-            hand_on,
-            log_positions,
+            hand_on: arguments.hand_on,
+            quiet_cycle: arguments.quiet_cycle,
+            log_positions: arguments.log_positions,
             interval: config.interval.0,
             slots: Vec::new(),
             running: JoinSet::new(),
@@ -272,7 +270,7 @@ impl Rounds {
         }
     }
 
-    /// One round. A quick one reads only what tells of events, and says nothing if there are none.
+    /// Runs one collection cycle.
     async fn go(&mut self, cycle: Cycle) {
         let (at, quick) = (now(), cycle != Cycle::Full);
         if !quick {
@@ -301,6 +299,7 @@ impl Rounds {
         let has_news = gathered.is_regular || !gathered.events.is_empty() || followed.is_some();
         if cycle == Cycle::Quick && !has_news {
             lock(&self.shared.stats).drops.merge(&gathered.drops);
+            (self.quiet_cycle)((at, gathered.samples)).await;
         } else {
             self.ship(gathered, at).await;
         }

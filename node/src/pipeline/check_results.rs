@@ -1,0 +1,123 @@
+//! The latest results of each service's checks, for the guards and the autonomy policy.
+
+use hale_executor::guards::Checks;
+use hale_model::{Sample, SeriesKey, ServiceName, Timestamp};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// The results of all services that have checks.
+#[derive(Debug, Default)]
+pub(super) struct CheckResults(Mutex<BTreeMap<ServiceName, ServiceChecks>>);
+
+#[derive(Debug, Default)]
+struct ServiceChecks {
+    /// The checks whose latest result is a failure.
+    failing: BTreeMap<SeriesKey, Timestamp>,
+    /// When each check last passed.
+    passed: BTreeMap<SeriesKey, Timestamp>,
+    /// The last batch after which no check was failing.
+    healthy_at: Option<Timestamp>,
+}
+
+impl CheckResults {
+    /// Records the results in a batch.
+    pub(super) fn observe(&self, at: Timestamp, samples: &[Sample]) {
+        self.observe_quiet(at, samples);
+        let mut all = self.lock();
+        for (service, ..) in results(samples) {
+            if let Some(checks) = all.get_mut(service).filter(|c| c.failing.is_empty()) {
+                checks.healthy_at = Some(at);
+            }
+        }
+    }
+
+    /// Records the results of a cycle without a batch. It queries no database, so a result counts
+    /// only for its own check: a server can accept connections while it still recovers.
+    pub(super) fn observe_quiet(&self, at: Timestamp, samples: &[Sample]) {
+        let mut all = self.lock();
+        for (service, check, has_passed) in results(samples) {
+            let checks = all.entry(service.clone()).or_default();
+            if has_passed {
+                checks.failing.remove(check);
+                checks.passed.insert(check.clone(), at);
+            } else {
+                checks.failing.insert(check.clone(), at);
+            }
+        }
+    }
+
+    /// Discards the results of the selected services.
+    pub(super) fn forget(&self, is_selected: impl Fn(&ServiceName) -> bool) {
+        self.lock().retain(|service, _| !is_selected(service));
+    }
+
+    pub(super) fn get(&self, service: &ServiceName) -> Option<Checks> {
+        self.lock().get(service).map(|checks| {
+            let passes = checks.failing.keys().map(|check| checks.passed.get(check));
+            Checks {
+                failing_at: checks.failing.values().max().copied(),
+                passed_at: checks.healthy_at.max(passes.min().flatten().copied()),
+            }
+        })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ServiceName, ServiceChecks>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the service, the check and whether it passed, for each sample that is a check's result.
+fn results(samples: &[Sample]) -> impl Iterator<Item = (&ServiceName, &SeriesKey, bool)> {
+    samples.iter().filter_map(|sample| {
+        let has_passed = match sample.series.metric.as_str() {
+            "health.up" | "database.up" | "redis.up" => sample.value > 0.0,
+            "check.state" => sample.value == 0.0,
+            _ => return None,
+        };
+        Some((sample.service.as_ref()?, &sample.series, has_passed))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shop() -> ServiceName {
+        ServiceName::new("shop").unwrap()
+    }
+
+    fn up(metric: &str, value: f64) -> Sample {
+        Sample::gauge(SeriesKey::new(metric), value).of(&shop())
+    }
+
+    #[test]
+    fn a_pass_between_batches_counts_only_for_its_own_check() {
+        let at = Timestamp::from_secs;
+        for (failing, passed_at) in [
+            (&["health.up"][..], 12),
+            (&["database.up"], 10),
+            (&["health.up", "database.up"], 10),
+            (&["health.up", "redis.up"], 10),
+        ] {
+            let results = CheckResults::default();
+            results.observe(at(10), &[up("health.up", 1.0), up("database.up", 1.0)]);
+            results.observe_quiet(at(12), &[up("health.up", 1.0)]);
+            let samples: Vec<_> = failing.iter().map(|metric| up(metric, 0.0)).collect();
+            results.observe(at(14), &samples);
+            let expected = Checks {
+                failing_at: Some(at(14)),
+                passed_at: Some(at(passed_at)),
+            };
+            assert_eq!(results.get(&shop()), Some(expected), "{failing:?}");
+        }
+    }
+
+    #[test]
+    fn a_pass_between_batches_ends_a_failure() {
+        let (results, at) = (CheckResults::default(), Timestamp::from_secs);
+        results.observe(at(10), &[up("health.up", 0.0)]);
+        assert_eq!(results.get(&shop()).unwrap().passed_at, None);
+        results.observe_quiet(at(12), &[up("health.up", 1.0)]);
+        assert_eq!(results.get(&shop()).unwrap().failing_at, None);
+    }
+}
