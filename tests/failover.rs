@@ -5,7 +5,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
-use hale_tests::{Fleet, SETTLED, Writers, assert_written, wait_until};
+use hale_tests::{Fleet, Member, SETTLED, Writers, assert_written, wait_until};
 use std::io::Write;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -117,4 +117,37 @@ fn a_killed_leader_loses_nothing_and_the_next_lease_is_granted_soon() {
             t.lease
         );
     }
+}
+
+/// Returns whether the leader has sent no heartbeat for longer than an election timeout.
+fn is_idle(leader: &Member) -> bool {
+    let metrics = leader.client().try_get("/metrics").text();
+    let lines = metrics
+        .lines()
+        .filter(|l| l.starts_with("hale_raft_silent_seconds"));
+    let mut seconds = lines.map(|l| l.rsplit(' ').next().unwrap().parse::<f64>().unwrap());
+    seconds.any(|silence| (1.0..2.0).contains(&silence))
+}
+
+#[test]
+#[ignore = "slow: run with tests/slow"]
+fn the_first_write_to_an_idle_cluster_replaces_its_killed_leader() {
+    let mut fleet = Fleet::of(3);
+    let (mut took, mut acked) = (vec![], vec![]);
+    for _ in 0..KILLS {
+        let leader = fleet.leader();
+        wait_until("the cluster is idle", SETTLED, || {
+            is_idle(&fleet.members[leader])
+        });
+        let client = fleet.members[(leader + 1) % 3].client();
+        let killed_at = Instant::now();
+        fleet.members[leader].kill9();
+        let writers = Writers::start(1, &[client]);
+        wait_until("a write is acknowledged", SETTLED, || writers.count() > 0);
+        took.push((writers.first_after(killed_at).unwrap() - killed_at).as_millis());
+        acked.extend(writers.end());
+        fleet.members[leader].run();
+    }
+    told("a write to an idle cluster", took);
+    assert_written(&fleet.one_chain(), &acked);
 }
