@@ -32,7 +32,9 @@ pub(crate) fn reading_of(view: &SeriesView) -> Option<Reading> {
 const MAX_OUTCOMES: usize = 1024;
 /// A series without a sample for this long is dropped.
 const SERIES_TTL: Duration = Duration::from_secs(2 * 3600);
+/// The same for external and StatsD series, whose names clients choose and may change often.
 const EXTERNAL_SERIES_TTL: Duration = Duration::from_secs(15 * 60);
+const STATSD_PREFIX: &str = "custom.";
 /// Number of audit entries scanned for outcomes at start-up.
 const STARTUP_SCAN_ENTRIES: u64 = 4096;
 
@@ -133,9 +135,14 @@ impl Cache {
             }
         }
         // Drop series that are no longer collected, such as those of an unmounted disk.
-        latest
-            .samples
-            .retain(|_, (at, _)| batch.at.since(*at) <= SERIES_TTL);
+        latest.samples.retain(|series, (at, _)| {
+            // Only a regular cycle reads StatsD, and its interval can be longer than the TTL.
+            let ttl = match !batch.is_extra && series.metric.starts_with(STATSD_PREFIX) {
+                true => EXTERNAL_SERIES_TTL,
+                false => SERIES_TTL,
+            };
+            batch.at.since(*at) <= ttl
+        });
         latest
             .external
             .retain(|_, (at, _)| batch.at.since(*at) <= EXTERNAL_SERIES_TTL);
@@ -158,5 +165,39 @@ impl Cache {
 
     pub(crate) fn last_cycle_at(&self) -> Option<Timestamp> {
         self.collection().at
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hale_model::HostName;
+
+    #[test]
+    fn a_statsd_series_that_has_ended_expires_before_a_built_in_one() {
+        let cache = Cache::default();
+        let store = |minute: i64, is_extra, metrics: &[&str]| {
+            let gauge = |metric: &&str| Sample::gauge(SeriesKey::new(*metric), 1.0);
+            let batch = Batch {
+                host: HostName::new("web-1").unwrap(),
+                at: Timestamp::from_secs(minute * 60),
+                samples: metrics.iter().map(gauge).collect(),
+                events: vec![],
+                snapshot: serde_json::Value::Null,
+                dropped: 0,
+                is_extra,
+            };
+            cache.store_samples(&batch, 10);
+            let samples = cache.samples().into_iter();
+            samples.map(|s| s.series.metric).collect::<Vec<_>>()
+        };
+        let all = ["check.state", "custom.ended", "custom.live"];
+        store(0, false, &all);
+        assert_eq!(store(20, true, &[]), all);
+        assert_eq!(
+            store(30, false, &["custom.live"]),
+            ["check.state", "custom.live"]
+        );
+        assert_eq!(store(121, false, &["custom.live"]), ["custom.live"]);
     }
 }
