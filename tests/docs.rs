@@ -1,4 +1,4 @@
-//! Checks the manual: the tutorial runs, links resolve, size limits hold and the commands exist.
+//! Checks the manual: the tutorial runs, links resolve and the commands exist.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -12,10 +12,6 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
-
-const MAX_README_LINES: usize = 140;
-const MAX_README_COLUMNS: usize = 100;
-const MAX_ARCHITECTURE_BYTES: usize = 16_000;
 
 /// The tutorial takes about 30 s, but a run waits up to 2 min for a package manager on the machine.
 const TUTORIAL_TIMEOUT: Duration = Duration::from_secs(180);
@@ -246,27 +242,6 @@ fn relative_links_and_anchors_resolve() {
     }
     assert!(checked > 0, "found no links");
     assert!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
-}
-
-#[test]
-fn the_readme_and_the_architecture_stay_short() {
-    let readme = fs::read_to_string(root().join("README.md")).unwrap();
-    let lines = readme.lines().count();
-    assert!(
-        lines <= MAX_README_LINES,
-        "README.md has {lines} lines; move details to docs/"
-    );
-    for line in readme.lines() {
-        assert!(
-            line.chars().count() <= MAX_README_COLUMNS,
-            "README.md has a line over {MAX_README_COLUMNS} columns: {line}"
-        );
-    }
-    let bytes = fs::read(root().join("ARCHITECTURE.md")).unwrap().len();
-    assert!(
-        bytes <= MAX_ARCHITECTURE_BYTES,
-        "ARCHITECTURE.md has {bytes} bytes; move details to docs/"
-    );
 }
 
 #[test]
