@@ -13,6 +13,7 @@ pub mod files;
 pub mod health;
 pub mod http;
 pub mod journal;
+pub mod path;
 pub mod proc;
 pub mod programs;
 pub mod proxy_config;
