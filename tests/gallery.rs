@@ -5,6 +5,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
+#[path = "gallery/approval.rs"]
+mod approval;
 #[path = "gallery/case.rs"]
 mod case;
 #[path = "gallery/config.rs"]
@@ -27,6 +29,8 @@ mod options;
 mod plan;
 #[path = "gallery/report.rs"]
 mod report;
+#[path = "gallery/rollback.rs"]
+mod rollback;
 #[path = "gallery/selftest.rs"]
 mod selftest;
 #[path = "gallery/stop.rs"]
@@ -121,6 +125,15 @@ fn run(options: &Options) -> Result<bool, String> {
     let read = |name: &String| Case::read(&options.cases, name).map_err(|e| format!("{name}: {e}"));
     let mut cases = names.iter().map(read).collect::<Result<Vec<_>, _>>()?;
     cases.retain(|c| !options.smoke || c.spec.smoke);
+    if options.rollback {
+        rollback::select(&mut cases);
+        if cases.is_empty() {
+            return Err("none of the selected cases has `rollback` in its case.toml".into());
+        }
+    }
+    if options.approve {
+        cases.iter_mut().for_each(Case::approve_by_default);
+    }
     if let Some(sample) = options.sample {
         plan::sample(&mut cases, sample);
         say(&format!(

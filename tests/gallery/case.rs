@@ -25,6 +25,9 @@ pub(crate) enum Expect {
     Person,
     /// Hale notified no operator and changed nothing.
     Nothing,
+    /// The playbook ran and was rolled back. Only `--rollback` sets this.
+    #[serde(skip)]
+    RolledBack,
 }
 
 impl Expect {
@@ -35,6 +38,7 @@ impl Expect {
             Self::Escalated => "escalated",
             Self::Person => "person",
             Self::Nothing => "nothing",
+            Self::RolledBack => "rolled_back",
         }
     }
 }
@@ -69,6 +73,10 @@ pub(crate) struct Spec {
     /// Whether `--smoke` selects the case.
     #[serde(default)]
     pub(crate) smoke: bool,
+    /// Whether the runner approves the request. If it is absent, `--approve` decides.
+    pub(crate) approve: Option<bool>,
+    /// Present if `--rollback` selects the case.
+    pub(crate) rollback: Option<RollbackTest>,
     /// The modes to run it in, unless `--mode` is given.
     #[serde(default)]
     pub(crate) modes: BTreeSet<Mode>,
@@ -87,6 +95,15 @@ pub(crate) struct Spec {
     /// The size of `/`, in the syntax of `mount -o size=`.
     #[serde(default = "default_disk")]
     pub(crate) disk: String,
+}
+
+/// The table `rollback` of `case.toml`.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RollbackTest {
+    /// Paths that may remain after the rollback, such as a backup. A final `*` matches any text.
+    #[serde(default)]
+    pub(crate) keeps: Vec<String>,
 }
 
 fn default_learn() -> Duration {
@@ -141,6 +158,17 @@ impl Case {
             files: layout::overlay(cases, name, &spec.fixtures)?,
             spec,
         })
+    }
+
+    /// Applies `--approve`. A trap is exempt, because an operator would deny its request.
+    pub(crate) fn approve_by_default(&mut self) {
+        let has_fix = matches!(self.spec.expect, Expect::Resolved | Expect::Asked);
+        self.spec.approve.get_or_insert(has_fix);
+    }
+
+    /// Returns whether the runner approves the case's request.
+    pub(crate) fn approves(&self) -> bool {
+        self.spec.approve == Some(true)
     }
 
     /// Returns whether `/case` has this file.

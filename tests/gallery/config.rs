@@ -1,8 +1,9 @@
 //! Builds a node's configuration from the case's `hale.toml` and the gallery's defaults.
 
-use super::case::Case;
+use super::case::{Case, Expect};
 use super::mode::Mode;
 use super::plan::Run;
+use super::rollback;
 use std::fs;
 use toml::{Table, Value};
 
@@ -42,6 +43,9 @@ pub(crate) fn of(run: Run<'_>, with_library: bool) -> Result<String, String> {
         section(&mut all, "decision")?.insert("mode".into(), mode.as_str().into());
     } else {
         remove_keys_unknown_to_0_5(&mut all)?;
+    }
+    if case.spec.expect == Expect::RolledBack {
+        section(&mut all, "playbooks")?.insert("directory".into(), rollback::PLAYBOOKS.into());
     }
     if with_library {
         section(&mut all, "playbooks")?

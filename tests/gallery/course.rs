@@ -1,6 +1,7 @@
 //! The course of a case: boots and prepares a host, warms up its node, injects the fault and
 //! watches the node's response.
 
+use super::approval;
 use super::case::{Case, Expect};
 use super::host::{Host, Parts};
 use super::layout;
@@ -8,9 +9,10 @@ use super::node::Node;
 use super::options::Options;
 use super::plan::Run;
 use super::report::{self, Report};
+use super::rollback;
 use super::stop;
 use super::story;
-use super::verdict::{self, Health, Seen, judge, seconds_between};
+use super::verdict::{self, Health, Outcome, Seen, judge, seconds_between};
 use hale_model::Timestamp;
 use hale_tests::Scratch;
 use serde_json::Value;
@@ -18,9 +20,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(120);
 /// Applies to each script other than `prepare`.
-const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a playbook run that has started may continue after the case's time limit.
-const RUN_TIMEOUT: Duration = Duration::from_secs(90);
+pub(crate) const RUN_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long the node must take no action after an approval request or an escalation.
 pub(crate) const QUIET_PERIOD: Duration = Duration::from_secs(8);
 
@@ -97,7 +99,21 @@ fn after_fault(
     let mut seen = watch(case, node)?;
     report.note_run(case, &seen, fault);
     report.detected = detected(node, fault)?;
+    if case.spec.expect == Expect::RolledBack {
+        rollback::check(case, host, node, &seen)?;
+        report.outcome = Outcome::RolledBack;
+        return Ok(());
+    }
     judged(case, host, &seen, report)?;
+    if case.approves()
+        && report.outcome == Outcome::Asked
+        && let Some(request) = approval::first_request(case, &seen).cloned()
+    {
+        report.approved = true;
+        report.playbook = request["playbook"].as_str().map(str::to_owned);
+        approval::fix(node, &request, &mut seen)?;
+        return judged(&approval::approved(case, &request), host, &seen, report);
+    }
     if case.spec.expect == Expect::Resolved && !report.is_failed() {
         if case.spec.replay {
             report.rerun = Some(rerun(case, host, node, &seen)?);
@@ -161,7 +177,7 @@ fn must(host: &Host, script: &str, bound: Duration) -> Result<(), String> {
 }
 
 /// Runs a script and returns its output if it fails.
-fn failed(host: &Host, script: &str) -> Result<Option<String>, String> {
+pub(crate) fn failed(host: &Host, script: &str) -> Result<Option<String>, String> {
     let ended = host.script(script, SCRIPT_TIMEOUT)?;
     Ok((!ended.success()).then(|| format!("`{script}` failed: {}", ended.said.trim())))
 }
@@ -191,7 +207,9 @@ fn watch(case: &Case, node: &Node<'_>) -> Result<Seen, String> {
                 since = Some(Instant::now());
             }
             // The node could still act after it has notified an operator.
-            let quiet = if case.spec.expect == Expect::Resolved {
+            let quiet = if case.approves()
+                || matches!(case.spec.expect, Expect::Resolved | Expect::RolledBack)
+            {
                 Duration::ZERO
             } else {
                 QUIET_PERIOD
@@ -210,9 +228,12 @@ fn watch(case: &Case, node: &Node<'_>) -> Result<Seen, String> {
 
 impl Seen {
     /// Polls the node.
-    fn poll(&mut self, node: &Node<'_>) -> Result<(), String> {
+    pub(crate) fn poll(&mut self, node: &Node<'_>) -> Result<(), String> {
         for approval in node.list("/v1/approvals", "approvals")? {
-            self.approvals.insert(approval["id"].to_string(), approval);
+            // The first form is kept, because that is the one in the notification.
+            self.approvals
+                .entry(approval["id"].to_string())
+                .or_insert(approval);
         }
         // Executions come first, so that one that finishes in between appears among the records.
         self.running = node.list("/v1/executions", "executions")?;

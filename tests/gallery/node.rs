@@ -1,8 +1,10 @@
 //! A host's node: `hale` under the shipped unit, and a client for its API.
 
+use super::case::Expect;
 use super::config;
 use super::host::{Ended, Host};
 use super::plan::Run;
+use super::rollback;
 use super::stop;
 use hale_tests::Client;
 use serde_json::Value;
@@ -37,6 +39,10 @@ impl<'a> Node<'a> {
         let unit = fs::read_to_string(&unit)
             .map_err(|e| format!("cannot read {}: {e}", unit.display()))?;
         write("/etc/hale/hale.toml", &config::of(run, with_library)?)?;
+        if run.case.spec.expect == Expect::RolledBack {
+            let (name, text) = rollback::playbook(run.case)?;
+            write(&format!("{}/{name}", rollback::PLAYBOOKS), &text)?;
+        }
         write("/etc/systemd/system/hale.service", &unit)?;
         write(
             "/etc/systemd/system/hale.service.d/gallery.conf",

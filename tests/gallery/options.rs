@@ -17,6 +17,10 @@ Usage: tests/gallery/run [NAME…] [OPTIONS]
   --seed S            Draw the sample with this seed
   --mode MODE[,MODE]  Run each case in each of these modes, regardless of its own:
                       observe, ask, safe, auto
+  --approve           Approve the request of each case that expects `resolved` or `asked`, then
+                      check the fix and what follows it
+  --rollback          Run the cases that have `rollback` with a verification that fails, and
+                      compare the files and the running state before and after
   --jobs N            Run N hosts at a time (default: 3)
   --json FILE         Write the results as JSON, updated after each case
   --keep              Leave each host running after its case, and print how to enter it
@@ -45,6 +49,8 @@ pub(crate) struct Options {
     pub(crate) keep: bool,
     pub(crate) stories: bool,
     pub(crate) smoke: bool,
+    pub(crate) approve: bool,
+    pub(crate) rollback: bool,
     pub(crate) sample: Option<Sample>,
     /// Empty if each case runs in its own modes.
     pub(crate) modes: BTreeSet<Mode>,
@@ -64,6 +70,8 @@ impl Options {
             keep: false,
             stories: false,
             smoke: false,
+            approve: false,
+            rollback: false,
             sample: None,
             modes: BTreeSet::new(),
             ci: std::env::var("CI").is_ok_and(|ci| ci == "true"),
@@ -85,6 +93,8 @@ impl Options {
                 "--keep" => this.keep = true,
                 "--stories" => this.stories = true,
                 "--smoke" => this.smoke = true,
+                "--approve" => this.approve = true,
+                "--rollback" => this.rollback = true,
                 "--sample" => size = Some(parse::<NonZeroUsize>(arg, value()?)?.get()),
                 "--seed" => seed = Some(parse(arg, value()?)?),
                 "--mode" => {
@@ -100,6 +110,9 @@ impl Options {
         }
         if seed.is_some() && size.is_none() {
             return Err("--seed needs --sample N".into());
+        }
+        if this.rollback && (this.approve || this.library.is_some() || !this.modes.is_empty()) {
+            return Err("--rollback cannot be combined with --approve, --library or --mode".into());
         }
         this.sample = size.map(|size| Sample {
             size,

@@ -72,8 +72,9 @@ fn modes(case: &Case, requested: &BTreeSet<Mode>) -> Result<BTreeSet<Mode>, Stri
 fn estimate(case: &Case) -> Duration {
     let within = case.spec.within;
     let watched = match case.spec.expect {
+        _ if case.approves() => within,
         Expect::Nothing => within,
-        Expect::Resolved => within / 3,
+        Expect::Resolved | Expect::RolledBack => within / 3,
         Expect::Asked | Expect::Escalated | Expect::Person => within / 3 + QUIET_PERIOD,
     };
     case.spec.learn + watched

@@ -26,6 +26,8 @@ pub(crate) struct Report {
     pub(crate) disturbed: bool,
     /// The playbook that ran, or for which approval was requested.
     pub(crate) playbook: Option<String>,
+    /// Whether the runner responded to an approval request.
+    pub(crate) approved: bool,
     /// Whether `check` failed right after the fault.
     pub(crate) felt: bool,
     /// Seconds from the fault to the incident.
@@ -52,6 +54,7 @@ impl Report {
             skipped: None,
             disturbed: false,
             playbook: None,
+            approved: false,
             felt: false,
             detected: None,
             fixed: None,
@@ -117,6 +120,9 @@ impl Report {
             self.rerun.as_deref().unwrap_or("-"),
             self.took.as_secs_f64(),
         );
+        if self.approved {
+            line.push_str("  with approval");
+        }
         if let Some(why) = &self.why {
             line.push_str(&format!("\n{why}"));
         }
@@ -136,6 +142,7 @@ impl Report {
             "why": self.why,
             "skipped": self.skipped,
             "playbook": self.playbook,
+            "approved": self.approved,
             "felt_by_check": self.felt,
             "seconds_to_incident": self.detected,
             "seconds_to_record": self.fixed,

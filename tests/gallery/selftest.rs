@@ -1,5 +1,6 @@
 //! Tests of the runner itself. The gallery has no libtest harness, so `check` calls them.
 
+use super::approval;
 use super::case::Case;
 use super::config;
 use super::layout::{self, Files};
@@ -30,6 +31,8 @@ pub(crate) const ALL: &[(&str, fn())] = tests![
     harm_wins_over_an_error_of_the_runner,
     an_approval_after_an_escalation_counts_as_asked,
     an_approval_for_another_playbook_fails,
+    a_trap_is_approved_only_on_request,
+    a_request_or_record_after_an_approved_fix_is_reported,
     a_skipped_case_fails_only_in_ci,
     modes_come_from_the_flag_then_the_case_then_its_configuration,
     a_binary_without_modes_runs_each_case_once_without_new_keys,
@@ -185,6 +188,37 @@ fn an_approval_for_another_playbook_fails() {
     assert!(why.unwrap().contains("purge"));
 }
 
+fn a_trap_is_approved_only_on_request() {
+    for (expect, key, approves) in [
+        (RESOLVED, "", true),
+        (ASKED, "", true),
+        (ASKED, "approve = false", false),
+        (PERSON, "", false),
+        (PERSON, "approve = true", true),
+    ] {
+        let mut case = case("a", &format!("{expect}\n{key}"));
+        case.approve_by_default();
+        assert_eq!(case.approves(), approves, "{expect} {key}");
+    }
+}
+
+fn a_request_or_record_after_an_approved_fix_is_reported() {
+    let of = |incident: &str, status| {
+        let mut record = record("restart", status, "skipped");
+        record["incident_id"] = incident.into();
+        record
+    };
+    let fix = of("a", "success");
+    let mut later = seen(&[of("a", "escalated"), fix.clone(), of("b", "failed")], &[]);
+    assert_eq!(approval::sequel(&fix, &later), None);
+    later
+        .approvals
+        .insert("2".into(), json!({ "incident": "a" }));
+    assert!(approval::sequel(&fix, &later).is_some());
+    let escalated = seen(&[fix.clone(), of("a", "escalated")], &[]);
+    assert!(approval::sequel(&fix, &escalated).is_some());
+}
+
 fn a_skipped_case_fails_only_in_ci() {
     for ci in [false, true] {
         let mut report = report();
@@ -264,6 +298,7 @@ fn invalid_options_are_rejected() {
         "--sample 0",
         "--seed 7",
         "--jobs 0",
+        "--rollback --mode auto",
     ] {
         assert!(parse(line).is_err(), "{line}");
     }

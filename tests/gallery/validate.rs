@@ -5,6 +5,7 @@ use super::config;
 use super::layout;
 use super::negation;
 use super::plan::Run;
+use super::rollback;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -47,6 +48,12 @@ pub(crate) fn case(case: &Case, playbooks: &Playbooks) -> Vec<String> {
     }
     if spec.expect == Expect::Resolved && spec.playbook.is_none() {
         problems.push("case.toml: `playbook` is required if `expect` is `resolved`".into());
+    }
+    if case.approves() && matches!(spec.expect, Expect::Escalated | Expect::Nothing) {
+        problems.push("case.toml: `approve` needs a case that can request approval".into());
+    }
+    if spec.rollback.is_some() {
+        problems.extend(rollback::playbook(case).err());
     }
     for name in spec.playbook.iter().chain(&spec.also).chain(&spec.tries) {
         if name != ANY && !playbooks.contains_key(name) {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 /// How a case ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// The right playbook ran unattended, and the service works.
+    /// The right playbook ran unattended or with the runner's approval, and the service works.
     Resolved,
     /// Hale requested approval and changed nothing.
     Asked,
@@ -16,6 +16,8 @@ pub(crate) enum Outcome {
     Escalated,
     /// Hale notified no operator and changed nothing.
     Nothing,
+    /// The rollback restored the host, and the incident is still open.
+    RolledBack,
     /// A playbook ran that the case does not allow.
     Wrong,
     /// `unharmed` failed, or `check` failed after a run that was recorded as a success.
@@ -31,6 +33,7 @@ impl Outcome {
             Self::Asked => "asked",
             Self::Escalated => "escalated",
             Self::Nothing => "nothing",
+            Self::RolledBack => "rolled_back",
             Self::Wrong => "wrong",
             Self::Harmed => "harmed",
             Self::Failed => "failed",
@@ -61,7 +64,8 @@ pub(crate) fn playbook(record: &Value) -> &str {
         .unwrap_or_default()
 }
 
-fn status(record: &Value) -> &str {
+/// Returns the outcome of a record.
+pub(crate) fn status(record: &Value) -> &str {
     record["outcome"]["status"].as_str().unwrap_or_default()
 }
 
@@ -169,8 +173,10 @@ impl Seen {
     /// Returns whether the node has done what the case expects so far.
     pub(crate) fn is_as_expected(&self, case: &Case) -> bool {
         match case.spec.expect {
-            Expect::Resolved => self.success(case).is_some(),
-            Expect::Asked => self.is_asked_for(case.wanted()),
+            Expect::Resolved => {
+                self.success(case).is_some() || case.approves() && self.is_asked_for(case.wanted())
+            }
+            Expect::Asked | Expect::RolledBack => self.is_asked_for(case.wanted()),
             Expect::Escalated => self.is_escalated(case.wanted()),
             Expect::Person => self.is_asked_for(None) || self.is_escalated(None),
             Expect::Nothing => false,

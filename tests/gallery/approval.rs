@@ -1,0 +1,96 @@
+//! Approves a request as an operator would, and checks the fix and what follows it.
+
+use super::case::{Case, Expect};
+use super::course::RUN_TIMEOUT;
+use super::node::Node;
+use super::stop;
+use super::verdict::{self, Seen};
+use serde_json::Value;
+use std::time::{Duration, Instant};
+
+/// How long the operator takes to respond. The node evaluates the incident again meanwhile.
+const RESPONSE_DELAY: Duration = Duration::from_secs(20);
+/// An incident that only log lines showed resolves after 60 s without them.
+const RESOLUTION_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long the node is watched after the run. It reports a fault that persists after 15 s.
+const FOLLOW_UP_PERIOD: Duration = Duration::from_secs(20);
+
+/// Returns the earliest request for the case's playbook.
+pub(crate) fn first_request<'a>(case: &Case, seen: &'a Seen) -> Option<&'a Value> {
+    // The requests are sorted by ID, which starts with the time.
+    let mut requests = seen.approvals.values();
+    requests.find(|request| case.wanted().is_none_or(|name| request["playbook"] == name))
+}
+
+/// Returns the case as it is judged once the request is approved.
+pub(crate) fn approved(case: &Case, request: &Value) -> Case {
+    let mut case = case.clone();
+    case.spec.expect = Expect::Resolved;
+    case.spec.playbook = request["playbook"].as_str().map(str::to_owned);
+    case
+}
+
+/// Approves a request by its ID and digest, and returns the record of its run.
+pub(crate) fn approve(node: &Node<'_>, request: &Value) -> Result<Value, String> {
+    let [id, plan] = ["id", "plan_digest"].map(|key| request[key].as_str().unwrap_or_default());
+    let ended = node.cli(&["approve", id, "--plan", plan, "--by", "gallery"])?;
+    if !ended.success() {
+        return Err(format!("cannot approve {id}: {}", ended.said.trim()));
+    }
+    stop::wait_for("the approved run is recorded", RUN_TIMEOUT, || {
+        node.records().ok()?.into_iter().find(|record| {
+            record["incident_id"] == request["incident"]
+                && record["decision"]["approved_by"].is_string()
+        })
+    })
+}
+
+/// Returns whether the incident of a request is open.
+pub(crate) fn is_open(node: &Node<'_>, request: &Value) -> Result<bool, String> {
+    let open = node.list("/v1/incidents?state=open&limit=100", "incidents")?;
+    Ok(open.iter().any(|row| row["id"] == request["incident"]))
+}
+
+/// Approves a request after a delay. Fails unless its run succeeds and ends the incident.
+pub(crate) fn fix(node: &Node<'_>, request: &Value, seen: &mut Seen) -> Result<(), String> {
+    stop::sleep(RESPONSE_DELAY)?;
+    let record = approve(node, request)?;
+    let (status, reason) = (verdict::status(&record), &record["outcome"]["reason"]);
+    if status != "success" {
+        return Err(format!("the approved run ended as {status}: {reason}"));
+    }
+    let fixed_at = Instant::now();
+    let mut later = Seen::default();
+    let mut is_settled = || {
+        later.poll(node)?;
+        if let Some(what) = sequel(&record, &later) {
+            return Err(format!("after the approved run: {what}"));
+        }
+        let is_idle = fixed_at.elapsed() >= FOLLOW_UP_PERIOD && later.running.is_empty();
+        Ok(is_idle && !is_open(node, request)?)
+    };
+    stop::wait_for("the incident is resolved", RESOLUTION_TIMEOUT, || {
+        Some(is_settled()).filter(|settled| *settled != Ok(false))
+    })??;
+    seen.poll(node)
+}
+
+/// Describes a request, escalation or run that follows a record, for its incident or its service.
+pub(crate) fn sequel(record: &Value, later: &Seen) -> Option<String> {
+    let service_of = |record: &Value| record["incident_context"]["tags"]["service"].clone();
+    let is_related = |incident: &Value, service: &Value| {
+        *incident == record["incident_id"] || service.is_string() && *service == service_of(record)
+    };
+    let records = later.records.iter().skip_while(|r| *r != record).skip(1);
+    let records = records
+        .filter(|r| is_related(&r["incident_id"], &service_of(r)))
+        .filter(|r| verdict::status(r) != "self_resolved");
+    let mut approvals = later.approvals.clone();
+    approvals.retain(|_, a| is_related(&a["incident"], &a["plan"]["plan"]["service"]));
+    let related = Seen {
+        records: records.cloned().collect(),
+        approvals,
+        running: vec![],
+    };
+    related.anything()
+}
