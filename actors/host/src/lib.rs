@@ -6,6 +6,7 @@
 
 pub mod account;
 pub mod address;
+pub mod belonging;
 pub mod clients;
 pub mod command;
 pub mod facts;

@@ -44,7 +44,9 @@ diagnose:
     type: command
     when: has(service.unit)
     argv: [ss, --tcp, --numeric, --options, --cgroup, --no-header, state, established]
-    expect: result.stdout.matches('(?m)^\\d+ +[1-9].* timer:[(]on,[^,]*,([3-9]|\\d\\d)[)].*/' + service.unit + ' *$')
+    expect: >-
+      result.stdout.matches('(?m)^\\d+ +[1-9].* timer:[(]on,[^,]*,([3-9]|\\d\\d)[)].*' +
+      ' cgroup:(/[^/ ]+[.]slice)*/' + service.unit.quoteRegex() + ' *$')
     measures: true
     recheck: true
   - { name: is_running, type: condition, when: has(facts.unit), condition: facts.unit.is_active }
@@ -67,7 +69,7 @@ pre_execution_checks:
     type: inspect
     source: list
     items: ${checks.sockets.stdout.lines()}
-    pattern: '/${service.unit.quoteRegex()} *$'
+    pattern: ' cgroup:(/[^/ ]+[.]slice)*/${service.unit.quoteRegex()} *$'
     where: >-
       params.symptom == 'unread' ? item.words()[2] + ' ' + item.words()[3] in checks.unread.items :
       item.matches('^\\d+ +[1-9].* timer:[(]on,[^,]*,([3-9]|\\d\\d)[)]')
@@ -100,7 +102,7 @@ verification:
   - name: has_reconnected
     type: command
     argv: [ss, --tcp, --numeric, --cgroup, --no-header, state, established, dst, "${checks.connection.peer}"]
-    expect: result.stdout.contains('/' + service.unit)
+    expect: result.stdout.matches('(?m) cgroup:(/[^/ ]+[.]slice)*/' + service.unit.quoteRegex() + ' *$')
     retries: 60
     hold: 2s
 

@@ -43,7 +43,8 @@ diagnose:
     type: command
     argv: [ss, --tcp, --numeric, --cgroup, --no-header, state, established, dst, 127.0.0.0/8]
     expect: >-
-      has(service.unit) && result.stdout.matches('(?m)^0 .*/' + service.unit + ' *$') &&
+      has(service.unit) &&
+      result.stdout.matches('(?m)^0 .* cgroup:(/[^/ ]+[.]slice)*/' + service.unit.quoteRegex() + ' *$') &&
       result.stdout.matches('(?m)^[1-9]')
     measures: true
     recheck: true

@@ -3,6 +3,7 @@
 
 use super::{Tried, text};
 use crate::run::ActionResult;
+use hale_host::belonging::{PidFile, PidFileError};
 pub(crate) use hale_host::proc::*;
 use hale_playbooks::Env;
 use hale_playbooks::language::{ProcessMatch, ProcessOperation};
@@ -29,6 +30,7 @@ const MAX_REGEX_BYTES: usize = 1 << 20;
 struct Criteria {
     name: Option<String>,
     pids: Vec<i32>,
+    pid_file: Option<PidFile>,
     is_by_pid: bool,
     cmdline: Option<Regex>,
     state: Option<char>,
@@ -37,11 +39,7 @@ struct Criteria {
 }
 
 pub(crate) async fn run(matching: &ProcessMatch, operation: &ProcessOperation, env: &Env) -> Tried {
-    let criteria = Criteria::render(matching, env)?;
-    let mut found = find(&criteria).await;
-    if matching.parent {
-        found = parents(&found);
-    }
+    let found = targets(matching, env).await?;
     let reported: Vec<Value> = found
         .iter()
         .take(MAX_REPORTED_PIDS)
@@ -81,17 +79,29 @@ pub(crate) async fn run(matching: &ProcessMatch, operation: &ProcessOperation, e
     }
 }
 
-/// Returns the processes that a step would act on now.
+/// Returns the processes that a step would act on now. Fails if the match is invalid, or if its PID
+/// file leads to a process that does not belong to the service.
+pub(crate) async fn targets(matching: &ProcessMatch, env: &Env) -> Result<Vec<Process>, String> {
+    let criteria = Criteria::render(matching, env)?;
+    let mut found = find(&criteria).await;
+    if matching.parent {
+        found = parents(&found);
+    }
+    if let Some(file) = &criteria.pid_file {
+        let unit = hale_playbooks::language::host::unit_of(None, env)?;
+        let check = |p: &Process| file.check(p.pid, unit.as_deref());
+        // A process that has exited meanwhile has no account.
+        let mut refused = found.iter().filter_map(|p| check(p).err().zip(read(p.pid)));
+        if let Some((refusal, _)) = refused.next() {
+            return Err(refusal.to_string());
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the IDs of a step's [`targets`], or none if the step would fail.
 pub(crate) async fn matching(matching: &ProcessMatch, env: &Env) -> Vec<i32> {
-    let Ok(criteria) = Criteria::render(matching, env) else {
-        return vec![];
-    };
-    let found = find(&criteria).await;
-    let found = if matching.parent {
-        parents(&found)
-    } else {
-        found
-    };
+    let found = targets(matching, env).await.unwrap_or_default();
     found.iter().map(|p| p.pid).collect()
 }
 
@@ -119,17 +129,14 @@ impl Criteria {
         if let Some(file) = &matching.pid_file {
             let file = text(file, env)?;
             criteria.is_by_pid = true;
-            match fs::read_to_string(&file) {
-                Ok(content) => {
-                    let first = content.lines().next().unwrap_or_default().trim();
-                    let pid = first
-                        .parse()
-                        .map_err(|_| format!("{file} does not contain a PID"))?;
-                    criteria.pids.push(pid);
+            match PidFile::read(file) {
+                Ok(file) => {
+                    criteria.pids.push(file.pid());
+                    criteria.pid_file = Some(file);
                 }
                 // A stopped service has no PID file, so nothing matches.
-                Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
-                Err(e) => return Err(format!("failed to read {file}: {e}")),
+                Err(PidFileError::Missing(_)) => {}
+                Err(error) => return Err(error.to_string()),
             }
         }
         if let Some(pattern) = &matching.cmdline {

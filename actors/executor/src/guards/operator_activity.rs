@@ -129,16 +129,10 @@ fn is_primary(unit: &str) -> bool {
 /// Returns whether a process runs on the host itself and belongs neither to the unit, nor to another
 /// instance of its template, nor to this node.
 fn is_unrelated(pid: i32, unit: &str) -> bool {
-    let groups = process::groups(pid);
     let template = unit.split_once('@').map(|(name, _)| format!("{name}@"));
-    let is_own = |group: &str| {
-        let mut parts = group.split('/');
-        process::is_cgroup_of(group, unit)
-            || template
-                .as_ref()
-                .is_some_and(|t| parts.any(|part| part.starts_with(t.as_str())))
-    };
-    pid != std::process::id() as i32 && !groups.lines().any(is_own) && process::is_on_host(pid)
+    let is_own = process::is_in_unit(pid, unit)
+        || template.is_some_and(|template| process::is_instance_of(pid, &template));
+    pid != std::process::id() as i32 && !is_own && process::is_on_host(pid)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Resolves a step's target to a unit, a configured service and processes.
 
 use super::{Guards, blocking, output, process, units};
+use hale_host::belonging::{self, PidFile};
 use hale_host::systemd;
 use hale_model::ServiceName;
 use hale_playbooks::effects::Target;
@@ -133,25 +134,16 @@ impl Guards<'_> {
             return blocking(of_unit).await.unwrap_or_default();
         }
         let file = subject.fact("pid_file").map(str::to_owned);
-        let written = blocking(move || std::fs::read_to_string(file?).ok()).await;
-        let mut roots: Vec<i32> = written
-            .flatten()
-            .and_then(|text| text.lines().next()?.trim().parse().ok())
-            .into_iter()
-            .collect();
+        let mut listeners = vec![];
         if let Some(port) = subject.port() {
             let filter = format!("sport = :{port}");
             let listed = output(&["ss", "-Hltnp", &filter], &self.stop).await;
             let listed = listed.unwrap_or_default();
             let pid = |rest: &str| rest.split(',').next()?.parse::<i32>().ok();
-            roots.extend(listed.split("pid=").skip(1).filter_map(pid));
+            listeners.extend(listed.split("pid=").skip(1).filter_map(pid));
         }
-        // The descendants of an init process or supervisor that also runs this node are not one service.
-        let node = std::process::id() as i32;
-        let own: Vec<i32> =
-            std::iter::successors(Some(node), |pid| process::parent(*pid)).collect();
-        roots.retain(|pid| *pid > 1 && !own.contains(pid));
-        blocking(move || process::with_descendants(&roots))
+        let read = move || PidFile::read(file?).ok();
+        blocking(move || belonging::without_unit(read().as_ref(), listeners))
             .await
             .unwrap_or_default()
     }

@@ -61,6 +61,8 @@ pub(super) struct Check {
     speaks: Option<Protocol>,
     unix: Option<PathBuf>,
     pid_file: Option<PathBuf>,
+    #[serde(skip)]
+    unit: Option<String>,
     expect_status: Option<u16>,
     timeout_ms: Option<u64>,
 }
@@ -81,6 +83,9 @@ impl Check {
             implied.pid_file = pid_file;
             checks.push(implied);
         }
+        for check in &mut checks {
+            check.unit = target.text("unit").map(str::to_owned);
+        }
         checks
     }
 
@@ -88,7 +93,7 @@ impl Check {
         let http = self.http.as_deref().and_then(Probe::of_url);
         http.or_else(|| Some(Probe::Tcp(self.tcp.clone()?, self.speaks)))
             .or_else(|| self.unix.clone().map(Probe::Unix))
-            .or_else(|| self.pid_file.clone().map(Probe::PidFile))
+            .or_else(|| Some(Probe::PidFile(self.pid_file.clone()?, self.unit.clone())))
     }
 
     fn address(&self) -> String {

@@ -10,7 +10,7 @@
 #[cfg(test)]
 mod reference;
 mod text;
-mod tool;
+pub(crate) mod tool;
 
 pub mod activity;
 pub mod cause;

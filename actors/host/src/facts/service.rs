@@ -2,6 +2,7 @@
 
 use super::port::{self, Listener};
 use super::{Facts, Read, Target, blocking};
+use crate::belonging::{self, PidFile};
 use crate::proc;
 use hale_model::products::{self, PROXY_PROGRAMS, Product};
 use serde::Serialize;
@@ -112,30 +113,17 @@ fn identify(target: &Target) -> Service {
     }
 }
 
-/// Returns the process that a PID file names, unless that started later and so only reuses the ID.
-fn written_pid(path: &str) -> Option<i32> {
-    let pid = std::fs::read_to_string(path)
-        .ok()?
-        .lines()
-        .next()?
-        .trim()
-        .parse()
-        .ok()?;
-    let file_age = std::fs::metadata(path).ok()?.modified().ok()?.elapsed();
-    (proc::age(pid)? + CLOCK_MARGIN >= file_age.unwrap_or_default()).then_some(pid)
-}
-
 fn pids_without_unit(pid_file: Option<String>, listener: Option<&Listener>) -> Vec<i32> {
-    let written = pid_file.and_then(|path| written_pid(&path));
-    let mut roots: Vec<i32> = written
-        .into_iter()
-        .chain(listener.and_then(Listener::pid))
-        .collect();
-    // The descendants of an init process or supervisor that also runs this node are not one service.
-    let node = i32::try_from(std::process::id()).ok();
-    let ancestors: Vec<i32> = std::iter::successors(node, |pid| proc::parent(*pid)).collect();
-    roots.retain(|pid| *pid > 1 && !ancestors.contains(pid));
-    proc::with_descendants(&roots)
+    // A process that started after the file was written only reuses the ID.
+    let is_current =
+        |file: &PidFile| proc::age(file.pid()).is_some_and(|age| age + CLOCK_MARGIN >= file.age());
+    let file = pid_file
+        .and_then(|path| PidFile::read(path).ok())
+        .filter(is_current);
+    belonging::without_unit(
+        file.as_ref(),
+        Vec::from_iter(listener.and_then(Listener::pid)),
+    )
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod handshake;
 
+use crate::belonging::{PidFile, PidFileError};
 use crate::http::{self, Trust};
 use crate::proc;
 use hale_model::ConfigDuration;
@@ -41,8 +42,8 @@ pub enum Probe {
     Tcp(String, Option<Protocol>),
     /// A connection to a Unix socket.
     Unix(PathBuf),
-    /// The process that a PID file names.
-    PidFile(PathBuf),
+    /// The process that a PID file names, and the service's unit if it has one.
+    PidFile(PathBuf, Option<String>),
 }
 
 /// The ways in which a check fails.
@@ -171,7 +172,7 @@ impl Probe {
             Self::Https(_) => "https",
             Self::Tcp(..) => "tcp",
             Self::Unix(_) => "unix",
-            Self::PidFile(_) => "pid",
+            Self::PidFile(..) => "pid",
         }
     }
 
@@ -185,7 +186,7 @@ impl Probe {
                 let url = Url::parse(url).ok()?;
                 (url.host_str()?.to_owned(), url.port_or_known_default()?)
             }
-            Self::Unix(_) | Self::PidFile(_) => return None,
+            Self::Unix(_) | Self::PidFile(..) => return None,
         };
         Some((host.trim_matches(['[', ']']).to_owned(), port))
     }
@@ -227,9 +228,11 @@ impl Probe {
                 })
             }
             Self::Unix(path) => Ok(UnixStream::connect(path).await.map(drop)?),
-            Self::PidFile(path) => {
-                let path = path.clone();
-                let result = tokio::task::spawn_blocking(move || check_process(&path)).await;
+            Self::PidFile(path, unit) => {
+                let (path, unit) = (path.clone(), unit.clone());
+                let result =
+                    tokio::task::spawn_blocking(move || check_process(&path, unit.as_deref()))
+                        .await;
                 result.map_err(|e| Failure::new(FailureKind::Other, e.to_string()))?
             }
         }
@@ -335,21 +338,30 @@ fn body(response: &str) -> Option<String> {
     })
 }
 
-fn check_process(pid_file: &Path) -> Result<(), Failure> {
+impl From<PidFileError> for Failure {
+    fn from(error: PidFileError) -> Self {
+        let bad = |message: String| Self::new(FailureKind::BadPidFile, message);
+        match error {
+            PidFileError::Missing(_) => {
+                Self::new(FailureKind::NoPidFile, "its pid file is not there")
+            }
+            PidFileError::Unreadable(_, e) => bad(format!("its pid file can't be read: {e}")),
+            PidFileError::Malformed(_) => bad("its pid file holds no process id".into()),
+            PidFileError::Foreign { .. } => bad(format!("its pid file {error}")),
+        }
+    }
+}
+
+fn check_process(pid_file: &Path, unit: Option<&str>) -> Result<(), Failure> {
     use FailureKind as Kind;
-    let text = std::fs::read_to_string(pid_file).map_err(|e| match e.kind() {
-        io::ErrorKind::NotFound => Failure::new(Kind::NoPidFile, "its pid file is not there"),
-        _ => Failure::new(Kind::BadPidFile, format!("its pid file can't be read: {e}")),
-    })?;
-    let pid = text.split_whitespace().next().unwrap_or_default();
-    let (kind, message) = match pid.parse::<u32>().map(|pid| proc::read(pid as i32)) {
-        Err(_) => (Kind::BadPidFile, "its pid file holds no process id"),
-        Ok(None) => (Kind::ProcessGone, "its process is gone"),
-        Ok(Some(process)) => match process.state {
-            'Z' | 'X' | 'x' => (Kind::ProcessZombie, "its process is a zombie"),
-            'T' | 't' => (Kind::ProcessStopped, "its process is stopped"),
-            _ => return Ok(()),
-        },
+    let file = PidFile::read(pid_file)?;
+    let belongs = file.check(file.pid(), unit);
+    let (kind, message) = match (proc::read(file.pid()).map(|p| p.state), belongs) {
+        (None, _) => (Kind::ProcessGone, "its process is gone"),
+        (_, Err(foreign)) => return Err(foreign.into()),
+        (Some('Z' | 'X' | 'x'), _) => (Kind::ProcessZombie, "its process is a zombie"),
+        (Some('T' | 't'), _) => (Kind::ProcessStopped, "its process is stopped"),
+        _ => return Ok(()),
     };
     Err(Failure::new(kind, message))
 }

@@ -260,6 +260,16 @@ impl Resolved {
         control
     }
 
+    /// Returns who can have written this file or made the path lead to it. Unlike [`Self::control`],
+    /// it leaves out an account that could replace the file but has not done so.
+    pub fn authors(&self) -> Control {
+        let mut authors = self.inode.writers().clone();
+        for steering in &self.steering {
+            authors.add(steering.principal);
+        }
+        authors
+    }
+
     /// Returns the path without symbolic links. It no longer shows who had a say in it, so call
     /// [`Self::require`] before passing it on.
     pub fn path(&self) -> PathBuf {

@@ -6,6 +6,8 @@ pub mod requests;
 pub mod sockets;
 pub mod usage;
 
+pub use crate::belonging::{is_in_unit, is_instance_of, unit_of};
+
 use hale_model::products;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -146,18 +148,14 @@ fn open_files(
 
 /// Returns the control groups of a process, one per line (cgroups(7)).
 pub fn groups(pid: i32) -> String {
-    fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default()
+    let bytes = fs::read(format!("/proc/{pid}/cgroup")).unwrap_or_default();
+    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// Returns whether an instance of a template unit has an [`active`] process. `template` ends with
 /// `@`.
 pub fn has_active_instance(template: &str) -> bool {
-    let is_instance = |pid| {
-        groups(pid)
-            .split(['/', '\n'])
-            .any(|part| part.starts_with(template))
-    };
-    active().any(is_instance)
+    active().any(|pid| is_instance_of(pid, template))
 }
 
 /// Returns the start time of a process, measured from boot.
@@ -177,11 +175,6 @@ pub fn is_started_by_cron(pid: i32) -> bool {
     ancestors.any(|p| matches!(p.name.as_str(), "cron" | "crond" | "atd"))
 }
 
-/// Returns whether a process is in a unit's control group.
-pub fn is_in_unit(pid: i32, unit: &str) -> bool {
-    groups(pid).lines().any(|line| is_cgroup_of(line, unit))
-}
-
 /// Returns whether a process belongs to the host itself, and not to a container or to the chroot of
 /// an image build.
 pub fn is_on_host(pid: i32) -> bool {
@@ -191,13 +184,6 @@ pub fn is_on_host(pid: i32) -> bool {
         // A process that cannot be inspected counts as the host's.
         other.is_none() || own.is_none() || other == own
     })
-}
-
-/// Returns whether a line of `/proc/PID/cgroup` names a unit. As in systemd, a name without a type
-/// is a service.
-pub fn is_cgroup_of(line: &str, unit: &str) -> bool {
-    let mut parts = line.split('/').skip(1);
-    parts.any(|part| part == unit || part.strip_suffix(".service") == Some(unit))
 }
 
 /// Reads a process; `None` if it does not exist.
@@ -268,15 +254,6 @@ pub fn pids_of(unit: &str) -> Vec<i32> {
     pids().filter(|pid| is_in_unit(*pid, unit)).collect()
 }
 
-/// Returns the service unit that a process belongs to.
-pub fn unit_of(pid: i32) -> Option<String> {
-    let groups = groups(pid);
-    let mut parts = groups.split(['/', '\n']);
-    parts
-        .rfind(|part| part.ends_with(".service"))
-        .map(str::to_owned)
-}
-
 /// Returns whether a unit and its program are an application, as opposed to a data store, proxy,
 /// supervisor or other infrastructure that is known by name.
 pub fn is_application(unit: &str, program: &str) -> bool {
@@ -335,16 +312,6 @@ mod tests {
             (30, 555, 4_194_560)
         );
         assert!(parse(1, "garbage").is_none() && parse(1, "1 (x) S").is_none());
-    }
-
-    #[test]
-    fn a_process_is_of_the_unit_in_whose_group_it_is() {
-        let line = "0::/system.slice/system-mariadb.slice/mariadb@shop.service/worker";
-        assert!(is_cgroup_of(line, "mariadb@shop.service") && is_cgroup_of(line, "mariadb@shop"));
-        for other in ["mariadb", "shop.service", "mariadb@shop.servic", ""] {
-            assert!(!is_cgroup_of(line, other), "{other}");
-        }
-        assert_eq!(debugged("no-such.service"), None);
     }
 
     #[test]

@@ -99,7 +99,12 @@ impl Spec {
             all.push(Self::Journal(journal, config.limits.clone()));
         }
         if !config.health.is_empty() {
-            all.push(Self::Health(config.health.clone(), interval.min(QUICK)));
+            let mut checks = config.health.clone();
+            for check in checks.iter_mut().filter(|check| check.pid_file.is_some()) {
+                let service = config.services.iter().find(|s| s.name == check.service);
+                check.unit = service.and_then(|service| service.unit.clone());
+            }
+            all.push(Self::Health(checks, interval.min(QUICK)));
         }
         if !config.checks.is_empty() {
             all.push(Self::Checks(config.checks.clone(), interval));

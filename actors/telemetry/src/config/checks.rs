@@ -33,6 +33,9 @@ pub struct HealthConfig {
     /// A file with a process id: the process must be alive and no zombie.
     #[serde(default)]
     pub pid_file: Option<PathBuf>,
+    /// The service's unit, whose processes `pid_file` may name. It is not a configuration key.
+    #[serde(skip)]
+    pub unit: Option<String>,
     /// The status that `http` must answer with; any of 200 to 399 if unset.
     #[serde(default)]
     pub expect_status: Option<u16>,
@@ -59,6 +62,7 @@ impl HealthConfig {
             speaks: None,
             unix: None,
             pid_file: None,
+            unit: None,
             expect_status: None,
             interval: None,
             timeout: two_seconds(),
@@ -116,7 +120,7 @@ impl HealthConfig {
                     Error::config(at("tcp"), "not a host and a port", "\"127.0.0.1:5432\"")
                 }),
             (None, None, Some(path), None) => Ok(Probe::Unix(path.clone())),
-            (None, None, None, Some(path)) => Ok(Probe::PidFile(path.clone())),
+            (None, None, None, Some(path)) => Ok(Probe::PidFile(path.clone(), self.unit.clone())),
             _ => Err(Error::config(
                 format!("health[{i}]"),
                 "the check needs exactly one target",

@@ -3,6 +3,7 @@
 use super::{Evidence, Found, WORK_LASTS_S, blocking, lock, running};
 use crate::config::{MAX_COMM_BYTES, ServiceConfig, kernel_name};
 use crate::consumers;
+use hale_host::belonging::{account_of, is_in_unit};
 use hale_model::{Harm, Sample, SeriesKey, ServiceName};
 use procfs::process::Stat;
 use procfs::{Current, FromRead, Meminfo};
@@ -244,7 +245,12 @@ impl Table {
             .keys()
             .map(|n| (n.as_str(), Sum::default()))
             .collect();
-        for p in &census.processes {
+        let namesakes = self.namesakes(census);
+        for p in census
+            .processes
+            .iter()
+            .filter(|p| !namesakes.contains(&p.pid))
+        {
             if let Some(sum) = sums.get_mut(p.name.as_str()) {
                 sum.cpu_percent += p.cpu_percent;
                 sum.memory_bytes += p.memory_bytes;
@@ -277,6 +283,29 @@ impl Table {
                 self.memory_bytes_most,
             ));
         }
+    }
+
+    /// Returns the processes that have the name of a running unit's, but belong neither to that unit,
+    /// nor to root, nor to one of its accounts. Their usage must not count as the service's.
+    fn namesakes(&self, census: &Census) -> HashSet<i32> {
+        let mut namesakes = HashSet::new();
+        for service in &self.services {
+            let Some(unit) = &service.unit else { continue };
+            let is_named = |p: &&Process| {
+                service.has_process(&p.name) && self.service_of(&p.name) == Some(&service.name)
+            };
+            let named = census.processes.iter().filter(is_named).map(|p| p.pid);
+            let (own, others): (Vec<_>, Vec<_>) = named.partition(|pid| is_in_unit(*pid, unit));
+            if own.is_empty() || others.is_empty() {
+                continue;
+            }
+            let accounts: HashSet<u32> =
+                own.into_iter().filter_map(account_of).chain([0]).collect();
+            let is_foreign =
+                |pid: &i32| account_of(*pid).is_none_or(|uid| !accounts.contains(&uid));
+            namesakes.extend(others.into_iter().filter(is_foreign));
+        }
+        namesakes
     }
 
     fn tell_services(&self, census: &Census, out: &mut Vec<Sample>) {

@@ -111,25 +111,13 @@ pub(super) fn sockets() -> HashMap<u64, PathBuf> {
     named.filter(|(_, path)| path.is_absolute()).collect()
 }
 
-/// The unit that a process is in.
+/// Returns the service that a process is in. A user's own manager is no service of the host.
 pub(super) fn unit_of_pid(pid: i32) -> Option<String> {
-    unit_of(&Process::new(pid).ok()?)
+    hale_host::belonging::unit_of(pid).filter(|unit| !unit.starts_with("user@"))
 }
 
 pub(super) fn unit_of(process: &Process) -> Option<String> {
-    let groups = process.cgroups().ok()?;
-    // A user's own manager is no service of the host.
-    let of_host = groups
-        .into_iter()
-        .filter(|g| !g.pathname.contains("/user.slice/"));
-    of_host
-        .flat_map(|g| service_in(&g.pathname).map(str::to_owned))
-        .next()
-}
-
-/// The innermost service in a control group's path.
-fn service_in(path: &str) -> Option<&str> {
-    path.rsplit('/').find(|part| part.ends_with(".service"))
+    unit_of_pid(process.pid)
 }
 
 pub(super) fn program_of(process: &Process) -> Option<String> {
@@ -142,17 +130,6 @@ pub(super) fn program_of(process: &Process) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_control_group_says_whose_process_it_is() {
-        let slice = "/system.slice/system-postgresql.slice/postgresql@15-main.service";
-        assert_eq!(service_in(slice), Some("postgresql@15-main.service"));
-        assert_eq!(
-            service_in("/machine/x/system.slice/shop.service/workers"),
-            Some("shop.service")
-        );
-        assert_eq!(service_in("/init.scope"), None);
-    }
 
     #[test]
     fn who_listens_is_found_by_its_socket() {

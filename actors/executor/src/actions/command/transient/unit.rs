@@ -99,37 +99,15 @@ impl Unit {
 
     /// Scans `/proc`, which works with cgroup v1 and v2 wherever they are mounted.
     fn processes(&self) -> impl Iterator<Item = Pid> {
-        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-        entries.filter_map(|entry| {
-            let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
-            let cgroups = fs::read_to_string(entry.path().join("cgroup")).ok()?;
-            self.is_in(&cgroups).then_some(pid)
-        })
-    }
-
-    /// Returns whether the text of a `/proc/PID/cgroup` names this unit's cgroup or one below it.
-    fn is_in(&self, cgroups: &str) -> bool {
-        cgroups.split(['/', '\n']).any(|part| part == self.0)
+        hale_host::proc::pids_of(&self.0)
+            .into_iter()
+            .filter_map(Pid::from_raw)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_unit_contains_its_cgroup_and_those_below_it() {
-        let unit = Unit::parse("hale-step-1.service").unwrap();
-        for (cgroups, expected) in [
-            ("0::/system.slice/hale-step-1.service\n", true),
-            ("0::/system.slice/hale-step-1.service/child\n", true),
-            ("1:name=systemd:/hale-step-1.service\n0::/\n", true),
-            ("0::/system.slice/hale-step-12.service\n", false),
-            ("0::/system.slice/hale.service\n", false),
-        ] {
-            assert_eq!(unit.is_in(cgroups), expected, "{cgroups}");
-        }
-    }
 
     #[test]
     fn only_step_units_are_accepted() {

@@ -1,0 +1,14 @@
+//! The one test of whether something belongs to a service: it is in the exact control group of the
+//! service's unit, or it is the account's own. Names prove nothing, because any user can choose them.
+
+mod account;
+mod control_group;
+mod peer;
+mod pid_file;
+mod process;
+
+pub use account::{User, service_account};
+pub use control_group::{is_in_unit, is_instance_of, unit_of};
+pub use peer::account_of_peer;
+pub use pid_file::{PidFile, PidFileError};
+pub use process::{account_of, without_unit};
