@@ -54,6 +54,8 @@ pub struct PolicyAsked {
     pub service: Option<ServiceName>,
     /// The host's environment.
     pub environment: String,
+    /// The series behind the incident, each with the time of its reading.
+    pub readings: Vec<(hale_model::SeriesKey, Timestamp)>,
 }
 
 /// A request to run the probes of some playbooks.

@@ -3,15 +3,17 @@
 
 mod gates;
 
+pub(crate) use gates::readings;
+
 use crate::catalogue::Entry;
 use crate::coefficients::Support;
 use crate::features;
 use crate::rank::{Candidate, Ranking, Stage};
 use hale_model::decision::format_confidence;
 use hale_model::ledger::History;
-use hale_model::{Confidence, Decision, Incident, Match, Route, Share};
+use hale_model::{Confidence, Decision, Incident, Match, Route, SeriesKey, Share};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Confidence cap for a playbook written for another product. It needs approval.
 const MAX_OTHER_PRODUCT: f64 = 0.85;
@@ -65,8 +67,9 @@ pub struct Policy {
     pub frozen: Option<String>,
     /// Whether the playbook runs unattended only if the fault was measured, as built-in ones do.
     pub needs_measurement: bool,
-    /// Whether other hosts can send StatsD metrics, which carry no credentials.
-    pub is_statsd_exposed: bool,
+    /// The incident's series with data that was pushed without a token, and neither by root nor by
+    /// the service's account.
+    pub unverified: BTreeSet<SeriesKey>,
     /// Whether the service has health checks and all of them pass.
     pub checks_pass: bool,
 }
@@ -83,7 +86,7 @@ impl Default for Policy {
             learn_first_seconds: 600,
             frozen: None,
             needs_measurement: false,
-            is_statsd_exposed: false,
+            unverified: BTreeSet::new(),
             checks_pass: false,
         }
     }

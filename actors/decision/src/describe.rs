@@ -115,12 +115,7 @@ fn event_in_words(event: &Event) -> String {
 
 /// The incident as the search sees it.
 pub fn query(incident: &Incident) -> Query {
-    let moved = incident.anomalies.iter().map(|a| Moved {
-        metric: a.reading.series.metric.clone(),
-        direction: Some(a.reading.direction()),
-        severity: a.severity,
-    });
-    let mut moved: Vec<Moved> = moved.collect();
+    let mut moved: Vec<Moved> = incident.anomalies.iter().map(Moved::from).collect();
     // A check that fails says what its series says, which may be too young to be judged.
     let failing = incident
         .events

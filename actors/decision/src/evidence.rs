@@ -133,19 +133,23 @@ pub fn of(query: &Query) -> impl Fn(&Entry) -> Evidence {
     move |entry| for_entry(query, &lines, entry)
 }
 
+fn fits(pattern: &SeriesPattern, moved: &Moved) -> bool {
+    moved.severity >= Severity::Warning
+        && glob_match::glob_match(&pattern.metric, &moved.metric)
+        && Entry::is_direction(pattern, moved.direction)
+}
+
+/// Returns whether a series that is not derived from logs moved as an entry's signature describes.
+pub(crate) fn is_measured_by(entry: &Entry, moved: &Moved) -> bool {
+    !SeriesKey::is_derived_from_logs(&moved.metric) && entry.series.iter().any(|p| fits(p, moved))
+}
+
 fn for_entry(query: &Query, lines: &Lines<'_>, entry: &Entry) -> Evidence {
     if !query.is_live || entry.is_person {
         return Evidence::default();
     }
-    let fits = |pattern: &SeriesPattern, m: &Moved| {
-        m.severity >= Severity::Warning
-            && glob_match::glob_match(&pattern.metric, &m.metric)
-            && Entry::is_direction(pattern, m.direction)
-    };
     let series = entry.series.iter();
     let series = series.filter(|pattern| query.moved.iter().any(|m| fits(pattern, m)));
-    let is_measured = |m: &&Moved| !SeriesKey::is_derived_from_logs(&m.metric);
-    let mut measured = query.moved.iter().filter(is_measured);
     let logs = entry.logs.iter().filter(|pattern| pattern.is_in(lines));
     let events = entry.events.iter();
     let events = events.filter(|pattern| query.events.iter().any(|e| pattern.matches(e)));
@@ -158,8 +162,7 @@ fn for_entry(query: &Query, lines: &Lines<'_>, entry: &Entry) -> Evidence {
         logs,
         service: is_observed && is_for_service(query, entry),
         consumer: is_observed && is_about_consumer(query, entry),
-        has_measured_series: series > 0
-            && measured.any(|m| entry.series.iter().any(|p| fits(p, m))),
+        has_measured_series: series > 0 && query.moved.iter().any(|m| is_measured_by(entry, m)),
         ..Evidence::default()
     }
 }

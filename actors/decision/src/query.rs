@@ -2,7 +2,7 @@
 //! exact signals.
 
 use crate::words::{self, Words};
-use hale_model::{Direction, Event, Severity};
+use hale_model::{Anomaly, Direction, Event, Severity};
 
 /// A series that moved.
 #[derive(Debug, Clone, PartialEq)]
@@ -13,6 +13,16 @@ pub struct Moved {
     pub direction: Option<Direction>,
     /// How grave.
     pub severity: Severity,
+}
+
+impl From<&Anomaly> for Moved {
+    fn from(anomaly: &Anomaly) -> Self {
+        Self {
+            metric: anomaly.reading.series.metric.clone(),
+            direction: Some(anomaly.reading.direction()),
+            severity: anomaly.severity,
+        }
+    }
 }
 
 /// What is asked of the search.

@@ -32,6 +32,7 @@ pub mod record;
 pub mod redact;
 pub mod review;
 pub mod schema;
+pub mod sender;
 pub mod series;
 pub mod signal;
 pub mod source;

@@ -4,6 +4,7 @@ use crate::event::{EventFields, EventKind};
 use crate::id::{HostName, ServiceName};
 use crate::labels::Labels;
 use crate::redact;
+use crate::sender::Sender;
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -71,6 +72,17 @@ impl SeriesKey {
     pub fn is_built_in(metric: &str) -> bool {
         let namespace = metric.split_once('.').map_or(metric, |(first, _)| first);
         BUILT_IN_NAMESPACES.contains(&namespace)
+    }
+
+    /// Returns whether a sender can supply the values of a metric.
+    pub fn can_be_pushed(metric: &str) -> bool {
+        let namespace = metric.split('.').next();
+        matches!(namespace, Some("custom" | "statsd" | "trace")) || !Self::is_built_in(metric)
+    }
+
+    /// Returns the key that stands for everything derived from a service's spans.
+    pub fn of_traces(service: Option<&ServiceName>) -> Self {
+        Self::new("trace").with("service", service.map_or("", ServiceName::as_str))
     }
 
     /// Removes secrets and personal data from its name and labels.
@@ -204,6 +216,9 @@ pub struct Sample {
     /// Whether an exporter or an application defines the series, and not a built-in sensor.
     #[serde(default)]
     pub is_external: bool,
+    /// Who contributed to the value. It is known only on the node that received it.
+    #[serde(skip)]
+    pub sender: Sender,
     /// The service it belongs to, where it belongs to one.
     pub service: Option<ServiceName>,
 }
@@ -222,6 +237,7 @@ impl Sample {
             from_zero: false,
             rate: None,
             is_external: false,
+            sender: Sender::Trusted,
             service: None,
         }
     }

@@ -16,6 +16,7 @@ pub use span::{Attributes, Span};
 
 use crate::limits::Drops;
 use crate::sensors::Found;
+use hale_model::sender::Sender;
 use hale_model::{Harm, Sample, SeriesKey, ServiceName, Timestamp, TraceEvidence};
 use service::Service;
 use std::collections::BTreeMap;
@@ -36,6 +37,7 @@ pub struct Traces {
     services: Vec<Service>,
     /// The index of the previous span's service. Spans arrive grouped by service.
     previous: usize,
+    sender: Sender,
     flushed_at: Option<Timestamp>,
     budget: Budget,
 }
@@ -78,6 +80,7 @@ impl Traces {
         Self {
             services: vec![],
             previous: 0,
+            sender: Sender::Trusted,
             flushed_at: None,
             budget: Budget {
                 max_series,
@@ -85,6 +88,12 @@ impl Traces {
                 drops: Drops::default(),
             },
         }
+    }
+
+    /// Sets the sender of the spans that follow.
+    pub fn sent_by(&mut self, sender: Sender) -> &mut Self {
+        self.sender = sender;
+        self
     }
 
     /// Counts a span. Returns false if its IDs are invalid or there is no room for its service.
@@ -100,6 +109,7 @@ impl Traces {
         self.previous = index;
         let capacity = self.spans_per_service();
         let service = &mut self.services[index];
+        service.contributions.record(self.sender, received_at);
         service.record(span, ids, received_at, &mut self.budget);
         service.trim(capacity, received_at, &mut self.budget);
         true

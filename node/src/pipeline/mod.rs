@@ -17,6 +17,7 @@ mod resolving;
 mod routing;
 mod safety;
 mod secrets;
+mod senders;
 pub(crate) mod step_helper;
 mod supervisor;
 mod timeline;
@@ -98,6 +99,7 @@ struct Context {
     shadow: ShadowTracker,
     resolving: resolving::Resolving,
     checks: check_results::CheckResults,
+    senders: senders::Senders,
     safety: safety::Safety,
     inbox: relay::Inbox,
     pending: promotion::PendingUpdates,
@@ -128,6 +130,7 @@ impl Pipeline {
             shadow: ShadowTracker::default(),
             resolving: resolving::Resolving::default(),
             checks: check_results::CheckResults::default(),
+            senders: senders::Senders::default(),
             safety: safety::Safety::default(),
             inbox: relay::Inbox::default(),
             pending: promotion::PendingUpdates::default(),

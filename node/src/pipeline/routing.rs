@@ -28,6 +28,7 @@ impl Context {
         let (consensus, node) = (&self.deps.consensus, self.deps.key.node_id());
         consensus.read_stale(|ledger| self.inbox.deliver(ledger, &node, &mut batch));
         self.deps.cache.store_samples(&batch, MAX_CACHED_SERIES);
+        self.senders.observe(batch.at, &batch.samples);
         self.checks.observe(batch.at, &batch.samples);
         let observe = |reply| hale_baseline::actor::Message::Observe(Box::new(batch), reply);
         if self

@@ -85,6 +85,9 @@ impl Context {
                         let mut policy = context.levels(|l| l.of(&request.playbook, service).1);
                         let checks = service.and_then(|service| context.checks.get(service));
                         policy.checks_pass = checks.is_some_and(|c| c.failing_at.is_none());
+                        let (senders, config) = (&context.senders, context.deps.config.current());
+                        policy.unverified =
+                            senders.unverified(request.readings, service, &config).await;
                         policy
                     }),
                     maintenance: context_port(&context, Self::covering_window),

@@ -56,8 +56,7 @@ diagnose:
     measures: true
     condition: >-
       facts.disk.inodes_used_percent >= 95 || incident.anomalies.exists(a,
-      a.metric in ['system.disk_inodes_percent', 'disk.directory_files']
-      || a.metric.startsWith('node_filesystem_files'))
+      a.metric in ['system.disk_inodes_percent', 'disk.directory_files'])
   - name: many_files_are_stale
     type: command
     recheck: true

@@ -227,6 +227,7 @@ async fn query_ledger(
         playbook: playbook.clone(),
         service: incident.service.clone(),
         environment: incident.environment.clone(),
+        readings: confidence::readings(incident),
     };
     let both = async {
         tokio::join!(

@@ -2,8 +2,11 @@
 //! change its result. A gate's value is shown to operators on its own, so it names its subject.
 
 use super::{GateInput, KINDS_NEEDED, Looked};
-use glob_match::glob_match;
-use hale_model::{Confidence, EventSource, Finding, Gate, IncidentState, Level, Route, SeriesKey};
+use crate::evidence::is_measured_by;
+use hale_model::{
+    Anomaly, Confidence, Event, EventKind, EventSource, Finding, Gate, Incident, IncidentState,
+    Level, Route, SeriesKey, Timestamp,
+};
 
 pub(super) const EVIDENCE: &str = "evidence";
 pub(super) const DIAGNOSIS: &str = "diagnosis";
@@ -179,12 +182,31 @@ fn evidence(g: &GateInput<'_>) -> (Route, Gate) {
     )
 }
 
+/// Returns the pushed series from which an event is derived.
+fn series_of(event: &Event) -> Option<SeriesKey> {
+    (event.kind == EventKind::RequestsFailing).then(|| SeriesKey::of_traces(event.service.as_ref()))
+}
+
+/// Returns the series behind an incident's anomalies and events, each with the time of its reading.
+pub(crate) fn readings(incident: &Incident) -> Vec<(SeriesKey, Timestamp)> {
+    let anomalies = incident
+        .anomalies
+        .iter()
+        .map(|a| (a.reading.series.clone(), a.reading.at));
+    let events = incident
+        .events
+        .iter()
+        .filter_map(|e| Some((series_of(e)?, e.at)));
+    anomalies.chain(events).collect()
+}
+
 /// Describes how the first playbook's fault was measured, if it was.
 pub(super) fn measurement(g: &GateInput<'_>) -> Option<String> {
     let first = g.ranking.playbooks.first()?;
     let entry = &g.entries[first.entry];
     let mut events = g.incident.events.iter().filter(|e| e.level >= Level::Error);
     let of_events = events.find_map(|event| match event.source {
+        _ if series_of(event).is_some_and(|series| g.policy.unverified.contains(&series)) => None,
         EventSource::Health => Some("a failing check"),
         EventSource::Unit => Some("a unit's state"),
         EventSource::Sensor => Some("a sensor reading"),
@@ -194,15 +216,10 @@ pub(super) fn measurement(g: &GateInput<'_>) -> Option<String> {
         EventSource::Condition | EventSource::Platform => None,
         EventSource::Log | EventSource::Kernel => None,
     });
-    let is_trusted = |metric: &str| {
-        let is_forgeable = g.policy.is_statsd_exposed && metric.starts_with("custom.");
-        !is_forgeable && !SeriesKey::is_derived_from_logs(metric)
-    };
-    let anomalies = g.incident.anomalies.iter();
-    let metrics = anomalies.map(|a| a.reading.series.metric.as_str());
-    let in_signature = |m: &str| (entry.series.iter()).any(|p| glob_match(&p.metric, m));
-    let has_trusted_series =
-        !g.policy.is_statsd_exposed || metrics.filter(|m| is_trusted(m)).any(in_signature);
+    let is_verified = |a: &&Anomaly| !g.policy.unverified.contains(&a.reading.series);
+    let mut verified = g.incident.anomalies.iter().filter(is_verified);
+    let has_trusted_series = g.policy.unverified.is_empty()
+        || verified.any(|anomaly| is_measured_by(entry, &anomaly.into()));
     let of_series = (first.evidence.has_measured_series && has_trusted_series)
         .then_some("a series in the playbook's signature");
     let mut found = first.findings.iter().filter(|f| f.found == Some(true));
@@ -222,11 +239,18 @@ fn measured(g: &GateInput<'_>) -> (Route, Gate) {
                 .events
                 .iter()
                 .all(|e| e.source == EventSource::Log)
-                && !g.policy.is_statsd_exposed =>
+                && g.policy.unverified.is_empty() =>
         {
             "only log text shows the fault"
         }
         false => "only log text or unverified reports show the fault",
+    };
+    let flip = match g.policy.unverified.is_empty() {
+        true => "a health check or metric that shows the fault",
+        false => {
+            "a health check that shows the fault, or OTLP or remote write data that is sent only with a \
+                  token (`token_file`), by root or by the service's account"
+        }
     };
     gate(
         Route::Ask,
@@ -237,7 +261,7 @@ fn measured(g: &GateInput<'_>) -> (Route, Gate) {
             |how| format!("the fault was measured by {how}"),
         ),
         "a failing check, a unit's state, a metric or a probe".into(),
-        "a health check or metric that shows the fault".into(),
+        flip.into(),
     )
 }
 

@@ -1,12 +1,13 @@
 //! Which reports from other systems count as a measurement of the fault.
 
 use super::*;
+use hale_model::{EventKind, SeriesKey};
 use hale_playbooks::SeriesPattern;
 
-fn is_measured(ranker: &Ranker, incident: &Incident, is_statsd_exposed: bool) -> bool {
+fn is_measured(ranker: &Ranker, incident: &Incident, unverified: &[&SeriesKey]) -> bool {
     let policy = Policy {
         needs_measurement: true,
-        is_statsd_exposed,
+        unverified: unverified.iter().copied().cloned().collect(),
         ..Policy::default()
     };
     let gates = decide_among(ranker, incident, &policy).gates;
@@ -23,7 +24,7 @@ fn an_alert_is_a_measurement_and_a_relayed_report_is_not() {
         let report = event(source, Some("shop"), Level::Critical, "the shop hangs");
         let incident = incident_of(vec![], vec![report], vec![]);
         assert_eq!(
-            is_measured(ranker(), &incident, false),
+            is_measured(ranker(), &incident, &[]),
             expected,
             "{source:?}"
         );
@@ -31,23 +32,39 @@ fn an_alert_is_a_measurement_and_a_relayed_report_is_not() {
 }
 
 #[test]
-fn statsd_series_are_no_measurement_if_other_hosts_can_send_them() {
-    for (metric, when_exposed) in [("custom.shop_latency", false), ("shop_latency", true)] {
-        let mut entry = library().remove(0);
-        entry.series = vec![SeriesPattern {
-            metric: metric.into(),
-            ..entry.series.remove(0)
-        }];
-        let ranker = Ranker::build(Embedder::embedded().unwrap(), vec![entry]);
-        let mut anomalies = exhausted_pool().0;
-        anomalies.truncate(1);
-        anomalies[0].reading.series.metric = metric.into();
-        let incident = incident_of(anomalies, vec![], vec![]);
-        assert!(is_measured(&ranker, &incident, false), "{metric}");
-        assert_eq!(
-            is_measured(&ranker, &incident, true),
-            when_exposed,
-            "{metric}"
-        );
-    }
+fn an_unverified_series_is_no_measurement_even_beside_a_verified_one() {
+    let mut entry = library().remove(0);
+    entry.series = vec![SeriesPattern {
+        metric: "shop_latency".into(),
+        ..entry.series.remove(0)
+    }];
+    let ranker = Ranker::build(Embedder::embedded().unwrap(), vec![entry]);
+    let mut anomaly = exhausted_pool().0.remove(0);
+    let pushed = SeriesKey::new("shop_latency");
+    anomaly.reading.series = pushed.clone();
+    let mut incident = incident_of(vec![anomaly.clone()], vec![], vec![]);
+    assert!(is_measured(&ranker, &incident, &[]));
+    assert!(!is_measured(&ranker, &incident, &[&pushed]));
+
+    anomaly.reading.series = SeriesKey::new("shop_visitors");
+    incident.anomalies.push(anomaly.clone());
+    assert!(!is_measured(&ranker, &incident, &[&pushed]));
+    anomaly.reading.series = pushed.clone().with("instance", "b");
+    incident.anomalies.push(anomaly);
+    assert!(is_measured(&ranker, &incident, &[&pushed]));
+}
+
+#[test]
+fn errors_in_unverified_traces_are_no_measurement() {
+    let mut failing = event(
+        EventSource::Sensor,
+        Some("shop"),
+        Level::Critical,
+        "the shop hangs",
+    );
+    failing.kind = EventKind::RequestsFailing;
+    let traces = SeriesKey::of_traces(failing.service.as_ref());
+    let incident = incident_of(vec![], vec![failing], vec![]);
+    assert!(is_measured(ranker(), &incident, &[]));
+    assert!(!is_measured(ranker(), &incident, &[&traces]));
 }

@@ -3,7 +3,9 @@
 use super::Kind;
 use super::buckets::{self, Bucket};
 use super::evaluation::Evaluation;
+use super::store::EXPIRY;
 use super::stream::{Distribution, Mark, State};
+use hale_model::sender::{Contributions, Sender};
 use hale_model::{Harm, Sample, SeriesKey, SeriesKind, ServiceName, Timestamp};
 use std::time::Duration;
 
@@ -53,6 +55,9 @@ pub(super) struct Series {
     pub(super) streams: Vec<State>,
     pub(super) window: Option<Box<Distribution>>,
     evaluation: Evaluation,
+    /// Who has written to it since the last flush, and before.
+    sender: Sender,
+    contributions: Contributions,
 }
 
 /// A counter's total, and its rate if two points are known.
@@ -68,6 +73,8 @@ impl Series {
         let shape = Shape::of(kind);
         Self {
             evaluation: Evaluation::new(metric, kind),
+            sender: Sender::Trusted,
+            contributions: Contributions::default(),
             key,
             metric: metric.into(),
             service,
@@ -77,6 +84,10 @@ impl Series {
         }
     }
 
+    pub(super) fn add_sender(&mut self, sender: Sender) {
+        self.sender = self.sender.and(sender);
+    }
+
     /// Appends the samples, if a point has arrived since the last call.
     pub(super) fn flush(&mut self, now: Timestamp, out: &mut Vec<Sample>) {
         let fresh = self.streams.iter().filter(|s| s.is_fresh);
@@ -84,6 +95,8 @@ impl Series {
             return;
         };
         let first = out.len();
+        self.contributions
+            .record(std::mem::take(&mut self.sender), now);
         self.evaluation.begin_cycle(now);
         match self.shape {
             Shape::Gauge => self.emit(0, "", self.mean(now), out),
@@ -102,6 +115,9 @@ impl Series {
                 }
             }
         }
+        // A point is part of later samples for as long as its stream exists.
+        let sender = self.contributions.within(EXPIRY, now);
+        out[first..].iter_mut().for_each(|s| s.sender = sender);
         if now.since(newest) > MAX_EVALUATED_AGE {
             out[first..].iter_mut().for_each(|s| s.harm = Harm::Neither);
         }

@@ -5,6 +5,7 @@ use super::series::{Series, Shape};
 use super::stream::State;
 use super::{Descriptor, Kind, Point, Refusal, Value, naming};
 use crate::limits::Drops;
+use hale_model::sender::Sender;
 use hale_model::{Sample, SeriesKey, Timestamp};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use std::time::Duration;
 
 /// A silent stream keeps its place for this long, even after a stale marker. That bounds how fast
 /// a sender can replace series, each of which leaves a baseline behind.
-const EXPIRY: Duration = Duration::from_secs(15 * 60);
+pub(super) const EXPIRY: Duration = Duration::from_secs(15 * 60);
 /// The interval between searches for expired streams.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum number of streams in one series.
@@ -33,6 +34,7 @@ pub struct Store {
     by_key: HashMap<(SeriesKey, Shape), usize>,
     /// The stream that was found last. Senders keep their order, so its successor is tried first.
     cursor: Stream,
+    sender: Sender,
     quota: Quota,
     drops: Drops,
     /// The first refused stream of the latest cycle that had one, and when that cycle ended.
@@ -48,11 +50,18 @@ impl Store {
             by_id: HashMap::new(),
             by_key: HashMap::new(),
             cursor: Stream::default(),
+            sender: Sender::Trusted,
             quota: Quota::new(limits),
             drops: Drops::default(),
             refusal: None,
             swept_at: None,
         }
+    }
+
+    /// Sets the sender of the streams and points that follow.
+    pub fn sent_by(&mut self, sender: Sender) -> &mut Self {
+        self.sender = sender;
+        self
     }
 
     /// Returns the number of series. A histogram counts as 5.
@@ -137,6 +146,7 @@ impl Store {
                 .push(Series::new(key.0.clone(), metric, service.cloned(), kind));
             self.by_key.insert(key, position);
         }
+        self.series[position].add_sender(self.sender);
         let streams = &mut self.series[position].streams;
         if streams.len() >= MAX_STREAMS {
             return Err(Refusal::MetricSeries);
@@ -169,6 +179,7 @@ impl Store {
             .series
             .get_mut(stream.series)
             .ok_or(Refusal::InvalidValue)?;
+        series.add_sender(self.sender);
         let state = series
             .streams
             .get_mut(stream.index)

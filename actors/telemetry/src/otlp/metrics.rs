@@ -41,6 +41,12 @@ impl Metrics {
         }
     }
 
+    /// Sets the sender of the requests that follow.
+    pub fn sent_by(&mut self, sender: hale_model::sender::Sender) -> &mut Self {
+        self.store.sent_by(sender);
+        self
+    }
+
     /// Records a request that arrives at `now`.
     pub fn record(
         &mut self,

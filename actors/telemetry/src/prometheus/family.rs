@@ -2,6 +2,7 @@
 
 use super::label;
 use crate::metrics::Kind;
+use hale_model::sender::Sender;
 use hale_model::series::MAX_LABEL_BYTES;
 use std::collections::HashMap;
 
@@ -115,15 +116,27 @@ impl<'a> Member<'a> {
 
 /// The declared types, by family name.
 #[derive(Debug, Default)]
-pub struct Families(HashMap<Box<str>, Type>);
+pub struct Families(HashMap<Box<str>, (Type, Sender)>);
 
 impl Families {
     /// Records a family's type.
     pub fn declare(&mut self, family: &str, family_type: Type) {
+        self.declare_as(Sender::Trusted, family, family_type);
+    }
+
+    /// Returns who declared a family's type.
+    pub(super) fn sender(&self, family: &str) -> Sender {
+        self.0.get(family).map_or(Sender::Trusted, |known| known.1)
+    }
+
+    /// Records a type that a sender pushed. Repeating another sender's declaration changes nothing.
+    pub(super) fn declare_as(&mut self, sender: Sender, family: &str, family_type: Type) {
         if let Some(known) = self.0.get_mut(family) {
-            *known = family_type;
+            if known.0 != family_type || sender == Sender::Trusted {
+                *known = (family_type, sender);
+            }
         } else if self.0.len() < MAX_FAMILIES && family.len() <= MAX_LABEL_BYTES {
-            self.0.insert(family.into(), family_type);
+            self.0.insert(family.into(), (family_type, sender));
         }
     }
 
@@ -138,9 +151,9 @@ impl Families {
 
     /// Finds the family of a series name. A suffix counts only if a declared family has it.
     pub(super) fn member<'a>(&self, name: &'a str) -> Option<Member<'a>> {
-        let (family, family_type) = self.0.get(name).map(|t| (name, *t)).or_else(|| {
+        let (family, family_type) = self.0.get(name).map(|t| (name, t.0)).or_else(|| {
             let (family, suffix) = name.split_at(name.rfind('_')?);
-            let family_type = *self.0.get(family)?;
+            let family_type = self.0.get(family)?.0;
             family_type
                 .suffixes()
                 .contains(&suffix)

@@ -10,6 +10,7 @@ use super::wire::Malformed;
 use super::{Families, Ownership, RemoteWriteConfig, Type, label, native};
 use crate::limits::Drops;
 use crate::metrics::{Bucket, Descriptor, Kind, Limits, Refusal, Store, Stream};
+use hale_model::sender::Sender;
 use hale_model::series::MAX_LABEL_BYTES;
 use hale_model::{HostName, Sample, ServiceName, Timestamp};
 use request::{Item, Request, Series};
@@ -66,6 +67,7 @@ pub struct Ingester {
     ownership: Ownership,
     metadata_wait: Duration,
     store: Store,
+    sender: Sender,
     families: Families,
     /// When each metric without metadata was first seen.
     waiting: HashMap<Box<str>, Timestamp>,
@@ -91,6 +93,7 @@ impl Ingester {
             ownership,
             metadata_wait: config.metadata_wait.0,
             store: Store::new(limits),
+            sender: Sender::Trusted,
             families: Families::default(),
             waiting: HashMap::new(),
             foreign: None,
@@ -102,6 +105,13 @@ impl Ingester {
         }
     }
 
+    /// Sets the sender of the requests that follow.
+    pub fn sent_by(&mut self, sender: Sender) -> &mut Self {
+        self.sender = sender;
+        self.store.sent_by(sender);
+        self
+    }
+
     /// Reads an inflated request. `is_local` says whether its sender runs on this host. Returns
     /// `None` if it is malformed.
     pub fn write(
@@ -111,7 +121,7 @@ impl Ingester {
         is_local: bool,
         now: Timestamp,
     ) -> Option<Outcome> {
-        let mut request = Request::open(body, version, &mut self.families).ok()?;
+        let mut request = Request::open(body, version, self.sender, &mut self.families).ok()?;
         // `instance="localhost"` from another host is not the series of the same name from here.
         let (mut outcome, mut id) = (Outcome::default(), vec![u8::from(is_local)]);
         while let Some(mut series) = request.next(&mut id).ok()? {
@@ -226,7 +236,11 @@ impl Ingester {
             service: service.as_ref(),
             kind,
         };
-        self.store.insert(id, &descriptor).map(Some)
+        // Whoever declared the type decides how the values are read.
+        let authors = self.sender.and(self.families.sender(member.family));
+        let stream = self.store.sent_by(authors).insert(id, &descriptor);
+        self.store.sent_by(self.sender);
+        stream.map(Some)
     }
 
     fn refuse(&mut self, refusal: Refusal) -> Refusal {

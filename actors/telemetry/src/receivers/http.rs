@@ -8,6 +8,7 @@ mod grpc;
 use super::access::{Access, Rate, Token};
 use crate::limits::Drops;
 use crate::sensors::{Found, lock};
+use hale_model::sender::Sender;
 use hale_model::{SourceStatus, Timestamp};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, StatusCode};
@@ -65,6 +66,8 @@ pub struct Request {
     pub body: Vec<u8>,
     /// Whether the sender connected from this host.
     pub is_local: bool,
+    /// Who sent it.
+    pub sender: Sender,
     /// The time of arrival.
     pub at: Timestamp,
 }

@@ -124,15 +124,19 @@ impl Handler for Inbox {
             Refusal::new(status, reason, e.to_string())
         })?;
         drop(request.body);
-        let at = request.at;
+        let (at, sender) = (request.at, request.sender);
         let from = if request.is_local {
             Provenance::Local(&self.own)
         } else {
             Provenance::Remote(&self.own)
         };
         let rejected = match &export {
-            Export::Metrics(metrics) => lock(&self.metrics).record(metrics, from, at),
-            Export::Traces(spans) => otlp::record_spans(&mut lock(&self.traces), spans, from, at),
+            Export::Metrics(metrics) => lock(&self.metrics)
+                .sent_by(sender)
+                .record(metrics, from, at),
+            Export::Traces(spans) => {
+                otlp::record_spans(lock(&self.traces).sent_by(sender), spans, from, at)
+            }
             Export::Logs(logs) => {
                 lock(&self.logs).record(logs, from, at);
                 Rejected::default()
@@ -186,5 +190,71 @@ fn media_type(format: Format) -> &'static str {
     match format {
         Format::Protobuf => PROTOBUF,
         Format::Json => JSON,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sensors::now;
+    use hale_model::sender::Sender;
+    use serde_json::{Value, json};
+
+    /// Pushes one point and one span as each user, and returns the senders of the resulting samples.
+    async fn senders(config: Value, users: &[u32]) -> Vec<Sender> {
+        let config = serde_json::from_value(config).unwrap();
+        let traces = Arc::new(Mutex::new(Traces::new(100)));
+        let mut otlp = Otlp::start(&config, &LimitsConfig::default(), &[], traces).await;
+        let metric = json!({"name": "heap", "gauge": {"dataPoints": [{"asDouble": 1.0}]}});
+        let span = json!({"traceId": "1".repeat(32), "spanId": "2".repeat(16), "name": "GET"});
+        let requests = [
+            (
+                "metrics",
+                json!({"resourceMetrics": [{"scopeMetrics": [{"metrics": [metric]}]}]}),
+            ),
+            (
+                "traces",
+                json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]}),
+            ),
+        ];
+        for user in users {
+            for (path, body) in &requests {
+                let mut curl = tokio::process::Command::new("curl");
+                curl.args([
+                    "-sf",
+                    "--noproxy",
+                    "*",
+                    "--oauth2-bearer",
+                    "secret",
+                    "--json",
+                    &body.to_string(),
+                ]);
+                curl.arg(format!("http://{}/v1/{path}", otlp.listeners[0].address()));
+                assert!(curl.uid(*user).output().await.unwrap().status.success());
+            }
+        }
+        let samples = otlp.read(now()).await.external;
+        assert!(samples.len() > 1 && samples[0].series.metric == "heap");
+        let mut senders: Vec<_> = samples.iter().map(|sample| sample.sender).collect();
+        senders.dedup();
+        senders
+    }
+
+    #[tokio::test]
+    async fn a_series_is_only_as_trusted_as_all_of_its_senders() {
+        if !rustix::process::geteuid().is_root() {
+            return;
+        }
+        let open = || json!({"http": "127.0.0.1:0"});
+        assert_eq!(senders(open(), &[0]).await, [Sender::Trusted]);
+        assert_eq!(
+            senders(open(), &[61_001, 0]).await,
+            [Sender::Account(61_001)]
+        );
+        assert_eq!(senders(open(), &[61_002, 61_001]).await, [Sender::Unknown]);
+        let token = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&token, "secret").unwrap();
+        let closed = json!({"http": "127.0.0.1:0", "token_file": token.path()});
+        assert_eq!(senders(closed, &[61_001]).await, [Sender::Trusted]);
     }
 }

@@ -76,7 +76,12 @@ impl Handler for Protocol {
 
     fn handle(&self, request: Request) -> Result<Response, Refusal> {
         let version = version(&request.content_type)?;
-        let outcome = lock(&self.0).write(&request.body, version, request.is_local, request.at);
+        let outcome = lock(&self.0).sent_by(request.sender).write(
+            &request.body,
+            version,
+            request.is_local,
+            request.at,
+        );
         outcome.map(respond).ok_or_else(|| {
             let message = "the body is not a remote write request of the declared version, \
                            or Content-Encoding: snappy is missing";

@@ -3,6 +3,7 @@
 use super::{Found, chain, event, lock};
 use crate::error::Error;
 use crate::statsd::{Aggregate, Dialect};
+use hale_model::sender::Sender;
 use hale_model::{EventKind, Level, SourceStatus, Timestamp};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -84,6 +85,10 @@ impl Statsd {
             .extend(unknown.map(|(name, why)| SourceStatus::failing("statsd", name, why)));
         let events = aggregate.take_events(at);
         (found.samples, found.drops) = aggregate.flush();
+        // StatsD has no token, and any local user can send from another's loopback address and port.
+        for sample in &mut found.samples {
+            sample.sender = Sender::Unknown;
+        }
         // Text from any host must not choose a playbook here. The checks' gauges remain.
         match is_local {
             true => found.events.extend(events),

@@ -5,6 +5,7 @@ use super::operation::{self, Operation};
 use super::span::{Ids, Kind, Span, label};
 use super::{Budget, Cycle};
 use crate::sensors::{Found, event};
+use hale_model::sender::Contributions;
 use hale_model::{Event, EventKind, Level, SeriesKey, ServiceName, Timestamp};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -65,6 +66,7 @@ pub(super) struct Service {
     pub(super) dependencies: Dependencies,
     /// Its latest spans, in the order of their arrival.
     pub(super) spans: VecDeque<Kept>,
+    pub(super) contributions: Contributions,
 }
 
 impl Service {
@@ -75,6 +77,7 @@ impl Service {
             operations: BTreeMap::new(),
             dependencies: Dependencies::default(),
             spans: VecDeque::new(),
+            contributions: Contributions::default(),
         }
     }
 
@@ -179,7 +182,10 @@ impl Service {
         self.dependencies.count_overdue(&mut self.spans, at, budget);
         self.dependencies.flush(cycle, &key, &mut found.external);
         let service = self.local_name();
+        let length = Duration::from_secs_f64(cycle.seconds.unwrap_or(IDLE_TIMEOUT.as_secs_f64()));
+        let sender = self.contributions.within(SPAN_RETENTION + length, at);
         for sample in &mut found.external[first..] {
+            sample.sender = sender;
             (sample.is_external, sample.service) = (true, service.clone());
         }
         if let Some(service) = service {

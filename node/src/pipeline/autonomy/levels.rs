@@ -73,8 +73,6 @@ impl Levels<'_> {
                 .library
                 .get(playbook)
                 .is_none_or(|k| k.origin() != Origin::Own),
-            is_statsd_exposed: (self.config.telemetry.statsd)
-                .is_some_and(|address| !address.ip().is_loopback()),
             ..Policy::default()
         };
         (level, policy)

@@ -5,6 +5,7 @@ use crate::metrics::Point;
 use crate::prometheus::wire::{self, Field, Malformed, Reader};
 use crate::prometheus::{Families, Type, number};
 use hale_model::Timestamp;
+use hale_model::sender::Sender;
 
 /// The maximum number of symbols in a request of version 2.0.
 const MAX_SYMBOLS: usize = 1_000_000;
@@ -43,6 +44,7 @@ impl<'a> Request<'a> {
     pub(super) fn open(
         body: &'a [u8],
         version: Version,
+        sender: Sender,
         families: &mut Families,
     ) -> Result<Self, Malformed> {
         let (mut reader, mut symbols) = (Reader(body), Vec::new());
@@ -50,7 +52,7 @@ impl<'a> Request<'a> {
             match (version, field) {
                 (Version::V1, (3, Field::Bytes(metadata))) => {
                     let family_type = Type::from_wire(wire::integer(metadata, 1)?);
-                    families.declare(wire::string(metadata, 2)?, family_type);
+                    families.declare_as(sender, wire::string(metadata, 2)?, family_type);
                 }
                 (Version::V2, (4, Field::Bytes(symbol))) if symbols.len() < MAX_SYMBOLS => {
                     symbols.push(symbol);

@@ -148,3 +148,24 @@ fn the_status_explains_a_prometheus_3_that_sends_no_types() {
     ingester.write(&body.unwrap(), Version::V2, true, Timestamp::from_secs(1));
     assert!(ingester.summary().contains("metadata-wal-records"));
 }
+
+#[test]
+fn an_account_that_adds_a_point_or_declares_the_type_is_a_sender_of_the_series() {
+    let (guest, now) = (Sender::Account(7), Timestamp::from_secs(2));
+    let (gauge, point) = (metadata("jobs", 2), series("__name__=jobs", 1, 9.0));
+    for (of_type, of_point, expected) in [
+        (Sender::Trusted, Sender::Trusted, Sender::Trusted),
+        (guest, Sender::Trusted, guest),
+        (Sender::Trusted, guest, guest),
+    ] {
+        let mut ingester = ingester();
+        send(ingester.sent_by(of_type), 0, &gauge);
+        send(ingester.sent_by(of_point), 1, &point);
+        let next = series("__name__=jobs", 2, 1.0);
+        ingester
+            .sent_by(Sender::Trusted)
+            .write(&next, Version::V1, true, now)
+            .unwrap();
+        assert_eq!(ingester.flush(now).0[0].sender, expected);
+    }
+}

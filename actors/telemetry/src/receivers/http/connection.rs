@@ -2,6 +2,8 @@
 
 use super::{Shared, exchange};
 use crate::sensors::lock;
+use hale_host::belonging::account_of_peer;
+use hale_model::sender::Sender;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -77,7 +79,21 @@ pub(super) async fn accept(listener: TcpListener, shared: Arc<Shared>) {
     }
 }
 
+/// Returns the sender of the requests that a connection gets past authentication.
+fn identify(stream: &TcpStream, shared: &Shared) -> Sender {
+    if shared.token.is_some() {
+        return Sender::Trusted;
+    }
+    let ends = stream.peer_addr().ok().zip(stream.local_addr().ok());
+    match ends.and_then(|(peer, local)| account_of_peer(peer, local)) {
+        Some(uid) if uid == 0 || uid == rustix::process::geteuid().as_raw() => Sender::Trusted,
+        Some(uid) => Sender::Account(uid),
+        None => Sender::Unknown,
+    }
+}
+
 async fn serve(stream: TcpStream, shared: Arc<Shared>) {
+    let sender = identify(&stream, &shared);
     let is_local = stream.peer_addr().is_ok_and(|peer| {
         peer.ip().to_canonical().is_loopback()
             || stream.local_addr().is_ok_and(|own| own.ip() == peer.ip())
@@ -89,6 +105,7 @@ async fn serve(stream: TcpStream, shared: Arc<Shared>) {
         Ok(Ok(None)) | Err(_) => return,
     };
     let service = service_fn(|mut request: http::Request<_>| {
+        request.extensions_mut().insert(sender);
         if is_local {
             request.extensions_mut().insert(exchange::LocalSender);
         }

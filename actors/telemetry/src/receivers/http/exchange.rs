@@ -4,6 +4,7 @@ use super::connection::Deadline;
 use super::{MAX_BODY_BYTES, Refusal, Request, Response, Shared, grpc};
 use crate::inflate::{Encoding, InflateError};
 use crate::sensors::{lock, now};
+use hale_model::sender::Sender;
 use http::header::{
     ALLOW, AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, ORIGIN, RETRY_AFTER, WWW_AUTHENTICATE,
 };
@@ -95,6 +96,7 @@ async fn process(
         content_type,
         body,
         is_local: head.extensions.get::<LocalSender>().is_some(),
+        sender: head.extensions.get().copied().unwrap_or(Sender::Unknown),
         at: now(),
     };
     let decode = move || {

@@ -99,6 +99,7 @@ impl UnaryService<Vec<u8>> for Call<'_> {
             content_type: std::mem::take(&mut self.request.content_type),
             body: message.into_inner(),
             is_local: self.request.is_local,
+            sender: self.request.sender,
             at: self.request.at,
         });
         let body = handled.map(|response| response.body);
