@@ -11,4 +11,8 @@ steps:
       facts.process.peers.all(peer, peer.state == 'established' && peer.unsent_bytes == 0)
     fail_action: escalate
     reason: While a log server is unavailable, messages may wait in memory.
-  - { name: config_is_valid, type: command, argv: [rsyslogd, -N1], fail_action: escalate }
+  - name: config_is_valid
+    type: service
+    operation: test_config
+    argv: [rsyslogd, -N1]
+    fail_action: escalate

@@ -134,6 +134,10 @@ fn of_step(step: &Step, env: &Env) -> impl Iterator<Item = Requirement> {
         Action::SystemdUnit { operation, .. } if operation.changes() => {
             vec!["systemctl".to_owned()]
         }
+        Action::Service(service) if service.argv.len() > 1 => {
+            let words: Vec<_> = service.argv.iter().flat_map(|a| words(a, env)).collect();
+            programs(&words, &[0])
+        }
         // A reload falls back to `reload_command`, and a service need not have a test.
         Action::Service(service) => match (service.operation, service.control(env)) {
             (ServiceOperation::Reload | ServiceOperation::TestConfig, _) | (_, Err(_)) => vec![],

@@ -2,6 +2,7 @@
 //! elsewhere. They judge a file as it is written: shared steps and bases have their own review.
 
 mod messages;
+mod privileges;
 mod programs;
 
 use crate::expr::Template;
@@ -38,6 +39,7 @@ pub(crate) fn check(text: &str, root: &Node, findings: &mut Findings) {
         for step in root.get(section).map_or(&[][..], Node::items) {
             expressions(step, findings);
             programs::check(step, findings);
+            privileges::check(step, findings);
             for (key, value) in step.get("with").map_or(&[][..], Node::entries) {
                 setting(&key.name, value, findings);
             }

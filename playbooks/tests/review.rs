@@ -45,6 +45,14 @@ fn a_violation_is_a_warning_in_a_custom_playbook_and_an_error_in_the_library() {
     let long = ["has(tags.some_name)"; 10].join(" || ");
     let wait = "type: wait, duration: 1s";
     for (text, message) in [
+        (
+            command("timeout, '5', /usr/sbin/nginx, -t"),
+            "test of `nginx`",
+        ),
+        (command("haproxy, -c, -f, /x"), "test of `haproxy`"),
+        (command("rsyslogd, -N1"), "test of `rsyslogd`"),
+        (command("nginx, -s, reopen"), "a PID file"),
+        (command("pkill, -HUP, -F, /x"), "a PID file"),
         (command("awk, '{ print }', /x"), "(`awk`)"),
         (command("timeout, '5', /usr/bin/sed, -n, p"), "(`sed`)"),
         (command("python3.12, -c, pass"), "(`python -c`)"),

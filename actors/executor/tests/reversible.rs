@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
+#[path = "reversible/accounts.rs"]
+mod accounts;
 #[path = "reversible/content.rs"]
 mod content;
 #[path = "reversible/inspect.rs"]

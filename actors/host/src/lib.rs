@@ -9,6 +9,7 @@ pub mod address;
 pub mod belonging;
 pub mod clients;
 pub mod command;
+pub mod config_test;
 pub mod facts;
 pub mod files;
 pub mod health;

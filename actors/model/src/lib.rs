@@ -10,6 +10,7 @@ pub mod access;
 pub mod bytes;
 pub mod canonical;
 pub mod chain;
+pub mod config_test;
 pub mod crypto;
 pub mod decision;
 pub mod duration;

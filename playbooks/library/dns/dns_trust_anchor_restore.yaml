@@ -68,9 +68,10 @@ pre_execution_checks:
   - use: severity_warrants_action
   - use: may_restart
   - name: unbound_uses_this_anchor
-    type: command
+    type: service
+    operation: test_config
     argv: [unbound-checkconf, -o, auto-trust-anchor-file]
-    expect: result.stdout.trim() == params.anchor
+    expect: result.valid && result.output.lines().filter(line, line.startsWith('/')) == [params.anchor]
     fail_action: escalate
     reason: With another anchor, or several, the file may belong to a private zone.
   - name: anchor_still_has_no_key

@@ -61,10 +61,10 @@ target: { unit: "${params.unit}" }
 
 diagnose:
   - name: key_is_missing
-    type: command
+    type: service
+    operation: test_config
     argv: [haproxy, -c, -f, "${params.configuration}"]
-    expect_exit: [0, 1]
-    expect: result.exit == 1 && result.stderr.matches('No Private Key found in|inconsistencies between private key')
+    expect: "!result.valid && result.output.matches('No Private Key found in|inconsistencies between private key')"
     timeout: 3500ms
   - name: has_failed
     type: condition
@@ -78,13 +78,17 @@ pre_execution_checks:
     retries: 3
     reason: A running HAProxy has its certificate and key in memory.
   - { name: may_start, type: systemd_unit, unit: "${params.unit}", operation: may_start, fail_action: escalate }
-  - { name: test, type: command, argv: [haproxy, -c, -f, "${params.configuration}"], expect_exit: 1 }
+  - name: test
+    type: service
+    operation: test_config
+    argv: [haproxy, -c, -f, "${params.configuration}"]
+    expect: "!result.valid"
   - name: bundle
     type: value
     values:
-      alerts: checks.test.stderr.captures('.ALERT.*').filter(line, !line.contains(' found in configuration'))
-      missing: checks.test.stderr.captures("No Private Key found in '([^' ]+?)(?:[.]key)?'")
-      wrong: checks.test.stderr.captures("between private key and certificate loaded '([^' ]+)'")
+      alerts: checks.test.output.captures('.ALERT.*').filter(line, !line.contains(' found in configuration'))
+      missing: checks.test.output.captures("No Private Key found in '([^' ]+?)(?:[.]key)?'")
+      wrong: checks.test.output.captures("between private key and certificate loaded '([^' ]+)'")
       files: result.missing + result.wrong
       path: result.files[0]
     expect: size(result.files) == size(result.alerts) && size(result.files.distinct()) == 1

@@ -72,7 +72,8 @@ pre_execution_checks:
     reason: Configure the service's `unit` and `haproxy_socket`.
   - { name: no_higher_limit_is_configured, type: condition, condition: "!has(service.haproxy_maxconn_raised)" }
   - name: config_is_valid
-    type: command
+    type: service
+    operation: test_config
     argv: [haproxy, -c, -q, -f, "${params.configuration}"]
     fail_action: escalate
   - name: config_is_the_one_in_use

@@ -87,7 +87,8 @@ diagnose:
 pre_execution_checks:
   - use: may_restart
   - name: config_is_valid
-    type: command
+    type: service
+    operation: test_config
     when: params.process == 'rsyslogd'
     argv: [rsyslogd, -N1]
     fail_action: escalate

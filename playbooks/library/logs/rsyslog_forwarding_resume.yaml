@@ -50,7 +50,11 @@ pre_execution_checks:
     condition: "!facts.rsyslog.has_volatile_queue"
     fail_action: escalate
     reason: Messages wait in its memory, and `queue.saveOnShutdown` is off.
-  - { name: config_is_valid, type: command, argv: [rsyslogd, -N1], fail_action: escalate }
+  - name: config_is_valid
+    type: service
+    operation: test_config
+    argv: [rsyslogd, -N1]
+    fail_action: escalate
 
 steps:
   - { name: restart, type: service, operation: restart, timeout: 100s }

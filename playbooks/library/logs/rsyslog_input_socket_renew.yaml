@@ -49,7 +49,11 @@ pre_execution_checks:
     condition: "!facts.rsyslog.is_suspended"
     fail_action: escalate
     reason: While forwarding is suspended, messages may wait in its memory.
-  - { name: config_is_valid, type: command, argv: [rsyslogd, -N1], fail_action: escalate }
+  - name: config_is_valid
+    type: service
+    operation: test_config
+    argv: [rsyslogd, -N1]
+    fail_action: escalate
 
 steps:
   - { name: restart, type: service, operation: restart, timeout: 100s }

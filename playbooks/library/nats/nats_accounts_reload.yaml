@@ -82,7 +82,11 @@ pre_execution_checks:
     fail_action: wait
     max_wait: 30s
     reason: A file that has just been written may be incomplete.
-  - { name: config_is_valid, type: command, argv: [nats-server, -t, -c, "${params.file}"], fail_action: escalate }
+  - name: config_is_valid
+    type: service
+    operation: test_config
+    argv: [nats-server, -t, -c, "${params.file}"]
+    fail_action: escalate
   - { name: journal, type: journal, since: 10m, pattern: authentication error - User, limit: 20 }
   - name: log
     type: inspect

@@ -54,11 +54,19 @@ diagnose:
       result.stdout.matches(r'\tchain \S+ [{]\n(\t\ttype .*\n)?\t[}]') ? true : null
     weight: weak
     reason: Further tables usually belong to Docker, libvirt or fail2ban, whose chains are often empty.
-  - { name: file_is_valid, type: command, argv: [nft, --check, --file, "${params.ruleset}"], weight: weak }
+  - name: file_is_valid
+    type: service
+    operation: test_config
+    argv: [nft, --check, --file, "${params.ruleset}"]
+    weight: weak
 
 pre_execution_checks:
   - use: severity_warrants_action
-  - { name: file_is_loadable, type: command, argv: [nft, --check, --file, "${params.ruleset}"], fail_action: escalate }
+  - name: file_is_loadable
+    type: service
+    operation: test_config
+    argv: [nft, --check, --file, "${params.ruleset}"]
+    fail_action: escalate
   - name: file_flushes_old_rules
     type: inspect
     source: lines

@@ -84,7 +84,11 @@ pre_execution_checks:
     timeout: 60s
     fail_action: escalate
     reason: A small cache does not explain a full disk.
-  - { name: config_is_valid, type: command, argv: [nginx, -t, -q], fail_action: escalate }
+  - name: config_is_valid
+    type: service
+    operation: test_config
+    argv: [nginx, -t, -q]
+    fail_action: escalate
   - name: master_runs
     type: process
     match: { pid_file: "${params.pid_file}" }

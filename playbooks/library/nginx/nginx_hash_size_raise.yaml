@@ -50,12 +50,12 @@ parameters:
 
 diagnose:
   - name: bucket_is_too_small
-    type: command
+    type: service
+    operation: test_config
     # `nginx -t` resets the owner of its temporary directories, which would hide that fault.
     when: "!incident.events.exists(e, e.message.matches('(?i)permission denied'))"
     argv: [nginx, -t, -q, -c, "${params.configuration}"]
-    expect_exit: [0, 1]
-    expect: result.exit == 1 && result.stderr.matches('emerg.*you should increase [a-z_]+_hash_bucket_size')
+    expect: "!result.valid && result.output.matches('emerg.*you should increase [a-z_]+_hash_bucket_size')"
     timeout: 3500ms
   - { name: is_not_active, type: condition, when: has(facts.unit), condition: "!facts.unit.is_active" }
 
@@ -66,12 +66,16 @@ pre_execution_checks:
     condition: has(facts.unit) && facts.unit.active_state in ['failed', 'inactive']
     reason: A server that still runs can wait for an operator. The service needs a `unit`.
   - use: may_restart
-  - { name: test, type: command, argv: [nginx, -t, -q, -c, "${params.configuration}"], expect_exit: 1 }
+  - name: test
+    type: service
+    operation: test_config
+    argv: [nginx, -t, -q, -c, "${params.configuration}"]
+    expect: "!result.valid"
   - name: bucket
     type: value
     values:
-      directive: checks.test.stderr.capture('should increase ((?:server_names|map|types|variables)_hash_bucket_size):')
-      bytes: "int(checks.test.stderr.capture('_hash_bucket_size: ([0-9]+)'))"
+      directive: checks.test.output.capture('should increase ((?:server_names|map|types|variables)_hash_bucket_size):')
+      bytes: "int(checks.test.output.capture('_hash_bucket_size: ([0-9]+)'))"
     expect: result.directive != '' && result.bytes < params.bytes
     fail_action: escalate
     reason: nginx reports another error, or the bucket is already this large.

@@ -74,7 +74,8 @@ diagnose:
 
 pre_execution_checks:
   - name: config_is_valid
-    type: command
+    type: service
+    operation: test_config
     argv: [nginx, -t, -q, -c, "${params.configuration}"]
     fail_action: escalate
   - name: master_still_runs

@@ -66,29 +66,31 @@ pre_execution_checks:
     fail_action: escalate
   # The test creates the directories that the configuration names, but not their parents.
   - name: config_test
-    type: command
+    type: service
+    operation: test_config
     argv: [nginx, -t, -q, -c, "${params.configuration}"]
-    expect_exit: [0, 1]
+    expect: result.tested
   - name: parent
     type: value
     values:
-      path: checks.config_test.stderr.capture('mkdir[(][)] "(/[^"]+)/[^/"]+/*" failed [(]2:')
+      path: checks.config_test.output.capture('mkdir[(][)] "(/[^"]+)/[^/"]+/*" failed [(]2:')
     expect: >-
-      checks.config_test.exit == 0 ||
+      checks.config_test.valid ||
       result.path.matches('^/(var/(lib|cache|tmp|spool)|srv|opt|data|usr/(local|share))/')
     fail_action: escalate
     reason: The configuration has another error, or the directory is in an unusual place.
-  - { use: directory_is_missing, when: checks.config_test.exit != 0, with: { path: "${checks.parent.path}" } }
-  - { use: path_is_mounted, when: checks.config_test.exit != 0, with: { path: "${checks.parent.path}" } }
+  - { use: directory_is_missing, when: "!checks.config_test.valid", with: { path: "${checks.parent.path}" } }
+  - { use: path_is_mounted, when: "!checks.config_test.valid", with: { path: "${checks.parent.path}" } }
 
 steps:
   - name: create_parent
     type: file
     operation: directory
-    when: checks.config_test.exit != 0
+    when: "!checks.config_test.valid"
     path: "${checks.parent.path}"
   - name: create_directories
-    type: command
+    type: service
+    operation: test_config
     argv: [nginx, -t, -q, -c, "${params.configuration}"]
     reason: The test gives them to the workers, which need no restart.
   - { name: start, type: service, operation: start, when: has(service.unit), timeout: 60s }

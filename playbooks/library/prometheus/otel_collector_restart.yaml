@@ -65,7 +65,8 @@ pre_execution_checks:
   - use: service_is_product
     with: { names: "otel|opentelemetry" }
   - name: collector_accepts_config
-    type: command
+    type: service
+    operation: test_config
     argv: [env, "${params.binary}", validate, "--config=${params.configuration}"]
     fail_action: escalate
 

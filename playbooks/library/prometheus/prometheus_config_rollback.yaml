@@ -62,13 +62,18 @@ target:
 
 diagnose:
   - { use: config_is_rejected, measures: true }
-  - { name: good_copy_exists, type: command, argv: [promtool, check, config, "${params.last_good}"], timeout: 3500ms }
+  - name: good_copy_exists
+    type: service
+    operation: test_config
+    argv: [promtool, check, config, "${params.last_good}"]
+    timeout: 3500ms
 
 pre_execution_checks:
   - use: severity_warrants_action
   - use: config_is_still_rejected
   - name: copy_is_valid
-    type: command
+    type: service
+    operation: test_config
     argv: [promtool, check, config, "${params.last_good}"]
     fail_action: escalate
     reason: Without a good copy, an operator must correct the file.

@@ -63,7 +63,8 @@ pre_execution_checks:
   - use: service_is_product
     with: { names: "^prometheus([@.0-9]|$)|victoria|thanos" }
   - name: promtool_accepts_config
-    type: command
+    type: service
+    operation: test_config
     when: "!checks.config_is_valid.tested"
     argv: [promtool, check, config, "${params.configuration}"]
     fail_action: escalate

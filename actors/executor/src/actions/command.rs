@@ -3,7 +3,8 @@
 
 pub(super) mod transient;
 
-use super::{MAX_TEXT_BYTES, Stop, text};
+use super::service::config_test;
+use super::{Attempt, MAX_TEXT_BYTES, Stop, text};
 use crate::journal::Phase;
 use crate::plan::cut;
 use crate::run::ActionResult;
@@ -90,6 +91,12 @@ impl Invocation {
     pub(crate) fn runs(&self, program: &str) -> bool {
         let is_it = |argument: &String| argument.rsplit('/').next() == Some(program);
         self.argv.iter().any(is_it)
+    }
+
+    /// Makes a configuration test run as the account that controls the configuration.
+    pub(super) async fn confine(&mut self, attempt: &Attempt<'_>) -> Result<(), String> {
+        self.argv = config_test::confined(attempt, self.argv.clone(), &self.cwd).await?;
+        Ok(())
     }
 
     /// Sets standard input to a text, or to a list with one line per item.

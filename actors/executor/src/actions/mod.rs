@@ -248,6 +248,7 @@ impl Tools {
                 {
                     wanted.set_default_env(REDIS_PASSWORD, self.secret(context, name).await?);
                 }
+                Box::pin(wanted.confine(&attempt)).await?;
                 wanted.tag(&context.execution, perform.phase, &step.name);
                 let (runner, id) = (&self.commands, &context.execution);
                 Ok(runner.run(wanted, expect_exit, id, perform, stop).await)

@@ -88,7 +88,8 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &PathStep) -> Tried {
     if validator.is_empty() || attempt.context.undo.of_step(name).is_empty() {
         return Ok(done);
     }
-    let mut verdict = attempt.command(validator).await;
+    let changed = self::paths(attempt, &step.path)?;
+    let mut verdict = super::service::config_test::validate(attempt, validator, changed).await;
     if verdict.status == StepStatus::Success {
         return Ok(done);
     }

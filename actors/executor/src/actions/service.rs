@@ -1,7 +1,8 @@
 //! `service`: controls the target through its unit, or else through its configured command.
 
-mod config_test;
+pub(super) mod config_test;
 mod exec_start;
+mod product_test;
 
 use super::{Attempt, Tried, command, incident_age, systemd_unit};
 use hale_host::Systemd;

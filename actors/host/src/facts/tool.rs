@@ -1,5 +1,6 @@
 //! The only programs that facts run. Each has a fixed subcommand that changes nothing.
 
+use crate::config_test::ConfigTest;
 use crate::{Journal, Output, Runner};
 
 /// The limit for each output stream of a tool.
@@ -39,7 +40,18 @@ impl Tool {
     /// # Errors
     /// If it cannot be started or times out. Any exit status is a result.
     pub async fn run(self, arguments: &[&str]) -> Result<Output, String> {
-        let argv = [self.prefix(), arguments].concat();
+        let words = self.prefix().iter().chain(arguments);
+        let mut argv: Vec<String> = words.map(|word| (*word).to_owned()).collect();
+        if self == Self::ChronyConfig {
+            let test = ConfigTest {
+                argv,
+                ..ConfigTest::default()
+            };
+            argv = Box::pin(test.prepare())
+                .await
+                .map_err(|e| e.to_string())?
+                .argv;
+        }
         // Erlang finds its cookie through `HOME`.
         let runner = match self {
             Self::RabbitmqReport => runner().env(crate::command::inherited_env()),

@@ -9,6 +9,7 @@ use crate::language::mode::FileMode;
 use crate::node::Node;
 use crate::relations::DIAGNOSE;
 use crate::scripts::{self, SCRIPTS};
+use hale_model::config_test::KnownTest;
 
 /// A key, the variants of a step that take it, and those that require it.
 type Key = (&'static str, &'static str, &'static str);
@@ -113,7 +114,10 @@ fn service(section: &str, node: &Node, root: &Node, findings: &mut Findings) {
     }
     belongs_to(node, "operation", "", &[("argv", "test_config")], findings);
     let Some(argv) = node.get("argv") else { return };
-    if section == DIAGNOSE {
+    let words: Vec<&str> = argv.items().iter().filter_map(Node::text).collect();
+    // `nginx -s` also sends a signal.
+    let only_tests = KnownTest::of(&words).is_some() && !words.contains(&"-s");
+    if section == DIAGNOSE && !only_tests {
         let instead = "remove `argv`, or move the step to `pre_execution_checks`";
         findings.error(argv.at, "a probe cannot choose the test command", instead);
     }

@@ -1,85 +1,230 @@
-//! `test_config`: runs the configured test of a service's configuration, or its product's own.
+//! The configuration test of `test_config`, of `validate`, and of a `command` step that runs one.
+//! [`hale_host::config_test`] chooses its account.
 
-use super::exec_start::{self, Variables};
+use super::{exec_start, product_test};
 use crate::actions::attempt::blocking;
 use crate::actions::{Attempt, Tried, command, systemd_unit};
 use crate::plan::cut;
 use crate::run::ActionResult;
 use hale_host::command::inherited_env;
-use hale_host::{Error, Properties, Systemd, systemd};
+use hale_host::config_test::{ConfigTest, Prepared};
+use hale_host::{Output, Properties, Systemd, systemd};
+use hale_model::StepStatus;
+use hale_model::config_test::KnownTest;
 use hale_playbooks::language::host::{ServiceStep, is_the_target, unit_of};
-use serde_json::json;
-use std::io::ErrorKind;
-use std::path::Path;
+use hale_playbooks::{Template, target_settings};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
 
 const PROPERTIES: &str = "Id,ExecStart,Environment,EnvironmentFiles,User,Group,DynamicUser,\
-    RootDirectory,RootImage,RuntimeDirectory,WorkingDirectory";
-const MAX_OUTPUT_BYTES: usize = 1000;
+    AmbientCapabilities,RootDirectory,RootImage,RuntimeDirectory,WorkingDirectory";
+/// The settings that hold a service's test.
+const TEST_SETTINGS: [&str; 3] = ["config_test", "config_check_command", "php_fpm_test"];
+const MAX_OUTPUT_BYTES: usize = 8 << 10;
+const MAX_MESSAGE_BYTES: usize = 1000;
 
-/// A product's test: the daemon's names, the command, and the daemon's options that select its
-/// configuration. A command that starts with `_` runs the daemon itself. The options are passed on,
-/// except that one marked with `@` gives only its value.
-type Row = (&'static str, &'static str, &'static str);
-
-const TESTS: &[Row] = &[
-    ("nginx openresty", "_ -t -q", "-c -p -e -g"),
-    (
-        "apachectl apache2ctl apache httpd",
-        "_ -t",
-        "-f -d -D -C -c",
-    ),
-    ("haproxy", "_ -c", "-f -C -L"),
-    ("sshd", "_ -t", "-f -h -o"),
-    ("php-fpm", "_ -t", "-y --fpm-config -c -p"),
-    ("lighttpd", "_ -tt", "-f"),
-    ("caddy", "_ validate", "--config --adapter --envfile"),
-    ("squid", "_ -k parse", "-f"),
-    // Debian starts dnsmasq through a script that adds options.
-    ("init.d/dnsmasq dnsmasq/systemd-helper", "_ checkconfig", ""),
-    ("dnsmasq", "_ --test", "-C --conf-file -7 --conf-dir"),
-    ("unbound", "unbound-checkconf", "@-c"),
-    ("named", "named-checkconf", "-t @-c"),
-    ("rsyslogd", "_ -N1", "-f"),
-    ("postfix", "postfix check", ""),
-    ("prometheus", "promtool check config", "@--config.file"),
-    (
-        "alertmanager prometheus-alertmanager",
-        "amtool check-config",
-        "@--config.file",
-    ),
-];
-/// The files that Debian's builds read by default, for tests that require a path.
-const DEFAULT_FILES: [(&str, &str); 2] = [
-    ("promtool", "/etc/prometheus/prometheus.yml"),
-    ("amtool", "/etc/prometheus/alertmanager.yml"),
-];
-
-#[derive(Default)]
-struct Test {
-    argv: Vec<String>,
-    is_built_in: bool,
-    /// The unit whose user, directory and environment the test gets.
-    unit: Properties,
-    env: Variables,
-}
-
+/// Performs `test_config`.
 pub(super) async fn run(attempt: &Attempt<'_>, step: &ServiceStep) -> Tried {
+    let service = Service::read(attempt, step.unit.as_ref()).await?;
     let given = Some(attempt.argv(&step.argv)?).filter(|argv| !argv.is_empty());
-    let test = match given.or_else(|| step.command(attempt.env)) {
-        Some(argv) => Some(Test {
-            argv,
-            ..Test::default()
-        }),
-        None => built_in(attempt, step).await?,
-    };
-    let Some(test) = test else {
+    let given = given.or_else(|| step.command(attempt.env));
+    let is_given = given.is_some();
+    let Some(test) = given
+        .map(|argv| service.test(argv))
+        .or_else(|| service.built_in())
+    else {
         return Ok(untested("no test is known for this service"));
     };
-    let mut result = test.run(attempt).await?;
+    let mut env = inherited_env();
+    if !is_given && test.is_units_own {
+        env.extend(service.variables);
+    }
+    let program = test.argv.first().map_or("", String::as_str);
+    if !is_installed(program, env.get("PATH")) {
+        return match is_given {
+            true => Err(format!(
+                "the configuration test `{program}` is not installed"
+            )),
+            false => Ok(untested(&format!("`{program}` is not installed"))),
+        };
+    }
+    let prepared = test.prepare().await.map_err(|e| e.to_string())?;
+    let mut runner = command::runner(&attempt.stop).cwd(Path::new("/").join(&test.directory));
+    // The program that drops privileges starts as root, so it must not get the unit's variables.
+    if prepared.user.is_none() {
+        runner = runner.env(env);
+    }
+    let output = runner
+        .run(&prepared.argv)
+        .await
+        .map_err(|e| e.to_string())?;
+    let mut result = verdict(&test, &prepared, &output)?;
     if attempt.perform.step.expect.is_some() {
-        result.status = hale_model::StepStatus::Success;
+        result.status = StepStatus::Success;
     }
     Ok(result)
+}
+
+/// Runs the `validate` command of a step that has changed `files`.
+pub(in crate::actions) async fn validate(
+    attempt: &Attempt<'_>,
+    argv: Vec<String>,
+    files: Vec<PathBuf>,
+) -> ActionResult {
+    let prepared = async {
+        let mut test = Service::read(attempt, None).await?.test(argv);
+        if !is_test(attempt, &test.argv) {
+            // The step may have changed a file that the unit's user cannot read.
+            test.unit = Properties::default();
+        }
+        test.files.extend(files);
+        test.prepare().await.map_err(|e| e.to_string())
+    };
+    let prepared = match prepared.await {
+        Ok(prepared) => prepared,
+        Err(refusal) => return ActionResult::failed(Value::Null, refusal),
+    };
+    let mut result = attempt.command(prepared.argv.clone()).await;
+    if let Some(rule) = lacking_rights(&prepared, &result.result.to_string()) {
+        result.message = format!("{}; {rule}", result.message);
+    }
+    result
+}
+
+/// Returns the command line of a `command` step, which drops privileges if it is a test that must.
+pub(in crate::actions) async fn confined(
+    attempt: &Attempt<'_>,
+    argv: Vec<String>,
+    directory: &str,
+) -> Result<Vec<String>, String> {
+    if !is_test(attempt, &argv) {
+        return Ok(argv);
+    }
+    let mut test = Service::read(attempt, None).await?.test(argv);
+    test.directory = directory.into();
+    Ok(test.prepare().await.map_err(|e| e.to_string())?.argv)
+}
+
+/// Returns whether a command is a product's test or the one that the target's settings name.
+fn is_test(attempt: &Attempt<'_>, argv: &[String]) -> bool {
+    let settings = target_settings(attempt.env);
+    let command = |key: &&str| Vec::<String>::deserialize(settings.get(*key)?).ok();
+    let mut configured = TEST_SETTINGS.iter().filter_map(command);
+    KnownTest::of(argv).is_some()
+        || configured.any(|test| !test.is_empty() && argv.ends_with(&test))
+}
+
+/// What is known about the configuration of a step's service.
+#[derive(Default)]
+struct Service {
+    unit: Properties,
+    variables: exec_start::Variables,
+    /// The product's test for the unit's command line.
+    of_unit: Option<Vec<String>>,
+    /// The product's test for the file that the target's settings name.
+    of_settings: Option<Vec<String>>,
+    /// The configuration files in those settings.
+    files: Vec<PathBuf>,
+}
+
+impl Service {
+    async fn read(attempt: &Attempt<'_>, unit: Option<&Template>) -> Result<Self, String> {
+        let name = unit_of(unit, attempt.env)?;
+        let mut service = Self::default();
+        if let Some(name) = name.as_deref().filter(|_| systemd::is_booted()) {
+            let systemd = Systemd::new(command::runner(&attempt.stop));
+            let shown = systemd
+                .show_one(systemd_unit::checked_name(name)?, PROPERTIES)
+                .await;
+            let unit = shown.map_err(|e| format!("failed to read the unit {name}: {e}"))?;
+            service = blocking(move || Ok(Self::from_unit(unit))).await?;
+        }
+        if name.is_none_or(|name| is_the_target(&name, attempt.env)) {
+            let settings = target_settings(attempt.env);
+            let mut products = [("nginx", "-c"), ("haproxy", "-f")].into_iter();
+            service.of_settings = products.find_map(|(product, option)| {
+                let file = settings.get(&format!("{product}_conf"))?.as_str()?;
+                product_test::command_for(product, &[option.to_owned(), file.to_owned()])
+            });
+            let files = settings
+                .iter()
+                .filter(|(key, _)| key.ends_with("_conf") || *key == "config_path");
+            service.files = files
+                .filter_map(|(_, file)| Some(file.as_str()?.into()))
+                .collect();
+        }
+        Ok(service)
+    }
+
+    /// Reads a unit's environment files. This blocks.
+    fn from_unit(unit: Properties) -> Self {
+        // Such a unit has files or a user that exist only inside it.
+        let has = |property| !matches!(unit.get(property), "" | "no");
+        if ["DynamicUser", "RootDirectory", "RootImage"]
+            .into_iter()
+            .any(has)
+        {
+            return Self::default();
+        }
+        Self {
+            variables: exec_start::variables(&unit),
+            of_unit: product_test::of_unit(&unit),
+            unit,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the product's own test, in the unit's directory and environment.
+    fn built_in(&self) -> Option<ConfigTest> {
+        let Some(argv) = self.of_unit.clone() else {
+            return Some(self.test(self.of_settings.clone()?));
+        };
+        let directory = Path::new(
+            self.unit
+                .get("WorkingDirectory")
+                .trim_start_matches(['!', '-']),
+        );
+        let directory = Some(directory).filter(|d| d.is_absolute() && d.is_dir());
+        Some(ConfigTest {
+            argv,
+            directory: directory.map(Path::to_owned).unwrap_or_default(),
+            files: exec_start::environment_paths(&self.unit)
+                .map(PathBuf::from)
+                .collect(),
+            related: vec![],
+            unit: self.unit.clone(),
+            is_units_own: true,
+            env: exec_start::environment(&self.unit),
+        })
+    }
+
+    /// Returns the test that runs a given command.
+    fn test(&self, argv: Vec<String>) -> ConfigTest {
+        let product = |argv: &[String]| KnownTest::of(argv).map(|known| known.program);
+        let mut test = ConfigTest {
+            argv,
+            ..ConfigTest::default()
+        };
+        let own = self.of_unit.as_ref().or(self.of_settings.as_ref());
+        match product(&test.argv) {
+            // An unknown program may read any of the service's files.
+            None => {
+                test.files.clone_from(&self.files);
+                test.related.extend(own.cloned());
+                test.unit = self.unit.clone();
+            }
+            same if same == own.and_then(|argv| product(argv)) => {
+                let is_own = |word: &String| {
+                    !word.contains('/') || own.is_some_and(|own| own.contains(word))
+                };
+                test.is_units_own = self.of_unit.is_some() && test.argv.iter().all(is_own);
+                test.unit = self.unit.clone();
+            }
+            Some(_) => {}
+        }
+        test
+    }
 }
 
 fn untested(why: &str) -> ActionResult {
@@ -87,241 +232,62 @@ fn untested(why: &str) -> ActionResult {
     ActionResult::success(result, format!("the configuration was not tested: {why}"))
 }
 
-async fn built_in(attempt: &Attempt<'_>, step: &ServiceStep) -> Result<Option<Test>, String> {
-    let name = unit_of(step.unit.as_ref(), attempt.env)?;
-    let mut test = None;
-    if let Some(name) = name.as_deref().filter(|_| systemd::is_booted()) {
-        let systemd = Systemd::new(command::runner(&attempt.stop));
-        let shown = systemd
-            .show_one(systemd_unit::checked_name(name)?, PROPERTIES)
-            .await;
-        let shown = shown.map_err(|e| format!("failed to read the unit {name}: {e}"))?;
-        test = blocking(move || Ok(of_unit(shown))).await?;
+fn verdict(test: &ConfigTest, prepared: &Prepared, output: &Output) -> Tried {
+    let program = test.argv.first().map_or("", String::as_str);
+    if output.was_stopped {
+        return Err(format!("`{program}` was interrupted"));
     }
-    let settings = hale_playbooks::target_settings(attempt.env);
-    let of_settings = || {
-        let mut products = [("nginx", "-c"), ("haproxy", "-f")].into_iter();
-        let argv = products.find_map(|(product, option)| {
-            let file = settings.get(&format!("{product}_conf"))?.as_str()?;
-            command_for(product, &[option.to_owned(), file.to_owned()])
-        })?;
-        Some(Test {
-            argv,
-            is_built_in: true,
-            ..Test::default()
-        })
-    };
-    let applies = name.is_none_or(|name| is_the_target(&name, attempt.env));
-    Ok(test.or_else(|| of_settings().filter(|_| applies)))
+    let text = format!("{}\n{}", output.stderr.trim(), output.stdout.trim());
+    let text = cut(&hale_model::redact::text(text.trim()), MAX_OUTPUT_BYTES);
+    let valid = output.exit == Some(0);
+    let result = json!({"tested": true, "valid": valid, "output": text});
+    let user = prepared
+        .user
+        .as_ref()
+        .map(|user| format!(" (tested as {user})"))
+        .unwrap_or_default();
+    if valid {
+        return Ok(ActionResult::success(
+            result,
+            format!("`{program}` accepts the configuration{user}"),
+        ));
+    }
+    if let Some(path) = missing_runtime_directory(&test.unit, &text) {
+        return Ok(untested(&format!("{path} exists only while the unit runs")));
+    }
+    let reason = cut(&text, MAX_MESSAGE_BYTES).replace('\n', "; ");
+    if let Some(rule) = lacking_rights(prepared, &text) {
+        return Err(format!(
+            "`{program}` could not test the configuration: {rule}: {reason}"
+        ));
+    }
+    Ok(ActionResult::failed(
+        result,
+        format!("`{program}` rejects the configuration{user}: {reason}"),
+    ))
 }
 
-/// Returns the test for the program that a unit starts. This blocks.
-fn of_unit(unit: Properties) -> Option<Test> {
-    // Such a unit has files or a user that exist only inside it.
-    let has = |property| !matches!(unit.get(property), "" | "no");
-    if ["DynamicUser", "RootDirectory", "RootImage"]
-        .into_iter()
-        .any(has)
-    {
-        return None;
-    }
-    let own = exec_start::environment(&unit);
-    let mut all = own.clone();
-    all.extend(exec_start::environment_files(&unit));
-    let (mut program, arguments) = exec_start::command_line(&unit, &all)?;
-    if matches!(unit.id(), "postfix.service" | "postfix@-.service") {
-        program = "postfix".into();
-    }
-    let mut argv = command_for(&program, &arguments)?;
-    if let Some((_, file)) = DEFAULT_FILES.iter().find(|(tool, _)| *tool == argv[0])
-        && !arguments
-            .iter()
-            .any(|word| word.starts_with("--config.file"))
-    {
-        argv.push(Path::new(file).exists().then(|| (*file).to_owned())?);
-    }
-    // The unit's user may own its environment files, and `runuser` starts as root.
-    let env = if user_of(&unit).is_some() { own } else { all };
-    Some(Test {
-        argv,
-        is_built_in: true,
-        unit,
-        env,
+/// Explains a failure that may only show that the test's account has fewer rights than the service.
+fn lacking_rights(prepared: &Prepared, output: &str) -> Option<String> {
+    let (user, file) = (
+        prepared.user.as_ref()?,
+        prepared.controlled_file.as_ref()?.display(),
+    );
+    let output = output.to_lowercase();
+    (output.contains("permission denied") || output.contains("not permitted")).then(|| {
+        format!("the test ran as {user}, who controls {file}; it runs as root once only root can change the configuration")
     })
 }
 
-fn user_of(unit: &Properties) -> Option<&str> {
-    Some(unit.get("User")).filter(|user| !matches!(*user, "" | "root" | "0"))
-}
-
-/// Returns the test command for a daemon with these arguments.
-fn command_for(program: &str, arguments: &[String]) -> Option<Vec<String>> {
-    let path = format!(
-        "/{}",
-        program.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.')
-    );
-    let is_named = |name: &str| {
-        path.ends_with(&format!("/{name}")) && (name.contains('/') || !path.contains("/init.d/"))
-    };
-    let (_, test, options) = TESTS.iter().find(|row| row.0.split(' ').any(is_named))?;
-    let word = |word: &str| {
-        if word == "_" {
-            program.to_owned()
-        } else {
-            word.to_owned()
-        }
-    };
-    let mut argv: Vec<String> = test.split(' ').map(word).collect();
-    let mut operands = vec![];
-    // An option's value extends to the next option, because it may contain spaces.
-    for group in arguments.chunk_by(|_, next| !next.starts_with('-')) {
-        let text = group.join(" ");
-        for option in options.split_whitespace() {
-            let name = option.trim_start_matches('@');
-            match value_of(name, &text) {
-                Some(value) if option != name => operands.push(value.to_owned()),
-                Some(value) if text.starts_with(&format!("{name}=")) => {
-                    argv.push(format!("{name}={value}"))
-                }
-                Some(value) => argv.extend([name.to_owned(), value.to_owned()]),
-                None => {}
-            }
-        }
-    }
-    argv.extend(operands);
-    Some(argv)
-}
-
-/// Returns the value in `-cVALUE`, `-c VALUE`, `--name=VALUE` or `--name VALUE`.
-fn value_of<'a>(option: &str, text: &'a str) -> Option<&'a str> {
-    let rest = text.strip_prefix(option)?;
-    let value = rest.strip_prefix([' ', '=']);
-    value
-        .or((option.len() == 2).then_some(rest))
-        .filter(|value| !value.is_empty())
-}
-
-impl Test {
-    async fn run(self, attempt: &Attempt<'_>) -> Tried {
-        let program = self.argv.first().cloned().unwrap_or_default();
-        let mut env = inherited_env();
-        env.extend(self.env.clone());
-        if self.is_built_in && !is_installed(&program, env.get("PATH")) {
-            return Ok(untested(&format!("`{program}` is not installed")));
-        }
-        let mut runner = command::runner(&attempt.stop).env(env);
-        let directory = self
-            .unit
-            .get("WorkingDirectory")
-            .trim_start_matches(['!', '-']);
-        if directory.starts_with('/') && Path::new(directory).is_dir() {
-            runner = runner.cwd(directory);
-        }
-        let output = match runner.run(&self.command_line()).await {
-            Ok(output) if output.was_stopped => return Err(format!("`{program}` was interrupted")),
-            Ok(output) => output,
-            Err(Error::Spawn { source, .. }) if source.kind() == ErrorKind::NotFound => {
-                return Err(format!(
-                    "the configuration test `{program}` is not installed"
-                ));
-            }
-            Err(error) => return Err(error.to_string()),
-        };
-        let text = format!("{}\n{}", output.stderr.trim(), output.stdout.trim());
-        let valid = output.exit == Some(0);
-        if !valid && let Some(path) = self.missing_runtime_directory(&text) {
-            return Ok(untested(&format!("{path} exists only while the unit runs")));
-        }
-        let text = cut(&hale_model::redact::text(text.trim()), MAX_OUTPUT_BYTES);
-        let result = json!({"tested": true, "valid": valid, "output": text});
-        let reason = text.replace('\n', "; ");
-        Ok(match valid {
-            true => ActionResult::success(result, format!("`{program}` accepts the configuration")),
-            false => ActionResult::failed(
-                result,
-                format!("`{program}` rejects the configuration: {reason}"),
-            ),
-        })
-    }
-
-    /// Returns the command as the unit's user. A test loads modules and creates logs, so it must not
-    /// have more privileges than the daemon.
-    fn command_line(&self) -> Vec<String> {
-        let mut argv = vec![];
-        if let Some(user) = user_of(&self.unit).filter(|_| rustix::process::geteuid().is_root()) {
-            let name = user.parse().ok().and_then(hale_host::account::name);
-            let user = name.as_deref().unwrap_or(user);
-            argv.extend(["runuser".to_owned(), format!("--user={user}")]);
-            let group = Some(self.unit.get("Group")).filter(|group| !group.is_empty());
-            argv.extend(group.map(|group| format!("--group={group}")));
-            argv.push("--".into());
-        }
-        argv.extend(self.argv.iter().cloned());
-        argv
-    }
-
-    /// Returns a `RuntimeDirectory=` that the output mentions and that systemd has removed.
-    fn missing_runtime_directory(&self, output: &str) -> Option<String> {
-        let mut paths = self
-            .unit
-            .list("RuntimeDirectory")
-            .map(|name| format!("/run/{name}"));
-        paths.find(|path| output.contains(path) && !Path::new(path).exists())
-    }
+/// Returns a `RuntimeDirectory=` that the output mentions and that systemd has removed.
+fn missing_runtime_directory(unit: &Properties, output: &str) -> Option<String> {
+    let mut paths = unit
+        .list("RuntimeDirectory")
+        .map(|name| format!("/run/{name}"));
+    paths.find(|path| output.contains(path) && !Path::new(path).exists())
 }
 
 fn is_installed(program: &str, search_path: Option<&String>) -> bool {
     let mut directories = search_path.into_iter().flat_map(|path| path.split(':'));
     directories.any(|directory| Path::new(directory).join(program).is_file())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_test_reads_the_configuration_that_the_daemon_reads() {
-        for (line, expected) in [
-            (
-                "/usr/sbin/nginx -g daemon on; master_process on; -c /srv/a b.conf",
-                "/usr/sbin/nginx|-t|-q|-g|daemon on; master_process on;|-c|/srv/a b.conf",
-            ),
-            ("/usr/sbin/apachectl start", "/usr/sbin/apachectl|-t"),
-            (
-                "/usr/sbin/httpd -DSSL -k start",
-                "/usr/sbin/httpd|-t|-D|SSL",
-            ),
-            (
-                "/usr/sbin/haproxy -Ws -f /a -f /b -p /run/pid",
-                "/usr/sbin/haproxy|-c|-f|/a|-f|/b",
-            ),
-            (
-                "/usr/sbin/php-fpm8.2 --nodaemonize --fpm-config /etc/fpm.conf",
-                "/usr/sbin/php-fpm8.2|-t|--fpm-config|/etc/fpm.conf",
-            ),
-            (
-                "/usr/sbin/dnsmasq -k --conf-file=/a",
-                "/usr/sbin/dnsmasq|--test|--conf-file=/a",
-            ),
-            (
-                "/etc/init.d/dnsmasq systemd-exec",
-                "/etc/init.d/dnsmasq|checkconfig",
-            ),
-            (
-                "/usr/sbin/named -f -c /a -t /jail",
-                "named-checkconf|-t|/jail|/a",
-            ),
-            (
-                "/usr/bin/prometheus --config.file=/a",
-                "promtool|check|config|/a",
-            ),
-            ("/usr/bin/prometheus-node-exporter", ""),
-            ("/etc/init.d/nginx start", ""),
-            ("/usr/bin/docker run nginx", ""),
-        ] {
-            let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            let argv = command_for(&words[0], &words[1..]).unwrap_or_default();
-            assert_eq!(argv.join("|"), expected);
-        }
-    }
 }

@@ -21,13 +21,20 @@ pub(super) fn environment(shown: &Properties) -> Variables {
     words.iter().filter_map(|word| assignment(word)).collect()
 }
 
-/// Returns the variables of the unit's `EnvironmentFile=` settings. This blocks.
-pub(super) fn environment_files(shown: &Properties) -> Variables {
-    let paths = shown
+/// Returns the paths of the unit's `EnvironmentFile=` settings.
+pub(super) fn environment_paths(shown: &Properties) -> impl Iterator<Item = &str> {
+    shown
         .all("EnvironmentFiles")
-        .filter_map(|v| v.rsplit_once(" ("));
-    let texts = paths.filter_map(|(path, _)| std::fs::read_to_string(path).ok());
-    texts.flat_map(|text| parse_file(&text)).collect()
+        .filter_map(|value| Some(value.rsplit_once(" (")?.0))
+}
+
+/// Returns the variables of the unit and of its environment files. This blocks.
+pub(super) fn variables(shown: &Properties) -> Variables {
+    let texts =
+        environment_paths(shown).filter_map(|path| hale_host::path::read_to_string(path).ok());
+    let mut all = environment(shown);
+    all.extend(texts.flat_map(|text| parse_file(&text)));
+    all
 }
 
 fn parse_file(text: &str) -> Variables {
