@@ -147,7 +147,7 @@ fn of_action(action: &Action, env: &Env) -> Vec<Effect> {
         }
         Action::File {
             path,
-            operation: FileOperation::Delete,
+            operation: FileOperation::Delete | FileOperation::Sweep { .. },
             ..
         } => commands::effects(&["rm".to_owned(), words(path, env).concat()]),
         Action::Command { argv, stdin, .. } => of_command(argv, stdin.as_ref(), env),

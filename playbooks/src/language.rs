@@ -414,6 +414,13 @@ pub enum FileOperation {
     Delete,
     /// Compresses matching files with gzip and deletes the originals.
     Compress,
+    /// Deletes any number of entries below a directory.
+    Sweep {
+        /// The condition on `item` that selects an entry.
+        filter: Expr,
+        /// The number of levels to descend.
+        depth: Option<u32>,
+    },
 }
 
 /// What a check or step does.

@@ -323,6 +323,10 @@ pub(crate) fn action(node: &Node) -> Result<Action, String> {
                 },
                 Some("release") => FileOperation::Release,
                 Some("delete") => FileOperation::Delete,
+                Some("sweep") => FileOperation::Sweep {
+                    filter: needed(expr(node, "where"), "where")?,
+                    depth: whole(node, "depth"),
+                },
                 Some("compress") => FileOperation::Compress,
                 _ => FileOperation::Stat,
             },

@@ -1,5 +1,6 @@
 //! Local accounts, and connecting to a server as the account that runs it.
 
+use crate::path::{self, Access, Last, Refusal};
 use rustix::process::{Uid, geteuid};
 use std::collections::BTreeMap;
 use std::io;
@@ -11,11 +12,16 @@ use std::pin::Pin;
 /// owner of `socket` as its peer. `connect` must do nothing else that needs privileges.
 ///
 /// # Errors
-/// Fails if this process cannot change its user ID.
+/// Fails if this process cannot change its user ID, or if an account's link leads to a socket that
+/// the account could not use.
 pub async fn as_owner<T: Send + 'static>(
     socket: &Path,
     connect: Pin<Box<dyn Future<Output = T> + Send>>,
 ) -> io::Result<T> {
+    match path::resolve(socket, Last::Follow).and_then(|found| found.require(Access::Connect)) {
+        Err(error) if Refusal::is(&error) => return Err(error),
+        _ => {}
+    }
     let own = geteuid();
     let owner = std::fs::symlink_metadata(socket).map_or(own, |m| Uid::from_raw(m.uid()));
     if !own.is_root() || owner.is_root() {

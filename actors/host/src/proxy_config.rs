@@ -1,5 +1,6 @@
 //! Reads the upstreams from the configuration of nginx and HAProxy.
 
+use crate::path::{self, Control, Last};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -31,12 +32,16 @@ pub fn upstreams(path: &Path) -> BTreeSet<Upstream> {
 
 /// Returns the text of a regular file within the size limit, or else nothing.
 pub fn read(path: &Path) -> String {
-    let is_readable = |found: std::fs::Metadata| found.is_file() && found.len() <= MAX_CONFIG_BYTES;
-    let bytes = path
-        .metadata()
-        .is_ok_and(is_readable)
-        .then(|| std::fs::read(path));
-    String::from_utf8_lossy(&bytes.and_then(Result::ok).unwrap_or_default()).into_owned()
+    read_for(&Control::default(), path).unwrap_or_default().0
+}
+
+/// Reads a file that `authors` have named. Also returns who controls it, and thus its includes.
+fn read_for(authors: &Control, path: &Path) -> Option<(String, Control)> {
+    let file = path::resolve_for(authors, path, Last::Follow).ok()?;
+    file.metadata()
+        .ok()
+        .filter(|found| found.len() <= MAX_CONFIG_BYTES)?;
+    Some((file.read_to_string().ok()?, file.control()))
 }
 
 /// Parses `host:port` or a socket address in the syntax common to both proxies.
@@ -91,14 +96,14 @@ pub fn nginx_targets(path: &Path) -> BTreeSet<String> {
     let root = path.parent().unwrap_or(path).to_owned();
     let (mut found, mut groups) = (BTreeSet::new(), BTreeSet::new());
     let mut passes = vec![];
-    let mut files = vec![path.to_owned()];
+    let mut files = vec![(path.to_owned(), Control::default())];
     let mut seen = 0;
-    while let Some(file) = files.pop() {
+    while let Some((file, named_by)) = files.pop() {
         seen += 1;
         if seen > MAX_CONFIG_FILES {
             return BTreeSet::new();
         }
-        let text = read(&file);
+        let (text, authors) = read_for(&named_by, &file).unwrap_or_default();
         let lines = text.lines().map(|l| l.split('#').next().unwrap_or(l));
         let text: Vec<&str> = lines.collect();
         for statement in text.join("\n").split_inclusive([';', '{', '}']) {
@@ -109,7 +114,10 @@ pub fn nginx_targets(path: &Path) -> BTreeSet<String> {
                 continue;
             };
             match directive {
-                "include" => files.extend(expand_include(&root.join(first))),
+                "include" => {
+                    let included = expand_include(&root.join(first)).into_iter();
+                    files.extend(included.map(|file| (file, authors.clone())));
+                }
                 "upstream" if opens => {
                     groups.insert(first.to_owned());
                 }
@@ -138,12 +146,12 @@ fn expand_include(pattern: &Path) -> Vec<PathBuf> {
         return vec![pattern.to_owned()];
     };
     let directory = pattern.parent().unwrap_or(pattern);
-    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let entries = path::list(directory).into_iter().flatten();
     let matches = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         name.starts_with(prefix) && name.ends_with(suffix)
     };
-    entries.map(|e| e.path()).filter(matches).collect()
+    entries.filter(matches).collect()
 }
 
 #[cfg(test)]

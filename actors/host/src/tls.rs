@@ -67,7 +67,7 @@ impl Settings {
             return Ok(builder.with_no_client_auth());
         };
         let key_file = self.key_file.as_ref().unwrap_or(cert_file);
-        let key = PrivateKeyDer::from_pem_file(key_file);
+        let key = open_pem(key_file).and_then(PrivateKeyDer::from_pem_reader);
         let key = key.map_err(|e| format!("cannot read a key from {}: {e}", key_file.display()))?;
         let key = provider_key(key, key_file)?;
         // `with_client_auth_cert` refuses a certificate of version 1, which the server may accept.
@@ -75,6 +75,10 @@ impl Settings {
         let own = rustls::sign::SingleCertAndKey::from(own);
         Ok(builder.with_client_cert_resolver(Arc::new(own)))
     }
+}
+
+fn open_pem(file: &Path) -> Result<std::fs::File, rustls::pki_types::pem::Error> {
+    crate::path::open(file).map_err(rustls::pki_types::pem::Error::Io)
 }
 
 fn provider_key(
@@ -86,7 +90,9 @@ fn provider_key(
 }
 
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let all = open_pem(file)
+        .map(CertificateDer::pem_reader_iter)
+        .and_then(Iterator::collect::<Result<Vec<_>, _>>);
     match all {
         Ok(all) if all.is_empty() => Err(format!("{} has no PEM certificate", file.display())),
         Ok(all) => Ok(all),

@@ -248,6 +248,7 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
                     "delete",
                     "compress",
                     "release",
+                    "sweep",
                     "owner",
                     "mode",
                     "directory",
@@ -326,6 +327,16 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
                 "record_bytes",
                 Want::Whole(1, 1 << 20),
                 "With `truncate`: keeps whole records of this size instead of whole lines.",
+            ),
+            may(
+                "where",
+                Want::Condition(&["item"]),
+                "With `sweep`: a condition on `item` that selects the entries to delete.",
+            ),
+            may(
+                "depth",
+                Want::Whole(1, 24),
+                "With `sweep`: the number of levels to descend. Default 24.",
             ),
             may(
                 "older_than",

@@ -9,6 +9,7 @@ use crate::run::{ActionResult, Perform};
 use hale_host::Output;
 use hale_model::StepStatus;
 use hale_playbooks::language::Action;
+use hale_playbooks::language::FileOperation;
 use hale_playbooks::{Env, Template};
 
 pub(super) struct Attempt<'a> {
@@ -29,6 +30,11 @@ impl Attempt<'_> {
             Action::Journal(step) => journal::run(self, step).await,
             Action::Script(step) => script::run(self, step).await,
             Action::Path(step) => path::run(self, step).await,
+            Action::File {
+                path,
+                operation: FileOperation::Sweep { filter, depth },
+                ..
+            } => super::file::sweep::run(self, path, filter, *depth).await,
             Action::Sysctl(step) => sysctl::run(self, step).await,
             Action::Link(step) => link::run(self, step).await,
             Action::Mount(step) => mount::run(self, step).await,

@@ -1,12 +1,15 @@
-//! `file`: looks at, cuts, deletes or compresses files. Links are never followed; what belongs to
-//! the system or to the node is refused; too many matches are an error before any is touched.
+//! `file`: inspects, truncates, deletes or compresses files. A link among the matches is never
+//! followed, and files of the system or the node are refused. Too many matches are an error before
+//! any is changed.
 
 mod compress;
 mod listed;
+pub(super) mod sweep;
 mod walk;
 
 use super::{Stop, Tried, process};
 use crate::run::ActionResult;
+use hale_host::path::Access;
 use hale_model::StepStatus;
 use hale_playbooks::language::FileOperation;
 use hale_playbooks::{Env, Template};
@@ -32,6 +35,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 const MAX_REPORTED_PATHS: usize = 50;
 
 /// The files that a step names.
+#[derive(Clone)]
 pub(super) enum Selection {
     Glob(String),
     /// Exact paths, usually from a fact.
@@ -55,16 +59,21 @@ impl Selection {
         protected: &[PathBuf],
         stop: &Stop,
     ) -> Result<Walked, String> {
-        let glob = match self {
-            Self::List(paths) => return listed::find(paths, operation, protected),
-            Self::Glob(glob) => glob,
-        };
-        let (base, pattern) = walk::split(glob)?;
-        let real = std::fs::canonicalize(&base).unwrap_or(base);
-        if *operation != FileOperation::Stat {
-            walk::check(&real, protected)?;
+        match self {
+            Self::List(paths) => listed::find(paths, operation, protected),
+            Self::Glob(glob) => walk::walk(glob, access(operation), protected, stop),
         }
-        walk::walk(&real, &pattern, protected, stop)
+    }
+}
+
+/// Returns what an account must be able to do to a file that its link leads to.
+fn access(operation: &FileOperation) -> Access {
+    match operation {
+        FileOperation::Stat => Access::Stat,
+        FileOperation::Truncate { .. } | FileOperation::Release => Access::Write,
+        FileOperation::Delete | FileOperation::Compress | FileOperation::Sweep { .. } => {
+            Access::Replace
+        }
     }
 }
 
@@ -91,20 +100,9 @@ pub(super) async fn run(wanted: Wanted, protected: &[PathBuf], stop: Stop) -> Tr
         let (done, skipped) = done.map_err(|e| format!("the file operation failed: {e}"))??;
         return Ok(tell(done, skipped, false));
     }
-    let is_look = wanted.operation == FileOperation::Stat;
-    let (operation, own, asked) = (wanted.operation.clone(), protected.to_vec(), stop.clone());
-    let walked = tokio::task::spawn_blocking(move || wanted.path.find(&operation, &own, &asked));
-    let mut walked = walked
-        .await
-        .map_err(|e| format!("the directory scan failed: {e}"))??;
-    let now = super::now().as_millis() / 1000;
-    walked.files.retain(|f| {
-        let age = now.saturating_sub(f.stat.st_mtime).max(0) as u64;
-        wanted.older_than.is_none_or(|t| age >= t.as_secs())
-            && wanted.min_bytes.is_none_or(|m| size(f) >= m)
-    });
-    if is_look {
-        return Ok(stat(&walked, now));
+    let walked = select(&wanted, protected, &stop).await?;
+    if wanted.operation == FileOperation::Stat {
+        return Ok(stat(&walked, super::now().as_millis() / 1000));
     }
     if walked.files.len() > wanted.limit as usize {
         return Ok(ActionResult::failed(
@@ -128,6 +126,23 @@ pub(super) async fn run(wanted: Wanted, protected: &[PathBuf], stop: Stop) -> Tr
         }
     };
     Ok(tell(done, skipped, stop.is_requested()))
+}
+
+/// Returns the files that a step would act on, without changing them.
+async fn select(wanted: &Wanted, protected: &[PathBuf], stop: &Stop) -> Result<Walked, String> {
+    let (path, operation) = (wanted.path.clone(), wanted.operation.clone());
+    let (protected, stop) = (protected.to_vec(), stop.clone());
+    let walked = tokio::task::spawn_blocking(move || path.find(&operation, &protected, &stop));
+    let mut walked = walked
+        .await
+        .map_err(|e| format!("the directory scan failed: {e}"))??;
+    let now = super::now().as_millis() / 1000;
+    walked.files.retain(|f| {
+        let age = now.saturating_sub(f.stat.st_mtime).max(0) as u64;
+        wanted.older_than.is_none_or(|t| age >= t.as_secs())
+            && wanted.min_bytes.is_none_or(|m| size(f) >= m)
+    });
+    Ok(walked)
 }
 
 fn size(f: &Found) -> u64 {
@@ -200,7 +215,10 @@ fn each(files: Vec<Found>, operation: &FileOperation, stop: &Stop) -> Done {
                 keep_bytes,
                 record_bytes,
             } => truncate(&file, *keep_bytes, *record_bytes),
-            FileOperation::Stat | FileOperation::Compress | FileOperation::Release => Ok(0),
+            FileOperation::Stat
+            | FileOperation::Compress
+            | FileOperation::Release
+            | FileOperation::Sweep { .. } => Ok(0),
         };
         done.note(file.path, freed);
     }

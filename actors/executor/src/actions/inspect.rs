@@ -13,6 +13,8 @@ use serde_json::{Value, json};
 use std::cmp::Ordering;
 use std::path::PathBuf;
 
+pub(super) use files::kind;
+
 const DEFAULT_LIMIT: u32 = 1000;
 const MAX_RESULT_BYTES: usize = 256 << 10;
 /// The limit while items are collected for sorting.
@@ -182,7 +184,7 @@ fn evaluate(expr: &Prepared<'_>, item: &Value) -> Result<Value, String> {
     expr.evaluate(&[("item", item)]).map_err(|e| e.to_string())
 }
 
-fn holds(condition: &Prepared<'_>, item: &Value) -> Result<bool, String> {
+pub(super) fn holds(condition: &Prepared<'_>, item: &Value) -> Result<bool, String> {
     let value = evaluate(condition, item)?.as_bool();
     value.ok_or_else(|| "`where` and `skip` must be true or false".into())
 }

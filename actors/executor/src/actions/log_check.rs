@@ -6,7 +6,7 @@ use hale_playbooks::Env;
 use regex::bytes::RegexBuilder;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::fs::{File, Metadata};
+use std::fs::Metadata;
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -47,7 +47,7 @@ impl Offsets {
             file: (0, 0),
             len: 0,
         };
-        let mark = std::fs::metadata(path).map_or(nothing, |m| mark(&m));
+        let mark = hale_host::path::metadata(path).map_or(nothing, |m| mark(&m));
         self.0.insert(path.to_owned(), mark);
     }
 }
@@ -110,7 +110,7 @@ fn count(
     since: Option<Mark>,
     pattern: &regex::bytes::Regex,
 ) -> std::io::Result<(u64, Option<String>)> {
-    let mut file = File::open(path)?;
+    let mut file = hale_host::path::open(path)?;
     let now = mark(&file.metadata()?);
     // Rotated or cut: all that is there now is new.
     let start = since

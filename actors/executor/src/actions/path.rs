@@ -10,7 +10,8 @@ use super::file::Selection;
 use super::{Attempt, Tried, undo};
 use crate::run::ActionResult;
 use attributes::{Change, Wanted};
-use entry::{Entry, Last};
+use entry::Entry;
+use hale_host::path::{Access, Last};
 use hale_model::{Digest, StepStatus};
 use hale_playbooks::Template;
 use hale_playbooks::language::host::{PathOperation, PathStep};
@@ -274,9 +275,10 @@ async fn directory(attempt: &Attempt<'_>, path: PathBuf, wanted: Wanted) -> Trie
 async fn move_aside(attempt: &Attempt<'_>, path: PathBuf, directory: Option<String>) -> Tried {
     let suffix = format!(".hale-{}", attempt.context.execution);
     let (from, to, exists, was_moved) = with_protected(attempt, move |protected| {
-        let from = Entry::open(&path, Last::Keep, protected)?;
+        let from = Entry::open(&path, Last::Keep, Access::Replace, protected)?;
         let beside = directory.map_or(from.path.clone(), |to| Path::new(&to).join(&from.name));
-        let to = Entry::open(&beside, Last::Keep, protected)?.with_suffix(&suffix)?;
+        let to =
+            Entry::open(&beside, Last::Keep, Access::Replace, protected)?.with_suffix(&suffix)?;
         // The rollback would put back whatever another user had left there.
         if to.path.parent() != from.path.parent() && !to.is_in_own_directory() {
             return Err(from.error("move", "another user can write to the directory `to`"));
@@ -311,7 +313,7 @@ async fn edit(attempt: &Attempt<'_>, path: PathBuf, edit: content::Edit) -> Trie
     let name = path.display().to_string();
     let earlier = attempt.context.undo.of_step(&attempt.perform.step.name);
     let plan = move |protected: &[PathBuf]| {
-        let entry = Entry::open(&path, Last::Follow, protected)?;
+        let entry = Entry::open(&path, Last::Follow, Access::Write, protected)?;
         // A repeated attempt must not insert its text twice.
         let is_done = |state: &undo::State| matches!(state, undo::State::Path(State::Content(patch)) if patch.applies_to(&entry));
         let is_done = matches!(edit, content::Edit::Matches { .. }) && earlier.iter().any(is_done);
@@ -338,7 +340,7 @@ pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, Str
 }
 
 fn set_directory(path: &Path, exists: bool, protected: &[PathBuf]) -> Result<bool, String> {
-    let Some(entry) = Entry::find(path, Last::Keep, protected)? else {
+    let Some(entry) = Entry::find(path, Last::Keep, Access::Replace, protected)? else {
         return Ok(false);
     };
     let (verb, done) = match exists {
@@ -356,8 +358,8 @@ fn set_directory(path: &Path, exists: bool, protected: &[PathBuf]) -> Result<boo
 
 /// Renames an entry. One that has taken the new name meanwhile is kept as `FROM.new`.
 fn rename(from: &Path, to: &Path, protected: &[PathBuf]) -> Result<bool, String> {
-    let from = Entry::open(from, Last::Keep, protected)?;
-    let to = Entry::open(to, Last::Keep, protected)?;
+    let from = Entry::open(from, Last::Keep, Access::Replace, protected)?;
+    let to = Entry::open(to, Last::Keep, Access::Replace, protected)?;
     let rename = |from: &Entry, to: &Entry| {
         let flags = RenameFlags::NOREPLACE;
         renameat_with(&from.directory, &from.name, &to.directory, &to.name, flags)

@@ -144,7 +144,7 @@ fn is_listening(port: u64) -> bool {
     };
     ["/proc/net/tcp", "/proc/net/tcp6"]
         .into_iter()
-        .filter_map(|path| std::fs::read_to_string(path).ok())
+        .filter_map(|path| hale_host::path::read_to_string(path).ok())
         .any(|table| table.lines().any(listens))
 }
 

@@ -100,7 +100,7 @@ fn list(directory: &Path, location: Location, open: &[Handle]) -> CoreDumps {
     let (scan, below) = (Scan::of(directory, 1), Scan::of(directory, 2));
     let is_complete = scan.is_complete && below.is_complete;
     let mut dumps: Vec<&Entry> = scan
-        .files()
+        .removable_files()
         .filter(|file| is_dump(file, location))
         .collect();
     dumps.sort_by_key(|dump| std::cmp::Reverse(dump.metadata.modified().ok()));

@@ -2,6 +2,7 @@
 
 use super::{Facts, Read, Target, blocking};
 use crate::files;
+use crate::path::{self, Last};
 use rustix::fs::StatVfsMountFlags;
 use serde::Serialize;
 use std::os::unix::fs::MetadataExt;
@@ -64,8 +65,9 @@ fn inspect(target: &Target) -> Result<Disk, String> {
         .unwrap_or("/");
     let existing = Path::new(path)
         .ancestors()
-        .find_map(|p| p.canonicalize().ok());
-    let existing = existing.unwrap_or_else(|| "/".into());
+        .filter_map(|p| path::resolve(p, Last::Follow).ok())
+        .find(|found| found.missing_components() == 0);
+    let existing = existing.map_or_else(|| "/".into(), |found| found.path());
     let stat = rustix::fs::statvfs(&existing);
     let stat = stat.map_err(|e| format!("failed to read the file system of {path}: {e}"))?;
     let device_of = |path: &Path| path.metadata().ok().map(|m| m.dev());

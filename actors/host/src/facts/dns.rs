@@ -111,7 +111,7 @@ fn address_in_use(bound: &[IpAddr]) -> Option<IpAddr> {
     }
     let has_wildcard = bound.iter().any(IpAddr::is_unspecified);
     let is_local = |ip: &IpAddr| UdpSocket::bind((*ip, 0)).is_ok();
-    let servers = name_servers(&std::fs::read_to_string(path).unwrap_or_default());
+    let servers = name_servers(&crate::path::read_to_string(path).unwrap_or_default());
     servers
         .into_iter()
         .find(|ip| bound.contains(ip) || has_wildcard && is_local(ip))

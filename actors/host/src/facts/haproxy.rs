@@ -1,12 +1,11 @@
 //! `facts.haproxy`: HAProxy's own view of its load.
 
 use super::{Facts, Read, blocking};
+use crate::path;
 use serde::Serialize;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::UnixStream;
 
 const DEFAULT_SOCKET: &str = "/run/haproxy/admin.sock";
 const DEFAULT_CONFIG: &str = "/etc/haproxy/haproxy.cfg";
@@ -54,7 +53,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Haproxy> {
 }
 
 async fn statistics(socket: &Path) -> Option<String> {
-    let mut stream = UnixStream::connect(socket).await.ok()?;
+    let mut stream = path::connect(socket).await.ok()?;
     stream.write_all(SHOW_FRONTENDS).await.ok()?;
     let (mut text, mut response) = (String::new(), stream.take(MAX_RESPONSE_BYTES));
     response.read_to_string(&mut text).await.ok()?;
@@ -70,9 +69,9 @@ fn request_rate(csv: &str) -> Option<u64> {
 
 /// Returns when a file, or a directory or one of its files, was last modified.
 fn last_change(path: &Path) -> Option<SystemTime> {
-    let modified = |path: &Path| fs::metadata(path).ok()?.modified().ok();
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    let files = entries.filter_map(|entry| modified(&entry.path()));
+    let modified = |path: &Path| path::metadata(path).ok()?.modified().ok();
+    let entries = path::list(path).into_iter().flatten();
+    let files = entries.filter_map(|entry| modified(&entry));
     files.chain(modified(path)).max()
 }
 

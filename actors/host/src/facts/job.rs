@@ -12,7 +12,6 @@ use super::unit::Unit;
 use super::{Facts, Read, blocking, journal};
 use crate::journal::{Entry, Query, UNIT_STARTED, UNIT_STARTING};
 use serde::Serialize;
-use std::io::{Read as _, Seek, SeekFrom};
 use std::time::{Duration, SystemTime};
 
 const HISTORY_PERIOD: Duration = Duration::from_hours(6);
@@ -20,7 +19,7 @@ const MAX_HISTORY_ENTRIES: usize = 1000;
 const MAX_RUN_ENTRIES: usize = 200;
 /// How much of the end of `log_path` is read.
 const MAX_LOG_LINES: usize = 15;
-const MAX_LOG_BYTES: u64 = 16 << 10;
+const MAX_LOG_BYTES: usize = 16 << 10;
 const SIGKILL: u64 = 9;
 
 static BACKUP_NAME: Pattern = Pattern::new(
@@ -191,11 +190,7 @@ fn durations(history: &[Entry]) -> Vec<Duration> {
 
 /// Returns the last lines of a regular file, newest first.
 fn tail(path: &str) -> Option<Vec<String>> {
-    let size = std::fs::metadata(path).ok().filter(|m| m.is_file())?.len();
-    let (mut file, mut bytes) = (std::fs::File::open(path).ok()?, vec![]);
-    file.seek(SeekFrom::Start(size.saturating_sub(MAX_LOG_BYTES)))
-        .ok()?;
-    file.take(MAX_LOG_BYTES).read_to_end(&mut bytes).ok()?;
+    let bytes = crate::files::read_end(path, MAX_LOG_BYTES)?;
     let text = String::from_utf8_lossy(&bytes);
     Some(
         text.lines()

@@ -75,7 +75,10 @@ fn list(directory: &Path, names: &str, open: &[Handle], retention: &Retention) -
     if !logs.holds.is_empty() || !logs.is_complete {
         return logs;
     }
-    let mut files: Vec<&Entry> = scan.files().filter(|f| is_candidate(f, names)).collect();
+    let mut files: Vec<&Entry> = scan
+        .removable_files()
+        .filter(|f| is_candidate(f, names))
+        .collect();
     files.sort_by_key(|file| Reverse(file.bytes()));
     for file in files.into_iter().take(MAX_FILES) {
         let handles: Vec<&Handle> = open.iter().filter(|h| h.id == file.id()).collect();

@@ -57,7 +57,9 @@ pub(super) async fn read(facts: &Facts) -> Read<OldLogs> {
 fn list(directory: &Path, retention: &Retention) -> OldLogs {
     let scan = Scan::of(directory, 3);
     let age_days = |file: &Entry| file.age_seconds() / 86_400;
-    let old = scan.files().filter(|file| age_days(file) >= MIN_AGE_DAYS);
+    let old = scan
+        .removable_files()
+        .filter(|file| age_days(file) >= MIN_AGE_DAYS);
     let old = old.filter_map(|file| Some((file, log_name::before_compression(&file.path)?)));
     let mut old: Vec<_> = old
         .filter(|(_, log)| log_name::is_log(log, log_name::USUAL))

@@ -7,9 +7,9 @@ pub mod log_name;
 pub mod logrotate;
 pub mod open;
 
-use rustix::fs::{Mode, OFlags};
+use crate::path::{self, Access, Last, Refusal};
 use std::collections::VecDeque;
-use std::fs::{self, File, Metadata};
+use std::fs::Metadata;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
@@ -30,6 +30,9 @@ pub struct Entry {
     pub path: String,
     /// The entry's own metadata, not that of a link's target.
     pub metadata: Metadata,
+    /// Whether every account that had a say in the scanned path could remove the entry itself.
+    /// `path` no longer shows their links, so a clean-up may be given only such entries.
+    pub is_removable: bool,
 }
 
 impl Entry {
@@ -91,41 +94,64 @@ impl Scan {
             entries: vec![],
             is_complete: true,
         };
-        let root = fs::canonicalize(root).unwrap_or_else(|_| root.to_owned());
-        let Ok(top) = fs::metadata(&root) else {
+        let found = path::resolve(root, Last::Enter);
+        scan.is_complete = !found.as_ref().is_err_and(Refusal::is);
+        let Some((top, found)) = found
+            .ok()
+            .and_then(|f| Some((f.metadata().ok()?.clone(), f)))
+        else {
             return scan;
         };
         if !top.is_dir() {
-            scan.add(&root, top);
+            scan.add(&found.path(), top, |access| found.require(access).is_ok());
             return scan;
         }
         let deadline = Instant::now() + SCAN_TIMEOUT;
-        let mut queue = VecDeque::from([(root, 1)]);
-        while let Some((directory, level)) = queue.pop_front() {
-            let listing = fs::read_dir(directory);
-            scan.is_complete &= listing.is_ok();
-            for entry in listing.into_iter().flatten().flatten() {
+        let mut queue = VecDeque::from([(root.to_owned(), 1)]);
+        while let Some((given, level)) = queue.pop_front() {
+            let last = if level == 1 { Last::Enter } else { Last::Keep };
+            let opened = path::resolve(&given, last).and_then(|d| Ok((d.entries()?, d)));
+            let Ok((listing, directory)) = opened else {
+                scan.is_complete = false;
+                continue;
+            };
+            let real = directory.path();
+            for entry in listing {
                 if scan.entries.len() >= max_entries || Instant::now() > deadline {
                     scan.is_complete = false;
                     return scan;
                 }
-                let Ok(metadata) = entry.metadata() else {
+                let (name, Ok(metadata)) = (entry.file_name(), entry.metadata()) else {
                     continue;
                 };
                 if metadata.is_dir() && metadata.dev() == top.dev() && level < depth {
-                    queue.push_back((entry.path(), level + 1));
+                    queue.push_back((given.join(&name), level + 1));
                 }
-                scan.add(&entry.path(), metadata);
+                let permits = |access| directory.require_entry(&name, access).is_ok();
+                scan.add(&real.join(&name), metadata, permits);
             }
         }
         scan
     }
 
-    /// Adds an entry, unless its name is not text and so cannot be passed to a step.
-    fn add(&mut self, path: &Path, metadata: Metadata) {
-        if let Some(path) = path.to_str().map(str::to_owned) {
-            self.entries.push(Entry { path, metadata });
+    /// Adds an entry, unless it may not be read, or its name is not text and so cannot be passed to
+    /// a step.
+    fn add(&mut self, path: &Path, metadata: Metadata, permits: impl Fn(Access) -> bool) {
+        if metadata.is_file() && !permits(Access::Read) {
+            self.is_complete = false;
+        } else if let Some(path) = path.to_str().map(str::to_owned) {
+            let is_removable = permits(Access::Replace);
+            self.entries.push(Entry {
+                path,
+                metadata,
+                is_removable,
+            });
         }
+    }
+
+    /// Returns the regular files that a clean-up may be given.
+    pub fn removable_files(&self) -> impl Iterator<Item = &Entry> {
+        self.files().filter(|file| file.is_removable)
     }
 
     /// Returns the regular files.
@@ -136,12 +162,8 @@ impl Scan {
 
 /// Returns up to `length` bytes of a regular file from `offset`, or `None` if it is unreadable.
 pub fn read_at(path: impl AsRef<Path>, offset: u64, length: usize) -> Option<Vec<u8>> {
-    let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
-    let open = |flags| rustix::fs::open(path.as_ref(), flags, Mode::empty());
-    // Only root and the owner may ask for `NOATIME`.
-    let opened = open(flags | OFlags::NOATIME).or_else(|_| open(flags));
-    let file = File::from(opened.ok()?);
-    let size = file.metadata().ok().filter(Metadata::is_file)?.len();
+    let file = path::open(path).ok()?;
+    let size = file.metadata().ok()?.len();
     let mut bytes = vec![0; size.saturating_sub(offset).min(length as u64) as usize];
     let count = file.read_at(&mut bytes, offset).ok()?;
     bytes.truncate(count);
@@ -150,7 +172,7 @@ pub fn read_at(path: impl AsRef<Path>, offset: u64, length: usize) -> Option<Vec
 
 /// Returns the last `length` bytes of a regular file.
 pub fn read_end(path: impl AsRef<Path>, length: usize) -> Option<Vec<u8>> {
-    let size = fs::metadata(&path).ok()?.len();
+    let size = path::metadata(&path).ok()?.len();
     read_at(path, size.saturating_sub(length as u64), length)
 }
 
@@ -165,10 +187,10 @@ pub fn read_config(path: impl AsRef<Path>) -> String {
 /// Returns the paths that match a pattern with wildcards in its last component, in order.
 pub fn expand(pattern: &Path) -> Vec<PathBuf> {
     let wanted = pattern.file_name().unwrap_or_default().to_string_lossy();
-    let scan = pattern.parent().map(|parent| Scan::of(parent, 1));
-    let entries = scan.unwrap_or_default().entries.into_iter();
-    let matching = entries.filter(|entry| glob_match::glob_match(&wanted, entry.name()));
-    let mut paths: Vec<PathBuf> = matching.map(|entry| entry.path.into()).collect();
+    let entries = pattern.parent().and_then(|parent| path::list(parent).ok());
+    let entries = entries.into_iter().flatten().take(MAX_ENTRIES);
+    let is_match = |path: &PathBuf| glob_match::glob_match(&wanted, name(&path.to_string_lossy()));
+    let mut paths: Vec<PathBuf> = entries.filter(is_match).collect();
     paths.sort();
     paths
 }
@@ -176,6 +198,7 @@ pub fn expand(pattern: &Path) -> Vec<PathBuf> {
 /// Creates a file and its directories, last written `age_days` ago.
 #[cfg(test)]
 pub(crate) fn create(root: &Path, name: &str, content: &[u8], age_days: u64) -> String {
+    use std::fs::{self, File};
     let path = root.join(name);
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(&path, content).unwrap();

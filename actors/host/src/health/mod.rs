@@ -14,7 +14,7 @@ use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::TcpStream;
 use url::{Position, Url};
 
 /// The limit for the status line.
@@ -227,7 +227,7 @@ impl Probe {
                     ..Failure::new(FailureKind::Rejected, format!("it says `{rejection}`"))
                 })
             }
-            Self::Unix(path) => Ok(UnixStream::connect(path).await.map(drop)?),
+            Self::Unix(path) => Ok(crate::path::connect(path).await.map(drop)?),
             Self::PidFile(path, unit) => {
                 let (path, unit) = (path.clone(), unit.clone());
                 let result =

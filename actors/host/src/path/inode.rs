@@ -168,7 +168,10 @@ impl Inode {
         // Ubuntu lets the system logger write to `/var/log`, which holds every service's logs.
         let parent = self.parent.as_ref();
         let parent = parent.filter(|parent| parent.path != Path::new("/var/log"));
-        if parent.is_some() && self.has_other_names() {
+        let is_exposed_link = |parent: &Self| {
+            self.metadata.is_symlink() && is_trusted(owner) && parent.metadata.mode() & WRITE != 0
+        };
+        if parent.is_some_and(|parent| self.has_other_names() || is_exposed_link(parent)) {
             return self.replacers();
         }
         let is_foreign = |parent: &Self| is_trusted(owner) || !parent.writers().includes(owner);

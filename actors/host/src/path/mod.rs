@@ -17,6 +17,7 @@ pub use steering::{Access, Refusal};
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use tokio::net::UnixStream;
 
 /// The size limit of [`read`].
 const MAX_FILE_BYTES: u64 = 16 << 20;
@@ -88,6 +89,15 @@ pub fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
 pub fn list<P: AsRef<Path>>(directory: P) -> io::Result<impl Iterator<Item = PathBuf>> {
     let entries = resolve(&directory, Last::Enter)?.entries()?;
     Ok(entries.map(move |entry| directory.as_ref().join(entry.file_name())))
+}
+
+/// Connects to a Unix socket.
+///
+/// # Errors
+/// As for [`resolve`], or if the connection is refused or fails.
+pub async fn connect(socket: impl AsRef<Path>) -> io::Result<UnixStream> {
+    let socket = resolve(socket, Last::Follow)?;
+    UnixStream::connect(socket.pinned_path(Access::Connect)?).await
 }
 
 fn read_bounded(file: File) -> io::Result<Vec<u8>> {

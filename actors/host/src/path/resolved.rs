@@ -198,7 +198,7 @@ impl Resolved {
         denied.map_or(Ok(()), |steering| Err(steering.refuse(access)))
     }
 
-    /// Checks an entry of this directory, and opens it only if an account had a say in the path.
+    /// Checks an entry of this directory against the accounts that had a say in the directory's path.
     ///
     /// # Errors
     /// As for [`Self::child`] and [`Self::require`].
@@ -207,6 +207,12 @@ impl Resolved {
             true => Ok(()),
             false => self.child(name)?.require(access),
         }
+    }
+
+    /// Returns whether everyone who had a say in this path owns the file or can replace it. Only
+    /// then may [`Self::path`] be passed on for an unknown use.
+    pub fn may_be_passed_on(&self) -> bool {
+        self.require(Access::Own).is_ok() || self.require(Access::Replace).is_ok()
     }
 
     /// Returns whether the permissions give an account this access.

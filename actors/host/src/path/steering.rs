@@ -77,10 +77,12 @@ impl Steering {
         match self.means {
             Means::SymbolicLink | Means::Name => true,
             // A file that root restored into an account's directory looks the same as a renamed
-            // one. It must remain possible to find it and to give it back.
-            Means::HardLink | Means::Rename => {
-                !matches!(access, Access::Stat | Access::List | Access::Own)
-            }
+            // one. It must remain possible to find it and to give it back. Servers rename
+            // their own sockets into place.
+            Means::HardLink | Means::Rename => !matches!(
+                access,
+                Access::Stat | Access::List | Access::Own | Access::Connect
+            ),
         }
     }
 
@@ -92,7 +94,7 @@ impl Steering {
                 "use the real path, or create the link as root",
             ),
             Means::HardLink => (
-                format!("{at} is a hard link that {who} may have placed"),
+                format!("{at} has other hard links, and {who} may have placed this one"),
                 "use a path that only root controls",
             ),
             Means::Rename => (

@@ -45,7 +45,9 @@ pub async fn reason(unit: &str, shown: &Properties, runner: &Runner) -> Option<S
 /// Evaluating conditions makes `systemd-analyze` load every unit, so the unit's files are read first.
 fn may_have_conditions(shown: &Properties) -> bool {
     let mut files = shown.list("FragmentPath").chain(shown.list("DropInPaths"));
-    files.any(|path| std::fs::read_to_string(path).map_or(true, |text| text.contains("Condition")))
+    files.any(|path| {
+        crate::path::read_to_string(path).map_or(true, |text| text.contains("Condition"))
+    })
 }
 
 /// A unit's latest start or stop since boot.

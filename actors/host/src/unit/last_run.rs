@@ -140,7 +140,7 @@ fn changed_between(
     files: Vec<PathBuf>,
 ) -> Option<PathBuf> {
     let is_newer = |path: &PathBuf| {
-        let found = std::fs::metadata(path).ok().filter(|m| m.is_file());
+        let found = crate::path::metadata(path).ok().filter(|m| m.is_file());
         let changed = found.and_then(|m| m.modified().ok());
         changed.is_some_and(|at| at > good && crash.is_none_or(|crash| at <= crash))
     };
@@ -198,8 +198,9 @@ fn config_files_named_after(unit: &str) -> Vec<PathBuf> {
 }
 
 fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    let all = std::fs::read_dir(directory).into_iter().flatten();
-    all.flatten().map(|entry| entry.path())
+    crate::path::list(directory.to_owned())
+        .into_iter()
+        .flatten()
 }
 
 fn has_config_extension(path: &Path) -> bool {

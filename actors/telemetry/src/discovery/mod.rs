@@ -28,7 +28,7 @@ const MAX_CONFIG_BYTES: u64 = 1 << 20;
 
 /// Reads another program's configuration, if it is a regular file within the size limit.
 fn read_config(path: &Path) -> Option<Vec<u8>> {
-    let metadata = std::fs::metadata(path).ok()?;
+    let metadata = hale_host::path::metadata(path).ok()?;
     let is_readable = metadata.is_file() && metadata.len() <= MAX_CONFIG_BYTES;
-    is_readable.then(|| std::fs::read(path).ok())?
+    is_readable.then(|| hale_host::path::read(path).ok())?
 }

@@ -362,7 +362,7 @@ pub(crate) fn password(
             .map_err(|_| format!("the environment variable {name} with the password is not set"));
     }
     let Some(path) = file else { return Ok(None) };
-    std::fs::read_to_string(path)
+    hale_host::path::read_to_string(path)
         .map(|text| Some(text.trim_end_matches(['\n', '\r']).to_owned()))
         .map_err(|e| format!("the password file {} can't be read: {e}", path.display()))
 }

@@ -105,7 +105,7 @@ impl Postgres {
     pub async fn read(&mut self, at: Timestamp) -> Found {
         let mut found = Found::default();
         let file = self.config.password_file.as_ref();
-        let changed = file.and_then(|file| std::fs::metadata(file).ok()?.modified().ok());
+        let changed = file.and_then(|file| hale_host::path::metadata(file).ok()?.modified().ok());
         if std::mem::replace(&mut self.password_changed, changed) != changed {
             self.denied = None;
         }

@@ -183,7 +183,8 @@ pub fn check(config: &ScrapeConfig) -> Result<(), String> {
 
 fn new_client(config: &ScrapeConfig) -> Result<Client, String> {
     let read = |key: &str, path: &Path| {
-        std::fs::read(path).map_err(|e| format!("cannot read {key} {}: {e}", path.display()))
+        hale_host::path::read(path)
+            .map_err(|e| format!("cannot read {key} {}: {e}", path.display()))
     };
     let mut builder = Client::builder()
         .redirect(redirect::Policy::none())
@@ -233,7 +234,7 @@ fn request(client: &Client, config: &ScrapeConfig) -> Result<RequestBuilder, Str
         (Some(name), _) => {
             std::env::var(name).map_err(|_| format!("token_env {name} is not set"))?
         }
-        (_, Some(path)) => std::fs::read_to_string(path)
+        (_, Some(path)) => hale_host::path::read_to_string(path)
             .map_err(|e| format!("cannot read token_file {}: {e}", path.display()))?,
         (None, None) => return Ok(request),
     };

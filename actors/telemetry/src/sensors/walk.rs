@@ -1,6 +1,7 @@
 //! A walk through a directory tree within a budget: what is in it, and where most of it lies.
 
 use crate::consumers::Directory;
+use hale_host::path::{self, Last};
 use std::collections::{HashMap, VecDeque};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -88,10 +89,10 @@ impl Walk {
     /// Counts its files, and says which directories are in it.
     fn enter(&mut self, path: &Path, at: usize, device: u64, left: &mut usize) -> Vec<PathBuf> {
         let mut found = vec![];
-        let Ok(entries) = std::fs::read_dir(path) else {
+        let Ok(entries) = path::resolve(path, Last::Enter).and_then(|found| found.entries()) else {
             return found;
         };
-        for entry in entries.flatten() {
+        for entry in entries {
             if *left == 0 {
                 self.complete = false;
                 return found;
@@ -101,7 +102,7 @@ impl Walk {
             let Ok(meta) = entry.metadata() else { continue };
             if meta.is_dir() {
                 if meta.dev() == device {
-                    found.push(entry.path());
+                    found.push(path.join(entry.file_name()));
                 }
                 continue;
             }

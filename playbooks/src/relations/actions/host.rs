@@ -27,6 +27,8 @@ const FILE_KEYS: &[Key] = &[
     ("target", "symlink", "symlink"),
     ("to", "move_aside", ""),
     ("validate", "edit replace write copy", ""),
+    ("where", "sweep", "sweep"),
+    ("depth", "sweep", ""),
     ("older_than", "stat truncate delete compress", ""),
     ("min_bytes", "stat truncate delete compress", ""),
     ("limit", "stat truncate delete compress owner mode", ""),

@@ -1,41 +1,47 @@
 //! Acts on files that a step lists by their exact paths. The list is older than the step, so each
 //! file is examined again.
 
-use super::walk::{self, Found, Walked};
+use super::walk::{self, Directory, Found, Walked};
 use super::{Done, Selection, Wanted};
 use hale_host::files::open::{self, Handle};
 use hale_playbooks::language::FileOperation;
-use rustix::fs::{AtFlags, FileType, Mode, OFlags, fstat, ftruncate, statat};
-use std::collections::BTreeMap;
-use std::ffi::CString;
+use rustix::fs::{Mode, OFlags, fstat, ftruncate};
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::io;
-use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 /// Returns the listed files that are still regular files, with no symbolic link in their path. A
 /// file that is open is not deleted.
 ///
 /// # Errors
-/// If a path is not absolute or is protected.
+/// If a path is not absolute, is protected, or would lend an account more access than it has.
 pub(super) fn find(
     paths: &[String],
     operation: &FileOperation,
     protected: &[PathBuf],
 ) -> Result<Walked, String> {
     let mut walked = Walked::default();
+    let access = super::access(operation);
     let mut directories = BTreeMap::new();
     for path in paths {
         walk::split(path)?;
         let parent = Path::new(path).parent().unwrap_or(Path::new("/"));
-        if *operation != FileOperation::Stat {
-            walk::check(parent, protected)?;
+        let directory = match directories.entry(parent) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                let found = walk::start(parent, access, protected)?;
+                new.insert(
+                    found
+                        .filter(|found| found.path() == parent)
+                        .map(Directory::new)
+                        .transpose()?,
+                )
+            }
+        };
+        if let Some(directory) = directory {
+            let name = hale_host::files::name(path);
+            walked.files.extend(directory.file(name.as_ref(), access)?);
         }
-        let open = || walk::open_directory(parent).ok().map(Arc::new);
-        let directory = directories.entry(parent).or_insert_with(open).clone();
-        walked
-            .files
-            .extend(directory.and_then(|directory| regular_file(directory, path)));
     }
     if *operation == FileOperation::Delete && !walked.files.is_empty() {
         let open = open::all()?;
@@ -44,18 +50,6 @@ pub(super) fn find(
     }
     walked.skipped = paths.len() - walked.files.len();
     Ok(walked)
-}
-
-fn regular_file(directory: Arc<OwnedFd>, path: &str) -> Option<Found> {
-    let name = CString::new(hale_host::files::name(path)).ok()?;
-    let stat = statat(&*directory, &name, AtFlags::SYMLINK_NOFOLLOW).ok()?;
-    let is_regular = FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile;
-    is_regular.then(|| Found {
-        directory,
-        name,
-        path: path.into(),
-        stat,
-    })
 }
 
 /// Empties the listed descriptors that still belong to deleted logs that may be emptied. Also

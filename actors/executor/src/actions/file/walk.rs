@@ -2,23 +2,23 @@
 //! directory's descriptor and its name, so the file that was found is the one that is changed.
 
 use crate::actions::Stop;
-use rustix::fs::{
-    AtFlags, CWD, Dir, FileType, Mode, OFlags, ResolveFlags, Stat, openat, openat2, statat,
-};
-use std::ffi::CString;
-use std::os::fd::{AsFd, OwnedFd};
+use hale_host::path::{self, Access, Last, Refusal, Resolved};
+use rustix::fs::{AtFlags, FileType, Stat, statat};
+use std::ffi::{CString, OsStr};
+use std::io;
+use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 /// The maximum number of directory entries that one walk reads.
 const MAX_ENTRIES: usize = 200_000;
 /// The maximum directory depth.
-const MAX_DEPTH: usize = 24;
+pub(super) const MAX_DEPTH: usize = 24;
 /// The maximum number of matches. A step's `limit` is far lower.
 const MAX_FOUND: usize = 20_000;
-const DIRECTORY: OFlags = OFlags::RDONLY
-    .union(OFlags::DIRECTORY)
-    .union(OFlags::CLOEXEC);
+/// The one place below a system directory that holds ordinary files.
+const SHARED_MEMORY: &str = "/dev/shm";
 
 /// System directories. Nothing in them is changed.
 pub(in crate::actions) const SYSTEM_DIRS: [&str; 14] = [
@@ -100,7 +100,8 @@ pub(super) fn check(base: &Path, protected: &[PathBuf]) -> Result<(), String> {
         return Err("files directly under / are protected; specify a subdirectory".into());
     }
     let is_under = |top: &Path| base.starts_with(top);
-    if SYSTEM_DIRS.iter().any(|s| is_under(Path::new(s))) || protected.iter().any(|p| is_under(p)) {
+    let is_system = SYSTEM_DIRS.iter().any(|s| is_under(Path::new(s)));
+    if is_system && !base.starts_with(SHARED_MEMORY) || protected.iter().any(|p| is_under(p)) {
         return Err(format!(
             "{} is protected: it belongs to the system or to Hale",
             base.display()
@@ -109,115 +110,159 @@ pub(super) fn check(base: &Path, protected: &[PathBuf]) -> Result<(), String> {
     Ok(())
 }
 
-/// Opens a directory whose path contains no symbolic link.
-pub(super) fn open_directory(path: &Path) -> rustix::io::Result<OwnedFd> {
-    match openat2(
-        CWD,
-        path,
-        DIRECTORY,
-        Mode::empty(),
-        ResolveFlags::NO_SYMLINKS,
-    ) {
-        // A kernel before 5.6, or a container that forbids the call.
-        Err(rustix::io::Errno::NOSYS | rustix::io::Errno::PERM) => {
-            openat(CWD, path, DIRECTORY | OFlags::NOFOLLOW, Mode::empty())
-        }
-        opened => opened,
+/// Resolves the directory in which a step starts. Returns `None` if it is not there.
+///
+/// # Errors
+/// If an account's link leads where the account could not go, or a change is not allowed there.
+pub(super) fn start(
+    base: &Path,
+    access: Access,
+    protected: &[PathBuf],
+) -> Result<Option<Resolved>, String> {
+    let found = match path::resolve(base, Last::Enter) {
+        Err(e) if Refusal::is(&e) => return Err(failure(base, &e)),
+        found => found.ok(),
+    };
+    if access != Access::Stat {
+        check(
+            &found.as_ref().map_or(base.to_owned(), Resolved::path),
+            protected,
+        )?;
+    }
+    Ok(found.filter(|found| found.missing_components() == 0))
+}
+
+pub(super) fn failure(path: &Path, cause: &io::Error) -> String {
+    format!("failed to open {}: {cause}", path.display())
+}
+
+/// A directory, with a descriptor that its files share.
+pub(super) struct Directory {
+    resolved: Resolved,
+    fd: Arc<OwnedFd>,
+}
+
+impl Directory {
+    pub(super) fn new(resolved: Resolved) -> Result<Self, String> {
+        let fd = resolved.fd().and_then(|fd| fd.try_clone_to_owned());
+        let fd = Arc::new(fd.map_err(|e| failure(&resolved.path(), &e))?);
+        Ok(Self { resolved, fd })
+    }
+
+    /// Returns an entry if it is a regular file.
+    ///
+    /// # Errors
+    /// If an account that had a say in the directory's path lacks the access.
+    pub(super) fn file(&self, name: &OsStr, access: Access) -> Result<Option<Found>, String> {
+        let stat = statat(&*self.fd, name, AtFlags::SYMLINK_NOFOLLOW).ok();
+        let stat = stat.filter(|s| FileType::from_raw_mode(s.st_mode) == FileType::RegularFile);
+        let Some((stat, c_name)) = stat.zip(CString::new(name.as_bytes()).ok()) else {
+            return Ok(None);
+        };
+        let path = self.resolved.path().join(name);
+        self.resolved
+            .require_entry(name, access)
+            .map_err(|e| failure(&path, &e))?;
+        Ok(Some(Found {
+            directory: Arc::clone(&self.fd),
+            name: c_name,
+            path,
+            stat,
+        }))
     }
 }
 
 /// Finds the regular files that match. This blocks, so it needs its own thread.
 ///
 /// # Errors
-/// If a directory cannot be read, or a limit is exceeded.
+/// If a directory cannot be read, a limit is exceeded, or the access to a match is refused.
 pub(super) fn walk(
-    base: &Path,
-    pattern: &str,
+    glob: &str,
+    access: Access,
     protected: &[PathBuf],
     stop: &Stop,
 ) -> Result<Walked, String> {
-    let mut walked = Walked {
-        base: base.to_owned(),
-        base_fd: None,
-        files: vec![],
-        skipped: 0,
+    let (base, pattern) = split(glob)?;
+    let Some(top) = start(&base, access, protected)? else {
+        return Ok(Walked {
+            base,
+            ..Walked::default()
+        });
     };
-    // Symbolic links in the base path are the operator's choice. They are resolved first, and the
-    // resolved path is opened without following any.
-    let Ok(real) = std::fs::canonicalize(base) else {
-        return Ok(walked);
+    let top = Directory::new(top)?;
+    let walked = Walked {
+        base: top.resolved.path(),
+        base_fd: Some(Arc::clone(&top.fd)),
+        ..Walked::default()
     };
-    walked.base.clone_from(&real);
-    let top = open_directory(&real);
-    let top = Arc::new(top.map_err(|e| format!("failed to open {}: {e}", real.display()))?);
-    walked.base_fd = Some(Arc::clone(&top));
-    let mut visited = 0;
-    let mut waiting = vec![(top, real.clone(), String::new(), 0usize)];
-    while let Some((directory, path, relative, depth)) = waiting.pop() {
-        let entries = Dir::read_from(&*directory)
-            .map_err(|e| format!("failed to read {}: {e}", path.display()))?;
+    let mut walk = Walk {
+        pattern,
+        access,
+        protected,
+        stop,
+        visited: 0,
+        walked,
+    };
+    walk.visit(&top, "", 0)?;
+    walk.walked.files.sort_by(|a, b| a.path.cmp(&b.path));
+    Ok(walk.walked)
+}
+
+struct Walk<'a> {
+    pattern: String,
+    access: Access,
+    protected: &'a [PathBuf],
+    stop: &'a Stop,
+    visited: usize,
+    walked: Walked,
+}
+
+impl Walk<'_> {
+    fn visit(&mut self, directory: &Directory, prefix: &str, depth: usize) -> Result<(), String> {
+        let entries = match directory.resolved.entries() {
+            Err(_) if depth > 0 => return Ok(()),
+            entries => entries.map_err(|e| failure(&self.walked.base, &e))?,
+        };
         for entry in entries {
-            visited += 1;
-            let too_many = match (visited > MAX_ENTRIES, walked.files.len() > MAX_FOUND) {
-                (true, _) => Some(format!("{MAX_ENTRIES} entries")),
-                (_, true) => Some(format!("{MAX_FOUND} matching files")),
-                _ => None,
-            };
-            if let Some(too_many) = too_many {
-                let place = real.display();
-                return Err(format!(
-                    "more than {too_many} under {place}; narrow the path"
-                ));
-            }
-            if stop.is_requested() {
-                return Err("interrupted before any file was changed".into());
-            }
-            let Ok(entry) = entry else { continue };
+            self.count_entry()?;
             let name = entry.file_name();
-            let Ok(text) = name.to_str() else { continue };
-            if matches!(text, "." | "..") {
-                continue;
-            }
-            let here = if relative.is_empty() {
-                text.to_owned()
-            } else {
-                format!("{relative}/{text}")
-            };
-            let Ok(stat) = statat(directory.as_fd(), name, AtFlags::SYMLINK_NOFOLLOW) else {
-                continue;
-            };
-            let kind = FileType::from_raw_mode(stat.st_mode);
-            let full = path.join(text);
-            if kind == FileType::Directory {
-                let is_open =
-                    depth < MAX_DEPTH && may_contain(pattern, &here) && !protected.contains(&full);
-                if is_open
-                    && let Ok(fd) = openat(
-                        directory.as_fd(),
-                        name,
-                        DIRECTORY | OFlags::NOFOLLOW,
-                        Mode::empty(),
-                    )
+            let Some(text) = name.to_str() else { continue };
+            let here = format!("{prefix}{text}");
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                if depth < MAX_DEPTH
+                    && may_contain(&self.pattern, &here)
+                    && let Ok(child) = directory.resolved.child(&name)
+                    && child.missing_components() == 0
+                    && !self.protected.contains(&child.path())
                 {
-                    waiting.push((Arc::new(fd), full, here, depth + 1));
+                    self.visit(&Directory::new(child)?, &format!("{here}/"), depth + 1)?;
                 }
-            } else if is_match(pattern, &here) {
-                if kind != FileType::RegularFile {
-                    walked.skipped += 1;
-                    continue;
+            } else if is_match(&self.pattern, &here) {
+                match directory.file(&name, self.access)? {
+                    Some(file) => self.walked.files.push(file),
+                    None => self.walked.skipped += 1,
                 }
-                let directory = Arc::clone(&directory);
-                walked.files.push(Found {
-                    directory,
-                    name: name.to_owned(),
-                    path: full,
-                    stat,
-                });
             }
         }
+        Ok(())
     }
-    walked.files.sort_by(|a, b| a.path.cmp(&b.path));
-    Ok(walked)
+
+    fn count_entry(&mut self) -> Result<(), String> {
+        self.visited += 1;
+        let too_many = if self.stop.is_requested() {
+            return Err("interrupted before any file was changed".into());
+        } else if self.visited > MAX_ENTRIES {
+            format!("{MAX_ENTRIES} entries")
+        } else if self.walked.files.len() > MAX_FOUND {
+            format!("{MAX_FOUND} matching files")
+        } else {
+            return Ok(());
+        };
+        let place = self.walked.base.display();
+        Err(format!(
+            "more than {too_many} under {place}; narrow the path"
+        ))
+    }
 }
 
 fn is_match(pattern: &str, relative: &str) -> bool {

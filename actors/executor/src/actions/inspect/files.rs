@@ -2,16 +2,15 @@
 
 use super::{Collector, End, holds, prepare};
 use crate::actions::file::Selection;
-use crate::actions::path::mount_point;
 use crate::actions::{MAX_TEXT_BYTES, now};
 use hale_host::account::Names;
 use hale_host::files::open::{self, Handle};
+use hale_host::path::{self, Last, Resolved};
 use hale_playbooks::language::inspect::{InspectStep, Source};
 use hale_playbooks::{Env, Expr, Prepared};
-use rustix::fs::{Mode, OFlags};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::fs::{self, File, Metadata};
+use std::fs::{self, Metadata};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
@@ -58,7 +57,16 @@ pub(super) fn list(
             if !path.is_absolute() {
                 return Err(format!("{} is not an absolute path", path.display()).into());
             }
-            walk.visit(path, 0, None, items)?;
+            let last = if step.follow == Some(true)
+                || path.as_os_str().as_encoded_bytes().ends_with(b"/")
+            {
+                Last::Enter
+            } else {
+                Last::Keep
+            };
+            if let Some(file) = if_present(path, path::resolve(path, last))? {
+                walk.visit(path, &file, 0, None, items)?;
+            }
         }
     }
     Ok(())
@@ -82,7 +90,9 @@ fn expand(pattern: &str) -> Result<Vec<PathBuf>, String> {
         let mut matching = vec![];
         for directory in &paths {
             let is_match = |path: &PathBuf| glob_match::glob_match(&glob, &name(path));
-            matching.extend(children(directory)?.into_iter().filter(is_match));
+            if let Some(found) = if_present(directory, path::resolve(directory, Last::Enter))? {
+                matching.extend(children(directory, &found)?.into_iter().filter(is_match));
+            }
             check_count(matching.len())?;
         }
         paths = matching;
@@ -122,10 +132,10 @@ fn if_present<T>(path: &Path, read: io::Result<T>) -> Result<Option<T>, String> 
     }
 }
 
-fn children(directory: &Path) -> Result<Vec<PathBuf>, String> {
-    let listing = fs::read_dir(directory).and_then(|entries| {
-        let paths = entries.map(|entry| Ok(entry?.path()));
-        paths.take(MAX_ENTRIES + 1).collect::<io::Result<Vec<_>>>()
+fn children(directory: &Path, found: &Resolved) -> Result<Vec<PathBuf>, String> {
+    let listing = found.entries().map(|entries| {
+        let paths = entries.map(|entry| directory.join(entry.file_name()));
+        paths.take(MAX_ENTRIES + 1).collect::<Vec<_>>()
     });
     let mut paths = if_present(directory, listing)?.unwrap_or_default();
     check_count(paths.len())?;
@@ -150,45 +160,49 @@ impl Walk<'_> {
     fn visit(
         &mut self,
         path: &Path,
+        file: &Resolved,
         depth: u32,
         device: Option<u64>,
         items: &mut Collector<'_>,
     ) -> Result<(), End> {
         items.check_stop()?;
         check_count(self.seen.len())?;
-        let follows = depth == 0 && self.step.follow == Some(true);
-        let metadata = if follows {
-            fs::metadata(path)
-        } else {
-            fs::symlink_metadata(path)
-        };
-        let Some(metadata) = if_present(path, metadata)? else {
+        let Ok(metadata) = file.metadata() else {
             return Ok(());
         };
         if let Some(skip) = &self.skip
-            && holds(skip, &self.describe(path, &metadata, depth)?)?
+            && holds(skip, &self.describe(path, file, metadata, depth)?)?
         {
             return Ok(());
         }
         if self.seen.insert(path.to_owned()) {
             match self.step.source {
-                Source::Lines if metadata.is_file() => self.lines(path, &metadata, items)?,
+                Source::Lines if metadata.is_file() => self.lines(path, file, metadata, items)?,
                 Source::Files if items.matches(&path.to_string_lossy()) => {
-                    items.offer(self.describe(path, &metadata, depth)?)?;
+                    items.offer(self.describe(path, file, metadata, depth)?)?;
                 }
                 _ => {}
             }
         }
         let is_inside = metadata.is_dir() && device.is_none_or(|device| device == metadata.dev());
         if is_inside && depth < self.step.depth.unwrap_or(0) {
-            for child in children(path)? {
-                self.visit(&child, depth + 1, Some(metadata.dev()), items)?;
+            for child in children(path, file)? {
+                let found = file.child(child.file_name().unwrap_or_default());
+                if let Some(found) = if_present(&child, found)? {
+                    self.visit(&child, &found, depth + 1, Some(metadata.dev()), items)?;
+                }
             }
         }
         Ok(())
     }
 
-    fn describe(&self, path: &Path, metadata: &Metadata, depth: u32) -> Result<Value, String> {
+    fn describe(
+        &self,
+        path: &Path,
+        file: &Resolved,
+        metadata: &Metadata,
+        depth: u32,
+    ) -> Result<Value, String> {
         let text = |path: &Path| path.to_string_lossy().into_owned();
         let since = |seconds: i64| (now().as_millis() / 1000).saturating_sub(seconds).max(0);
         let right = |(at, letter): (usize, char)| {
@@ -198,7 +212,7 @@ impl Walk<'_> {
                 '-'
             }
         };
-        let target = metadata.is_symlink().then(|| fs::read_link(path).ok());
+        let target = metadata.is_symlink().then(|| file.link_target().ok());
         let mut item = json!({
             "path": text(path),
             "name": name(path),
@@ -220,10 +234,10 @@ impl Walk<'_> {
         });
         for field in &self.requested {
             item[field] = match field.as_str() {
-                "real_path" => text(&fs::canonicalize(path).unwrap_or_default()).into(),
-                "is_open" => self.is_open(path, metadata).into(),
-                "text" => self.read(path, metadata, 0, MAX_TEXT_BYTES as u64)?.into(),
-                "entries" if metadata.is_dir() => children(path)?
+                "real_path" => text(&real_path(path).unwrap_or_default()).into(),
+                "is_open" => self.is_open(file, metadata).into(),
+                "text" => self.read(path, file, 0, MAX_TEXT_BYTES as u64)?.into(),
+                "entries" if metadata.is_dir() => children(path, file)?
                     .iter()
                     .take(MAX_NAMES)
                     .map(|child| name(child))
@@ -235,46 +249,29 @@ impl Walk<'_> {
         Ok(item)
     }
 
-    fn is_open(&self, path: &Path, metadata: &Metadata) -> bool {
-        let directory = metadata
-            .is_dir()
-            .then(|| fs::canonicalize(path).ok())
-            .flatten();
+    fn is_open(&self, file: &Resolved, metadata: &Metadata) -> bool {
+        let directory = metadata.is_dir().then(|| file.path());
         self.open.iter().any(|handle| match &directory {
             Some(directory) => Path::new(&handle.path).starts_with(directory),
             None => handle.id == (metadata.dev(), metadata.ino()),
         })
     }
 
-    /// Reads a part of a regular file. It is empty for other files, for one that has been replaced
-    /// since `metadata` was read, and for the node's own.
+    /// Reads a part of a regular file. It is empty for other files and for the node's own.
     fn read(
         &self,
         path: &Path,
-        metadata: &Metadata,
+        found: &Resolved,
         offset: u64,
         length: u64,
     ) -> Result<String, String> {
         let mut bytes = vec![];
         let mut read = || {
-            let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
-            let open = |flags| rustix::fs::open(path, flags, Mode::empty());
-            // Only root and the owner may ask for `NOATIME`.
-            let mut file = File::from(open(flags | OFlags::NOATIME).or_else(|_| open(flags))?);
+            let mut file = found.open()?;
             let real = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
             let is_own =
                 |own: &PathBuf| real.starts_with(own.canonicalize().as_ref().unwrap_or(own));
-            let opened = file.metadata()?;
-            // The inode numbers of /proc are not stable, and its files have no length.
-            let is_same = opened.dev() == metadata.dev()
-                && (opened.ino() == metadata.ino() || opened.len() == 0);
-            let is_private = opened.uid() == 0 && opened.mode() & 0o004 == 0;
-            if is_private && real != path && !is_reached_safely(path, &real) {
-                return Err(io::Error::other(
-                    "it is root's, and another user controls a link to it",
-                ));
-            }
-            if is_same && !real.starts_with(OWN_CONFIG) && !self.protected.iter().any(is_own) {
+            if !real.starts_with(OWN_CONFIG) && !self.protected.iter().any(is_own) {
                 if offset > 0 {
                     file.seek(SeekFrom::Start(offset))?;
                 }
@@ -282,7 +279,7 @@ impl Walk<'_> {
             }
             Ok(())
         };
-        if metadata.is_file() {
+        if found.metadata().is_ok_and(Metadata::is_file) {
             if_present(path, read())?;
         }
         Ok(String::from_utf8_lossy(&bytes).into_owned())
@@ -291,6 +288,7 @@ impl Walk<'_> {
     fn lines(
         &self,
         path: &Path,
+        file: &Resolved,
         metadata: &Metadata,
         items: &mut Collector<'_>,
     ) -> Result<(), End> {
@@ -302,7 +300,7 @@ impl Walk<'_> {
             return Err(format!("{} is larger than 16 MiB; use `tail`", path.display()).into());
         }
         // The byte before the tail shows whether its first line is whole.
-        let text = self.read(path, metadata, offset.saturating_sub(1), MAX_FILE_BYTES + 1)?;
+        let text = self.read(path, file, offset.saturating_sub(1), MAX_FILE_BYTES + 1)?;
         let mut previous = "";
         for (line, number) in text.lines().skip(usize::from(offset > 0)).zip(1_u64..) {
             if items.matches(line) {
@@ -328,12 +326,14 @@ impl Walk<'_> {
     }
 }
 
-/// Returns whether a path leads to `real` only through links that no other user can have placed.
-fn is_reached_safely(path: &Path, real: &Path) -> bool {
-    mount_point(&path.to_string_lossy()).is_ok_and(|resolved| Path::new(&resolved) == real)
+/// Returns the path without links, unless a later step could change through it what the accounts
+/// behind those links could not.
+fn real_path(path: &Path) -> Option<PathBuf> {
+    let found = path::resolve(path, Last::Follow).ok()?;
+    (found.missing_components() == 0 && found.may_be_passed_on()).then(|| found.path())
 }
 
-fn kind(metadata: &Metadata) -> &'static str {
+pub(in crate::actions) fn kind(metadata: &Metadata) -> &'static str {
     match metadata.file_type() {
         kind if kind.is_file() => "file",
         kind if kind.is_dir() => "directory",

@@ -1,7 +1,8 @@
 //! Owners and modes.
 
-use super::entry::{Entry, Last, kind, objection};
+use super::entry::{Entry, kind, objection};
 use crate::actions::Attempt;
+use hale_host::path::{Access, Last};
 use hale_playbooks::Template;
 use hale_playbooks::language::mode::FileMode;
 use rustix::fs::{AtFlags, Dir, FileType, Gid, Mode, OFlags, Stat, Uid, chmod, chownat, openat};
@@ -178,7 +179,7 @@ pub(super) fn plan(
         .as_ref()
         .is_some_and(|mode| mode.apply(0, false) & 0o6000 != 0);
     for path in paths {
-        let entry = Entry::open(path, Last::Follow, protected)?;
+        let entry = Entry::open(path, Last::Follow, Access::Own, protected)?;
         let (fd, stat) = entry.pin()?;
         let is_directory = kind(&stat) == FileType::Directory;
         if is_set_id && (is_recursive || !is_directory) {
@@ -220,14 +221,11 @@ impl Tree<'_> {
             if self.visited > MAX_ENTRIES || depth > MAX_DEPTH {
                 return Err(parent.error("read", "the tree is too large or too deep"));
             }
-            let entry = Entry {
-                directory: fd.try_clone().map_err(|e| parent.error("read", e))?,
-                name: name.to_owned(),
-                path: parent.path.join(name),
-            };
+            let entry = parent.child(name)?;
             let Some(stat) = entry.stat()? else { continue };
             let is_elsewhere = kind(&stat) == FileType::Directory && stat.st_dev != self.device;
-            if is_elsewhere || objection(&stat).is_some() || name.to_str().is_none() {
+            let is_refused = entry.resolved.require(Access::Own).is_err();
+            if is_elsewhere || is_refused || objection(&stat).is_some() || name.to_str().is_none() {
                 self.skipped += 1;
                 continue;
             }
@@ -251,7 +249,7 @@ pub(super) fn apply(changes: &[Change], protected: &[PathBuf]) -> Result<bool, S
 }
 
 fn apply_one(Change { path, from, to }: &Change, protected: &[PathBuf]) -> Result<bool, String> {
-    let entry = match Entry::find(path, Last::Keep, protected)? {
+    let entry = match Entry::find(path, Last::Keep, Access::Own, protected)? {
         Some(entry) if entry.stat()?.is_some() => entry,
         _ => return Ok(false),
     };

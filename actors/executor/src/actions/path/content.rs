@@ -1,7 +1,8 @@
 //! Edits of text files. The journal holds only the replaced lines, because the rest of a configuration file
 //! may contain secrets.
 
-use super::entry::{Entry, Last, kind};
+use super::entry::{Entry, kind};
+use hale_host::path::{Access, Last};
 use hale_model::Digest;
 use regex::{Regex, RegexBuilder};
 use rustix::fs::{
@@ -202,7 +203,7 @@ impl Patch {
     }
 
     pub(super) fn apply(&self, protected: &[PathBuf]) -> Result<bool, String> {
-        let entry = Entry::open(&self.path, Last::Keep, protected)?;
+        let entry = Entry::open(&self.path, Last::Keep, Access::Write, protected)?;
         let (file, old) = read(&entry)?;
         match Digest::of(old.as_bytes()) {
             digest if digest == self.to => return Ok(false),

@@ -2,14 +2,18 @@
 
 use super::attributes::Wanted;
 use super::content::{self, Edit, MAX_FILE_BYTES};
-use super::entry::{Entry, Last};
+use super::entry::Entry;
 use super::{State, change, counted, set_attributes, with_protected};
 use crate::actions::{Attempt, Tried, undo};
+use hale_host::path::{Access, Last};
 use hale_model::Digest;
-use rustix::fs::{AtFlags, RenameFlags, readlinkat, renameat, symlinkat, unlinkat};
+use rustix::fs::{
+    AtFlags, Gid, Mode, OFlags, RenameFlags, Uid, chownat, openat, readlinkat, renameat, symlinkat,
+    unlinkat,
+};
 use rustix::io::Errno;
 use rustix::process::{getegid, geteuid};
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::Permissions;
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
@@ -26,12 +30,12 @@ pub(super) async fn write(
     text: String,
     wanted: Wanted,
 ) -> Tried {
-    let (path, old) = existing(attempt, path).await?;
+    let (real, old) = existing(attempt, path.clone()).await?;
     if old.is_none() {
         let defaults = (geteuid().as_raw(), getegid().as_raw(), DEFAULT_MODE);
         return create(
             attempt,
-            path,
+            real,
             text.into_bytes(),
             wanted.of_new_file(defaults),
         )
@@ -55,9 +59,9 @@ pub(super) async fn copy(
 ) -> Tried {
     let (bytes, defaults) =
         with_protected(attempt, move |protected| join(&sources, protected)).await?;
-    match existing(attempt, path).await? {
+    match existing(attempt, path.clone()).await? {
         (path, None) => create(attempt, path, bytes, wanted.of_new_file(defaults)).await,
-        (path, Some(old)) if old == Digest::of(&bytes) => {
+        (_, Some(old)) if old == Digest::of(&bytes) => {
             set_attributes(attempt, vec![path], wanted, false, 1).await
         }
         (path, Some(_)) => Err(format!(
@@ -71,7 +75,7 @@ pub(super) async fn copy(
 fn join(sources: &[PathBuf], protected: &[PathBuf]) -> Result<(Vec<u8>, Ownership), String> {
     let (mut joined, mut first) = (vec![], None);
     for source in sources {
-        let entry = Entry::source(source, protected)?;
+        let entry = Entry::open(source, Last::Follow, Access::Read, protected)?;
         let (file, bytes) = content::read_bytes(&entry)?;
         let metadata = file.metadata().map_err(|e| entry.error("read", e))?;
         let (_, _, mode) = first.get_or_insert((metadata.uid(), metadata.gid(), metadata.mode()));
@@ -94,7 +98,7 @@ async fn existing(
     path: PathBuf,
 ) -> Result<(PathBuf, Option<Digest>), String> {
     with_protected(attempt, move |protected| {
-        let entry = Entry::open(&path, Last::Follow, protected)?;
+        let entry = Entry::open(&path, Last::Follow, Access::Write, protected)?;
         Ok((entry.path.clone(), digest(&entry)?))
     })
     .await
@@ -117,7 +121,7 @@ async fn create(
     };
     attempt.remember(undo::State::Path(previous)).await?;
     with_protected(attempt, move |protected| {
-        let entry = Entry::open(&path, Last::Keep, protected)?;
+        let entry = Entry::open(&path, Last::Keep, Access::Replace, protected)?;
         let created = content::install(&entry, &bytes, RenameFlags::NOREPLACE, |file| {
             fchown(file, Some(uid), Some(gid))?;
             file.set_permissions(Permissions::from_mode(mode))
@@ -130,7 +134,7 @@ async fn create(
 
 /// Removes a file that a step created, unless it has changed since.
 pub(super) fn remove(path: &Path, content: Digest, protected: &[PathBuf]) -> Result<bool, String> {
-    let Some(entry) = Entry::find(path, Last::Keep, protected)? else {
+    let Some(entry) = Entry::find(path, Last::Keep, Access::Replace, protected)? else {
         return Ok(false);
     };
     match digest(&entry)? {
@@ -145,7 +149,7 @@ pub(super) fn remove(path: &Path, content: Digest, protected: &[PathBuf]) -> Res
 
 pub(super) async fn symlink(attempt: &Attempt<'_>, path: PathBuf, target: PathBuf) -> Tried {
     let (path, old) = with_protected(attempt, move |protected| {
-        let entry = Entry::open(&path, Last::Keep, protected)?;
+        let entry = Entry::open(&path, Last::Keep, Access::Replace, protected)?;
         Ok((entry.path.clone(), target_of(&entry)?))
     })
     .await?;
@@ -175,7 +179,7 @@ pub(super) fn set_link(
     to: Option<PathBuf>,
     protected: &[PathBuf],
 ) -> Result<bool, String> {
-    let entry = Entry::open(path, Last::Keep, protected)?;
+    let entry = Entry::open(path, Last::Keep, Access::Replace, protected)?;
     let directory = &entry.directory;
     let done = match (target_of(&entry)?, to) {
         (now, to) if now == to => return Ok(false),
@@ -186,8 +190,28 @@ pub(super) fn set_link(
         (_, Some(target)) => {
             let temporary = content::temporary(&entry);
             symlinkat(target, directory, &temporary)
+                .and_then(|()| keep_link_owner(&entry, &temporary))
                 .and_then(|()| renameat(directory, &temporary, directory, &entry.name))
         }
     };
     done.map(|()| true).map_err(|e| entry.error("link", e))
+}
+
+/// Gives a new link the owner of the one that it replaces. Otherwise, a rollback would turn an
+/// account's link into one of root's, which may lead anywhere.
+fn keep_link_owner(entry: &Entry, new: &OsStr) -> rustix::io::Result<()> {
+    let Some(old) = entry
+        .resolved
+        .metadata()
+        .ok()
+        .filter(|old| old.uid() != 0 && geteuid().is_root())
+    else {
+        return Ok(());
+    };
+    let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let link = openat(&entry.directory, new, flags, Mode::empty())?;
+    // This fails if another kind of file has taken the name meanwhile.
+    readlinkat(&link, "", vec![])?;
+    let (uid, gid) = (Uid::from_raw(old.uid()), Gid::from_raw(old.gid()));
+    chownat(&link, "", Some(uid), Some(gid), AtFlags::EMPTY_PATH)
 }

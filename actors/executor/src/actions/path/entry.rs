@@ -1,19 +1,16 @@
-//! Resolves a path safely. The node runs as root in directories that other users control, so it
-//! opens one component at a time and follows only symbolic links that no other user can have placed.
+//! The directory entry that a reversible operation changes, and the entries that none may change.
 
 use crate::actions::file::SYSTEM_DIRS;
-use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, Stat, fstat, openat, readlinkat, statat};
+use hale_host::path::{self, Access, Last, Resolved};
+use rustix::fs::{AtFlags, FileType, Stat, fstat, statat};
 use rustix::io::Errno;
 use rustix::process::geteuid;
-use std::collections::VecDeque;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
+use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::ffi::OsStringExt;
 use std::path::{Component, Path, PathBuf};
 
-const MAX_LINKS: usize = 40;
-const STICKY: u32 = 0o1000;
 /// Prefixes of the names in `/etc` that define accounts and privileges, or belong to Hale.
 const PROTECTED_IN_ETC: [&str; 8] = [
     "passwd",
@@ -26,25 +23,37 @@ const PROTECTED_IN_ETC: [&str; 8] = [
     "hale",
 ];
 
-/// How to treat a symbolic link in the last component.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum Last {
-    Follow,
-    Keep,
-}
-
 /// A name in an open directory. It may not exist.
 pub(super) struct Entry {
     pub(super) directory: OwnedFd,
     pub(super) name: OsString,
     /// The path without symbolic links.
     pub(super) path: PathBuf,
+    pub(super) resolved: Resolved,
 }
 
 impl Entry {
+    fn new(resolved: Resolved) -> io::Result<Self> {
+        let path = resolved.path();
+        let named = resolved.parent().zip(path.file_name());
+        let (parent, name) = named.ok_or_else(|| io::Error::other("the path has no file name"))?;
+        let directory = parent.fd()?.try_clone_to_owned()?;
+        Ok(Self {
+            directory,
+            name: name.to_owned(),
+            path,
+            resolved,
+        })
+    }
+
     /// Resolves a path that may be changed. Its directory must exist.
-    pub(super) fn open(path: &Path, last: Last, protected: &[PathBuf]) -> Result<Self, String> {
-        let found = Self::find(path, last, protected)?;
+    pub(super) fn open(
+        path: &Path,
+        last: Last,
+        access: Access,
+        protected: &[PathBuf],
+    ) -> Result<Self, String> {
+        let found = Self::find(path, last, access, protected)?;
         found.ok_or_else(|| format!("the directory of {} does not exist", path.display()))
     }
 
@@ -52,22 +61,26 @@ impl Entry {
     pub(super) fn find(
         path: &Path,
         last: Last,
+        access: Access,
         protected: &[PathBuf],
     ) -> Result<Option<Self>, String> {
-        let (entry, rest) = resolve(path, last)?;
-        if !rest.is_empty() {
+        let resolved = resolve(path, last, access)?;
+        if resolved.missing_components() > 1 {
             return Ok(None);
         }
-        check(&entry.path, protected)?;
+        let entry = Self::new(resolved).map_err(|e| failure(path, e))?;
+        // Packages keep default files in `/usr`, which may be copied.
+        if access != Access::Read || !entry.path.starts_with("/usr") {
+            check(&entry.path, protected)?;
+        }
         Ok(Some(entry))
     }
 
-    /// Resolves a file that may be copied: one that may be changed, or one in `/usr`.
-    pub(super) fn source(path: &Path, protected: &[PathBuf]) -> Result<Self, String> {
-        match resolve(path, Last::Follow)? {
-            (entry, rest) if rest.is_empty() && entry.path.starts_with("/usr") => Ok(entry),
-            _ => Self::open(path, Last::Follow, protected),
-        }
+    pub(super) fn child(&self, name: &OsStr) -> Result<Self, String> {
+        self.resolved
+            .child(name)
+            .and_then(Self::new)
+            .map_err(|e| self.error("read", e))
     }
 
     /// Returns whether no other user can replace the entry.
@@ -78,14 +91,9 @@ impl Entry {
     pub(super) fn with_suffix(&self, suffix: &str) -> Result<Self, String> {
         let mut name = self.name.clone();
         name.push(suffix);
-        Ok(Self {
-            directory: self
-                .directory
-                .try_clone()
-                .map_err(|e| self.error("open", e))?,
-            path: self.path.with_file_name(&name),
-            name,
-        })
+        let parent = self.resolved.parent().ok_or(io::Error::from(Errno::NOENT));
+        let sibling = parent.and_then(|parent| Self::new(parent.child(&name)?));
+        sibling.map_err(|e| self.error("open", e))
     }
 
     /// Returns the status of the entry itself; `None` if it does not exist.
@@ -98,7 +106,8 @@ impl Entry {
 
     /// Opens the entry without reading or writing it, unless it is [off limits](objection).
     pub(super) fn pin(&self) -> Result<(OwnedFd, Stat), String> {
-        let fd = open_path(&self.directory, &self.name).map_err(|e| self.error("open", e))?;
+        let fd = self.resolved.fd().and_then(|fd| fd.try_clone_to_owned());
+        let fd = fd.map_err(|e| self.error("open", e))?;
         let opened = fstat(&fd).map_err(|e| self.error("read", e))?;
         // A hard link that is removed right after the open would leave a link count of 1.
         let is_same = |named: &Stat| (named.st_dev, named.st_ino) == (opened.st_dev, opened.st_ino);
@@ -136,30 +145,27 @@ pub(super) fn missing_directories(
     path: &Path,
     protected: &[PathBuf],
 ) -> Result<Vec<PathBuf>, String> {
-    let (entry, rest) = resolve(path, Last::Follow)?;
-    match entry.stat()? {
-        Some(stat) if kind(&stat) == FileType::Directory => return Ok(vec![]),
-        Some(_) => return Err(entry.error("create", "it exists and is not a directory")),
-        None if rest.iter().any(|name| name == "..") => {
-            return Err(entry.error("open", Errno::NOENT));
-        }
-        None => check(&entry.path, protected)?,
+    let resolved = resolve(path, Last::Follow, Access::Own)?;
+    let real = resolved.path();
+    if resolved.metadata().is_ok_and(|found| !found.is_dir()) {
+        let real = real.display();
+        return Err(format!(
+            "failed to create {real}: it exists and is not a directory"
+        ));
     }
-    let mut missing = vec![entry.path];
-    for name in rest {
-        missing.extend(missing.last().map(|parent| parent.join(name)));
+    let missing = real.ancestors().take(resolved.missing_components());
+    let mut missing: Vec<PathBuf> = missing.map(Path::to_owned).collect();
+    missing.reverse();
+    if let Some(outermost) = missing.first() {
+        check(outermost, protected)?;
     }
     Ok(missing)
 }
 
 /// Returns a mount point as the mount table names it.
 pub(in crate::actions) fn mount_point(path: &str) -> Result<String, String> {
-    if path == "/" {
-        return Ok(path.to_owned());
-    }
-    let (mut entry, rest) = resolve(Path::new(path), Last::Follow)?;
-    entry.path.extend(rest);
-    Ok(entry.path.to_string_lossy().into_owned())
+    let resolved = resolve(Path::new(path), Last::Follow, Access::Own)?;
+    Ok(resolved.path().to_string_lossy().into_owned())
 }
 
 /// Rejects the node's files, the system's, and the top-level directories. Configuration files are
@@ -192,96 +198,21 @@ fn check(path: &Path, protected: &[PathBuf]) -> Result<(), String> {
     Ok(())
 }
 
-fn open_path(directory: &OwnedFd, name: &OsString) -> rustix::io::Result<OwnedFd> {
-    let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    openat(directory, name, flags, Mode::empty())
-}
-
-fn names(path: &Path) -> impl DoubleEndedIterator<Item = OsString> {
-    let parts = path.components();
-    let named = parts.filter(|part| matches!(part, Component::Normal(_) | Component::ParentDir));
-    named.map(|part| part.as_os_str().to_owned())
-}
-
 fn is_ours(stat: &Stat) -> bool {
     stat.st_uid == 0 || stat.st_uid == geteuid().as_raw()
 }
 
-/// An open directory on the way to an entry.
-struct Level {
-    fd: OwnedFd,
-    path: PathBuf,
-    /// Whether no other user can replace our entries in it or in a directory above it.
-    is_trusted: bool,
+fn resolve(path: &Path, last: Last, access: Access) -> Result<Resolved, String> {
+    if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
+        return Err(failure(path, "use an absolute path without `..`"));
+    }
+    let resolved = path::resolve(path, last).map_err(|e| failure(path, e))?;
+    resolved.require(access).map_err(|e| failure(path, e))?;
+    Ok(resolved)
 }
 
-/// Returns the last entry of the path, or else the first missing one and the names after it.
-fn resolve(path: &Path, last: Last) -> Result<(Entry, Vec<OsString>), String> {
-    let fail = |cause: &dyn Display| format!("failed to open {}: {cause}", path.display());
-    if !path.is_absolute() || names(path).any(|name| name == "..") {
-        return Err(fail(&"use an absolute path without `..`"));
-    }
-    let root = openat(CWD, "/", OFlags::PATH | OFlags::CLOEXEC, Mode::empty());
-    let mut levels = vec![Level {
-        fd: root.map_err(|e| fail(&e))?,
-        path: "/".into(),
-        is_trusted: true,
-    }];
-    let (mut rest, mut links) = (VecDeque::from_iter(names(path)), 0);
-    while let (Some(name), Some(here)) = (rest.pop_front(), levels.last()) {
-        if name == ".." {
-            levels.truncate(levels.len().max(2) - 1);
-            continue;
-        }
-        let path = here.path.join(&name);
-        let opened = match open_path(&here.fd, &name).and_then(|fd| Ok((fstat(&fd)?, fd))) {
-            Err(Errno::NOENT) => None,
-            opened => Some(opened.map_err(|e| fail(&e))?),
-        };
-        let follows = !rest.is_empty() || last == Last::Follow;
-        match opened {
-            Some((stat, fd)) if kind(&stat) == FileType::Symlink && follows => {
-                links += 1;
-                if links > MAX_LINKS {
-                    return Err(fail(&Errno::LOOP));
-                } else if !(here.is_trusted && is_ours(&stat) && stat.st_nlink == 1) {
-                    let link = path.display();
-                    return Err(fail(&format!(
-                        "{link} is a symbolic link that another user controls"
-                    )));
-                }
-                let target = readlinkat(&fd, "", vec![]).map_err(|e| fail(&e))?;
-                let target = PathBuf::from(OsString::from_vec(target.into_bytes()));
-                levels.truncate(if target.is_absolute() {
-                    1
-                } else {
-                    levels.len()
-                });
-                names(&target).rev().for_each(|name| rest.push_front(name));
-            }
-            Some((stat, fd)) if !rest.is_empty() => {
-                let is_closed = stat.st_mode & 0o022 == 0 || stat.st_mode & STICKY != 0;
-                let is_trusted = here.is_trusted && is_ours(&stat) && is_closed;
-                levels.push(Level {
-                    fd,
-                    path,
-                    is_trusted,
-                });
-            }
-            _ => {
-                let directory = here.fd.try_clone().map_err(|e| fail(&e))?;
-                return Ok((
-                    Entry {
-                        directory,
-                        name,
-                        path,
-                    },
-                    rest.into(),
-                ));
-            }
-        }
-    }
-    Err(fail(&"the path has no file name"))
+fn failure(path: &Path, cause: impl Display) -> String {
+    format!("failed to open {}: {cause}", path.display())
 }
 
 #[cfg(test)]

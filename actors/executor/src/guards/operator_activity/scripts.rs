@@ -3,7 +3,7 @@
 
 use super::unit_paths::UnitPaths;
 use crate::actions::process;
-use std::fs::{self, File};
+use std::fs;
 use std::io::Read;
 use std::path::Path;
 
@@ -74,12 +74,8 @@ fn script_text(pid: i32, language: &str, arguments: &[&str]) -> Option<String> {
         Some(at) => Path::new(&format!("/proc/{pid}/cwd")).join(arguments[at]),
         None => format!("/proc/{pid}/fd/0").into(),
     };
-    // Reading a device or pipe could block forever.
-    if !fs::metadata(&file).ok()?.is_file() {
-        return None;
-    }
     let mut text = vec![];
-    File::open(file)
+    hale_host::path::open(file)
         .ok()?
         .take(MAX_SCRIPT_BYTES)
         .read_to_end(&mut text)

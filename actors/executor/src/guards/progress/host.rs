@@ -2,9 +2,10 @@
 
 use super::{Subject, Unit};
 use crate::actions::process;
+use hale_host::path::{self, Last};
 use hale_host::proc::usage::field;
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -55,7 +56,7 @@ impl Paths {
 }
 
 fn tail(path: &Path, lines: usize) -> Option<Vec<String>> {
-    let mut file = File::open(path).ok()?;
+    let mut file = path::open(path).ok()?;
     let from = file.metadata().ok()?.len().saturating_sub(TAIL_BYTES);
     file.seek(SeekFrom::Start(from)).ok()?;
     let mut bytes = vec![];
@@ -66,15 +67,23 @@ fn tail(path: &Path, lines: usize) -> Option<Vec<String>> {
 
 /// Returns the regular files at or below the roots with their modification times.
 fn files_below(roots: &[PathBuf]) -> Vec<(PathBuf, SystemTime)> {
-    let mut queue: Vec<PathBuf> = roots.iter().filter_map(|r| r.canonicalize().ok()).collect();
+    let mut queue: Vec<PathBuf> = roots.to_vec();
     let (mut files, mut next) = (vec![], 0);
     while let Some(path) = queue.get(next).cloned() {
+        let last = if next < roots.len() {
+            Last::Enter
+        } else {
+            Last::Keep
+        };
         next += 1;
-        match fs::symlink_metadata(&path) {
+        let Ok(resolved) = path::resolve(&path, last) else {
+            continue;
+        };
+        match resolved.metadata() {
             Ok(found) if found.is_dir() => {
-                let entries = fs::read_dir(&path).into_iter().flatten().flatten();
+                let entries = resolved.entries().into_iter().flatten();
                 let room = MAX_ENTRIES.saturating_sub(queue.len());
-                queue.extend(entries.take(room).map(|entry| entry.path()));
+                queue.extend(entries.take(room).map(|entry| path.join(entry.file_name())));
             }
             Ok(found) if found.is_file() => files.extend(found.modified().map(|at| (path, at))),
             _ => {}

@@ -10,7 +10,7 @@ use rustls::pki_types::ServerName;
 use std::io::{self, ErrorKind};
 use std::str::FromStr;
 use std::sync::Arc;
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::TcpStream;
 use url::Url;
 
 /// How to reach a server.
@@ -202,7 +202,7 @@ impl Server {
             return Err(invalid(problem.clone()));
         }
         if self.address.starts_with('/') {
-            return Ok(Box::new(UnixStream::connect(&self.address).await?));
+            return Ok(Box::new(crate::path::connect(&self.address).await?));
         }
         let Some(tls) = &self.tls else {
             return Ok(Box::new(TcpStream::connect(&self.address).await?));

@@ -77,7 +77,10 @@ fn path(line: &str, evidence: &Evidence, target: &Target) -> Option<PathBuf> {
 fn objection(path: &Path, found: &Metadata, evidence: &Evidence) -> Option<String> {
     let is_shared = |fs: rustix::fs::StatFs| SHARED_FILE_SYSTEMS.contains(&(fs.f_type as u32));
     let is_plain = found.is_file() && found.len() <= MAX_BYTES;
-    let Some(text) = is_plain.then(|| fs::read_to_string(path).ok()).flatten() else {
+    let Some(text) = is_plain
+        .then(|| crate::path::read_to_string(path).ok())
+        .flatten()
+    else {
         return Some("is not a plain lock file".into());
     };
     let pid = CONTENT

@@ -3,8 +3,8 @@
 use super::{Author, Line, MAX_LINES, timestamp};
 use crate::facts::Target;
 use crate::facts::text::Pattern;
+use crate::path;
 use hale_model::Timestamp;
-use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -79,10 +79,12 @@ impl Sources {
     }
 }
 
-fn names_in(directory: &Path) -> impl Iterator<Item = String> + use<> {
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let entries = entries.take(MAX_DIRECTORY_ENTRIES);
-    entries.filter_map(|entry| entry.file_name().into_string().ok())
+fn names_in(directory: &Path) -> impl Iterator<Item = String> {
+    let entries = path::list(directory)
+        .into_iter()
+        .flatten()
+        .take(MAX_DIRECTORY_ENTRIES);
+    entries.filter_map(|entry| Some(entry.file_name()?.to_str()?.to_owned()))
 }
 
 /// Expands wildcards in a file's name.
@@ -97,15 +99,12 @@ fn expand(path: &Path) -> Vec<PathBuf> {
 }
 
 fn tail(path: &Path, since: Timestamp) -> Option<Vec<Line>> {
-    // A service can write to its log directory, and a link there could expose any file.
-    let found = fs::symlink_metadata(path)
-        .ok()
-        .filter(fs::Metadata::is_file)?;
+    let mut file = path::resolve(path, path::Last::Keep).ok()?.open().ok()?;
+    let found = file.metadata().ok()?;
     let modified = timestamp(found.modified().ok()?).plus(CLOCK_LAG);
     if modified < since {
         return None;
     }
-    let mut file = File::open(path).ok()?;
     let start = found.len().saturating_sub(MAX_TAIL_BYTES);
     file.seek(SeekFrom::Start(start)).ok()?;
     let mut bytes = vec![];

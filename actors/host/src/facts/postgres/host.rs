@@ -38,8 +38,9 @@ pub(super) fn has_interactive_client() -> bool {
 }
 
 fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    entries.map(|entry| entry.path())
+    crate::path::list(directory.to_owned())
+        .into_iter()
+        .flatten()
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Which files a configured path names at the moment.
 
 use crate::config::LogConfig;
+use hale_host::path::{self, Last};
 use serde::{Deserialize, Serialize};
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
@@ -87,6 +88,7 @@ fn expand(pattern: &str) -> Vec<Candidate> {
             .collect();
     }
     let file = |path: PathBuf| {
+        // This only identifies the file. Opening it checks the links, and reports a refusal.
         let meta = std::fs::metadata(&path);
         Candidate::new(path, meta)
     };
@@ -114,8 +116,11 @@ fn logs_in(config: &LogConfig) -> std::io::Result<Vec<Candidate>> {
 /// Returns a directory's files without links. A service can write to its log directory, and a link
 /// there could expose any file.
 fn entries(directory: &Path) -> std::io::Result<impl Iterator<Item = Candidate> + use<>> {
-    let entries = std::fs::read_dir(directory)?.flatten().take(MAX_ENTRIES);
-    Ok(entries.filter_map(|entry| Candidate::new(entry.path(), entry.metadata())))
+    let entries = path::resolve(directory, Last::Enter)?
+        .entries()?
+        .take(MAX_ENTRIES);
+    let directory = directory.to_owned();
+    Ok(entries.filter_map(move |e| Candidate::new(directory.join(e.file_name()), e.metadata())))
 }
 
 /// Returns the files in the same directory.
@@ -149,7 +154,7 @@ fn name_of(path: &Path) -> std::borrow::Cow<'_, str> {
 fn why_none(pattern: &str) -> String {
     let path = Path::new(pattern);
     let directory = path.parent().unwrap_or(path);
-    match std::fs::read_dir(directory) {
+    match path::list(directory) {
         Err(e) if e.kind() == std::io::ErrorKind::PermissionDenied => {
             format!("cannot read {}: {e}", directory.display())
         }
@@ -162,17 +167,16 @@ fn step(at: &Path, part: &str, left: &mut usize) -> Vec<PathBuf> {
     if !part.contains(['*', '?', '[', '{']) {
         return vec![at.join(part)];
     }
-    let Ok(entries) = std::fs::read_dir(at) else {
+    let Ok(entries) = path::list(at) else {
         return Vec::new();
     };
     let mut out = Vec::new();
-    for entry in entries.flatten().take(*left) {
+    for entry in entries.take(*left) {
         *left = left.saturating_sub(1);
-        let name = entry.file_name();
-        let name = name.to_string_lossy();
+        let name = name_of(&entry);
         let hidden = name.starts_with('.') && !part.starts_with('.');
         if !hidden && glob_match::glob_match(part, &name) {
-            out.push(entry.path());
+            out.push(entry);
         }
     }
     out

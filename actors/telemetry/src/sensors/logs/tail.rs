@@ -5,7 +5,7 @@ use super::positions::Position;
 use crate::config::LimitsConfig;
 use crate::limits::Drops;
 use crate::lines::Splitter;
-use rustix::fs::{Mode, OFlags, SeekFrom};
+use rustix::fs::SeekFrom;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -37,9 +37,7 @@ impl Tail {
         from_start: bool,
         max_line: usize,
     ) -> io::Result<Self> {
-        // The path can lead to a FIFO or through a link by now.
-        let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK;
-        let file = File::from(rustix::fs::open(&found.path, flags, Mode::empty())?);
+        let file = hale_host::path::open(&found.path)?;
         let meta = file.metadata()?;
         if FileId::of(&meta) != found.id {
             return Err(io::Error::other("it was replaced meanwhile"));

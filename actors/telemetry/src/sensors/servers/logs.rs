@@ -3,6 +3,7 @@
 
 use super::endpoints::OpenFiles;
 use crate::discovery::servers::{Kind, Server};
+use hale_host::path::{self, Control, Last};
 use procfs::process::Process;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -24,7 +25,8 @@ pub(super) fn find(
     open: Option<&OpenFiles>,
 ) -> Vec<String> {
     let is_owned = |path: &PathBuf| {
-        std::fs::symlink_metadata(path).is_ok_and(|m| m.is_file() && m.uid() == uid)
+        let found = path::resolve_for(&Control::of_user(uid), path, Last::Keep);
+        found.is_ok_and(|f| f.metadata().is_ok_and(|m| m.is_file() && m.uid() == uid))
     };
     let directory = process.cwd().ok();
     let resolve = |name: String| Some(directory.clone().unwrap_or_default().join(name));
@@ -83,10 +85,7 @@ fn is_plain(path: &Path) -> bool {
 /// Returns the file to which PostgreSQL's logging collector writes.
 fn collector_file(data_dir: &Path) -> Option<String> {
     let path = data_dir.join("current_logfiles");
-    std::fs::symlink_metadata(&path)
-        .ok()
-        .filter(|m| m.is_file())?;
-    let file = std::fs::File::open(path).ok()?.take(MAX_ANSWER_BYTES);
+    let file = path::open(path).ok()?.take(MAX_ANSWER_BYTES);
     let mut lines = BufReader::new(file).lines().map_while(Result::ok);
     lines.find_map(|line| Some(line.strip_prefix("stderr ")?.to_owned()))
 }
@@ -94,7 +93,7 @@ fn collector_file(data_dir: &Path) -> Option<String> {
 /// Returns a pattern that also matches the collector's later files, which have new names.
 fn with_successors(file: PathBuf) -> PathBuf {
     let name = file.file_name().unwrap_or_default().to_string_lossy();
-    let entries = file.parent().and_then(|dir| std::fs::read_dir(dir).ok());
+    let entries = file.parent().and_then(|dir| path::list(dir).ok());
     let is_small = entries.is_some_and(|mut e| e.nth(MAX_DIRECTORY_FILES).is_none());
     if is_small && name.starts_with("postgresql-") && name.ends_with(".log") {
         return file.with_file_name("postgresql-*.log");

@@ -1,0 +1,156 @@
+//! `sweep`: deletes the entries below a directory that satisfy a condition. It keeps no list, so
+//! the directory may have millions of them.
+
+use super::{MAX_REPORTED_PATHS, walk};
+use crate::actions::attempt::blocking;
+use crate::actions::{Attempt, Stop, Tried, inspect, now};
+use crate::run::ActionResult;
+use hale_host::path::{Access, Resolved};
+use hale_model::StepStatus;
+use hale_playbooks::{Expr, Prepared, Template};
+use rustix::fs::{AtFlags, unlinkat};
+use serde_json::json;
+use std::ffi::OsStr;
+use std::fs::Metadata;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+pub(in crate::actions) async fn run(
+    attempt: &Attempt<'_>,
+    path: &Template,
+    filter: &Expr,
+    depth: Option<u32>,
+) -> Tried {
+    let (path, filter, env) = (attempt.text(path)?, filter.clone(), attempt.env.clone());
+    let (protected, stop) = (attempt.tools.protected.clone(), attempt.stop.clone());
+    walk::split(&path)?;
+    blocking(move || {
+        let mut sweep = Sweep {
+            filter: filter.prepare(&env).map_err(|e| e.to_string())?,
+            protected: &protected,
+            stop,
+            count: 0,
+            freed_bytes: 0,
+            paths: vec![],
+            failed: vec![],
+        };
+        if let Some(top) = walk::start(Path::new(&path), Access::Replace, &protected)? {
+            let levels = depth.map_or(walk::MAX_DEPTH, |depth| depth as usize);
+            if let Err(why) = sweep.visit(&top, levels) {
+                sweep.failed.insert(0, why);
+            }
+        }
+        Ok(sweep.result())
+    })
+    .await
+}
+
+struct Sweep<'a> {
+    filter: Prepared<'a>,
+    protected: &'a [PathBuf],
+    stop: Stop,
+    count: u64,
+    freed_bytes: u64,
+    /// The first entries that were deleted, and the first failures.
+    paths: Vec<String>,
+    failed: Vec<String>,
+}
+
+impl Sweep<'_> {
+    /// Sweeps `levels` levels of a directory. Only a condition that cannot be evaluated is an error.
+    fn visit(&mut self, directory: &Resolved, levels: usize) -> Result<(), String> {
+        let base = directory.path();
+        let entries = directory
+            .entries()
+            .inspect_err(|e| self.note_failure(&base, e));
+        let device = directory.metadata().ok().map(Metadata::dev);
+        for entry in entries.into_iter().flatten() {
+            if self.stop.is_requested() {
+                break;
+            }
+            let (name, Ok(metadata)) = (entry.file_name(), entry.metadata()) else {
+                continue;
+            };
+            let path = base.join(&name);
+            if metadata.is_dir() {
+                if Some(metadata.dev()) != device || walk::check(&path, self.protected).is_err() {
+                    continue;
+                }
+                match directory.child(&name) {
+                    Ok(child) if levels > 1 => self.visit(&child, levels - 1)?,
+                    Ok(_) => {}
+                    Err(error) => self.note_failure(&path, &error),
+                }
+            }
+            if !self.protected.contains(&path) && self.matches(&path, &metadata)? {
+                match remove(directory, &name, &metadata) {
+                    Ok(()) => self.note_removal(&path, &metadata),
+                    Err(error) => self.note_failure(&path, &error),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn matches(&self, path: &Path, metadata: &Metadata) -> Result<bool, String> {
+        let since = |seconds: i64| (now().as_millis() / 1000).saturating_sub(seconds).max(0);
+        let item = json!({
+            "path": path.to_string_lossy(),
+            "name": path.file_name().unwrap_or_default().to_string_lossy(),
+            "type": inspect::kind(metadata),
+            "size_bytes": metadata.len(),
+            "age_seconds": since(metadata.mtime()),
+            "changed_seconds": since(metadata.ctime()),
+            "accessed_seconds": since(metadata.atime()),
+        });
+        inspect::holds(&self.filter, &item)
+    }
+
+    fn note_removal(&mut self, path: &Path, metadata: &Metadata) {
+        self.count += 1;
+        if metadata.is_file() && metadata.nlink() == 1 {
+            self.freed_bytes = self.freed_bytes.saturating_add(metadata.len());
+        }
+        if self.paths.len() < MAX_REPORTED_PATHS {
+            self.paths.push(path.to_string_lossy().into_owned());
+        }
+    }
+
+    fn note_failure(&mut self, path: &Path, error: &io::Error) {
+        let is_expected = matches!(
+            error.kind(),
+            ErrorKind::NotFound | ErrorKind::DirectoryNotEmpty
+        );
+        if !is_expected && self.failed.len() < MAX_REPORTED_PATHS {
+            self.failed.push(format!("{}: {error}", path.display()));
+        }
+    }
+
+    fn result(self) -> ActionResult {
+        let mut message = format!("{} files, {} bytes freed", self.count, self.freed_bytes);
+        message.extend(self.failed.first().map(|why| format!("; {why}")));
+        let status = match (self.stop.is_requested(), self.failed.is_empty()) {
+            (true, _) => StepStatus::Interrupted,
+            (false, true) => StepStatus::Success,
+            (false, false) => StepStatus::Failed,
+        };
+        let result = json!({
+            "count": self.count,
+            "paths": self.paths,
+            "freed_bytes": self.freed_bytes,
+            "failed": self.failed,
+        });
+        ActionResult::new(status, result, message)
+    }
+}
+
+fn remove(directory: &Resolved, name: &OsStr, metadata: &Metadata) -> io::Result<()> {
+    directory.require_entry(name, Access::Replace)?;
+    let flags = if metadata.is_dir() {
+        AtFlags::REMOVEDIR
+    } else {
+        AtFlags::empty()
+    };
+    Ok(unlinkat(directory.fd()?, name, flags)?)
+}
