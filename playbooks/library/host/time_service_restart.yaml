@@ -60,11 +60,11 @@ pre_execution_checks:
     fail_action: escalate
     reason: Two daemons would pull the clock back and forth.
   - name: chrony_accepts_config
-    type: command
+    type: service
+    operation: test_config
     when: params.unit.startsWith('chrony')
     argv: [chronyd, -p]
-    expect_exit: [0, 1]
-    expect: "!result.stderr.matches('at line [0-9]+ in file')"
+    expect: "!result.output.matches('at line [0-9]+ in file')"
     fail_action: escalate
     reason: Before version 4, chronyd also fails because it lacks this option.
 

@@ -83,10 +83,15 @@ pre_execution_checks:
   - use: service_is_product
     with: { names: alertmanager }
   - use: may_restart
-  - { name: config, type: command, argv: [amtool, check-config, "${params.configuration}"], expect_exit: [0, 1] }
+  - name: config
+    type: service
+    operation: test_config
+    argv: [amtool, check-config, "${params.configuration}"]
+    expect: result.tested
   - name: last_good_is_valid
-    type: command
-    when: checks.config.exit != 0
+    type: service
+    operation: test_config
+    when: "!checks.config.valid"
     argv: [amtool, check-config, "${params.last_good}"]
     fail_action: escalate
   - name: truncated_log
@@ -98,20 +103,20 @@ pre_execution_checks:
   - name: can_be_repaired
     type: condition
     condition: >-
-      facts.cause.kind in ['crashed', 'hung', 'stopped'] || checks.config.exit != 0 ||
+      facts.cause.kind in ['crashed', 'hung', 'stopped'] || !checks.config.valid ||
       checks.?truncated_log.?count.orValue(0) > 0
 
 steps:
   - name: set_config_aside
     type: file
     impact: change
-    when: checks.config.exit != 0
+    when: "!checks.config.valid"
     operation: move_aside
     path: ${params.configuration}
   - name: restore_last_good
     type: command
     impact: change
-    when: checks.config.exit != 0
+    when: "!checks.config.valid"
     argv: [cp, --preserve, --no-clobber, --no-target-directory, "${params.last_good}", "${params.configuration}"]
   - name: set_notification_log_aside
     type: file
