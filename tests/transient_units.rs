@@ -6,6 +6,8 @@
 #[path = "gallery/host.rs"]
 #[allow(dead_code, reason = "the gallery uses the rest")]
 mod host;
+#[path = "transient_units/rollback.rs"]
+mod rollback;
 #[path = "gallery/stop.rs"]
 #[allow(dead_code, reason = "the gallery uses the rest")]
 mod stop;

@@ -1,6 +1,7 @@
 //! A fixed set of seeds in every test run; more by `hale-chaos sim --runs N`.
 
 use hale_chaos::{FaultKind, Scenario, What, World, judge, sim};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 
 #[test]
@@ -46,6 +47,22 @@ fn what_was_broken_once_holds() {
     // A snapshot comes after what follows it was vouched for.
     let wrong = judge(&World::run(8_030_214, &Scenario::default()));
     assert!(wrong.is_empty(), "seed 8030214: {wrong:#?}");
+}
+
+#[test]
+fn the_worlds_include_rollbacks_under_a_new_lease() {
+    let has_successor = |seed| {
+        let mut seen = BTreeSet::new();
+        World::run(seed, &Scenario::default())
+            .iter()
+            .any(|h| match &h.what {
+                What::Acted {
+                    execution, step, ..
+                } => seen.insert(execution.clone()) && step == "undo_second",
+                _ => false,
+            })
+    };
+    assert!((1..201).any(has_successor));
 }
 
 #[test]

@@ -6,7 +6,7 @@
 mod endpoint;
 mod evaluation;
 
-pub use crate::schedule::{Decided, Kept, Why};
+pub use crate::schedule::{Changes, Decided, Kept, Why};
 pub use endpoint::{Answer, BATCH, Endpoint};
 
 use crate::catalogue::Entry;
@@ -133,6 +133,8 @@ pub enum Message {
     GaveUp(IncidentId),
     /// See [`Event::Ineffective`].
     Ineffective(IncidentId),
+    /// See [`Event::Changes`].
+    Changes(IncidentId, Changes),
     /// See [`Event::Answered`].
     Answered(IncidentId),
     /// See [`Event::Succeeded`].
@@ -212,6 +214,7 @@ impl Actor for DecisionActor {
             Message::Declined(id) => state.on(Event::Declined(id)),
             Message::GaveUp(id) => state.on(Event::GaveUp(id)),
             Message::Ineffective(id) => state.on(Event::Ineffective(id)),
+            Message::Changes(id, changes) => state.on(Event::Changes(id, changes)),
             Message::Answered(id) => state.on(Event::Answered(id)),
             Message::Succeeded(id) => state.on(Event::Succeeded(id)),
             Message::Verified(id) => state.on(Event::Verified(id)),

@@ -187,6 +187,13 @@ impl Correlator {
         open.quiet.as_ref()?.1.as_ref()
     }
 
+    /// Discards the quiet cycles that an incident has had so far.
+    pub fn measure_again(&mut self, id: &IncidentId) {
+        if let Some(open) = self.open.iter_mut().find(|o| o.incident.id == *id) {
+            open.quiet_rounds = 0;
+        }
+    }
+
     /// Incidents of these signatures that opened until these times do not count as recurrences.
     pub fn count_anew(&mut self, since: BTreeMap<Digest, Timestamp>) {
         self.memory.count_anew(since);

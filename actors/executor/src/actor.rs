@@ -10,6 +10,7 @@ mod recovery;
 mod routing;
 mod shared;
 mod spared;
+mod succession;
 
 use crate::config::ExecutorConfig;
 use crate::grants::Grants;
@@ -30,6 +31,7 @@ use recovery::Recovered;
 use shared::Shared;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+pub use succession::InterventionQuery;
 
 /// The actor.
 #[derive(Debug, Default, Clone, Copy)]
@@ -50,6 +52,10 @@ pub struct Ports {
     /// Takes what ended. Whoever takes it keeps it: the grant is closed with it (or, where there
     /// is none, a record appended), and the journal forgets it. Told twice after a crash.
     pub finished: Port<Finished, Result<(), String>>,
+    /// Reports that a run for this incident is about to make changes that it may roll back.
+    pub changing: Port<IncidentId>,
+    /// Returns a run of another node that has held a scope since this node lost its lease.
+    pub intervention: Port<InterventionQuery, Result<Option<ExecutionId>, String>>,
     /// Tells who watches.
     pub progress: Port<Progress>,
     /// The grants that are not closed, as the ledger's majority knows them.
@@ -117,6 +123,8 @@ pub enum Message {
     Reconfigure(Box<ExecutorConfig>),
     /// What a dead node left was found: from the actor to itself.
     Recovered(Box<Recovered>),
+    /// Internal: starts the successor of a run that lost its lease. It precedes that run's end.
+    Successor(Box<recovery::Found>),
     /// The ledger granted this node a lease.
     Granted(Box<Lease>),
     /// A run is over and handed over, and has closed its grant or knew of none: from the actor to
@@ -253,6 +261,7 @@ impl Actor for Executor {
                 state.start_waiting(&myself);
             }
             Message::Recovered(recovered) => state.recovered(&myself, *recovered).await,
+            Message::Successor(found) => state.take_up(&myself, *found, true),
             Message::Granted(lease) => state.granted(*lease),
             Message::Ended(id, has_closed, unapproved) => {
                 state.running.remove(&id);

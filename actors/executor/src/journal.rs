@@ -79,6 +79,34 @@ pub enum JournalRecord {
         /// The states before all of the run's reversible changes.
         previous: Vec<Previous>,
     },
+    /// The first record of a run that continues one whose lease was lost.
+    Successor(Box<Successor>),
+}
+
+/// A run that verifies or rolls back the changes of one whose lease was lost.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Successor {
+    /// The predecessor's intent with a new execution ID.
+    pub intent: Intent,
+    /// The run that it continues.
+    pub predecessor: Predecessor,
+    /// That run's log.
+    pub ended: Vec<Ended>,
+    /// The reason for the rollback. It is empty if only the verification was interrupted.
+    pub why: String,
+}
+
+/// A run that lost its lease after it had changed the host.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Predecessor {
+    /// Its ID.
+    pub execution: ExecutionId,
+    /// The lease under which the steps ran.
+    pub fence: Fence,
+    /// The start of the last step under that lease.
+    pub interrupted_at: Timestamp,
+    /// The steps that ran or may have, in order.
+    pub ran: Vec<usize>,
 }
 
 /// What a run is to do, for whom and why.
@@ -108,6 +136,12 @@ pub struct Finished {
     pub report: ExecutionReport,
     /// The grant to close; none if there is none.
     pub close: Option<Close>,
+    /// Whether it ended with changes that it should have rolled back. Its reason lists them.
+    #[serde(default)]
+    pub has_left_changes: bool,
+    /// The run that takes over those changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub successor: Option<Box<Successor>>,
 }
 
 /// How a grant is to be closed.
@@ -205,6 +239,8 @@ pub struct Progressed {
     pub next_seq: u64,
     /// The states before its reversible changes.
     pub previous: Vec<Previous>,
+    /// The run whose changes it has inherited.
+    pub predecessor: Option<Predecessor>,
 }
 
 /// A check or step that was started and is not known to have ended.
@@ -247,14 +283,13 @@ pub fn recover(records: &[(u64, JournalRecord)]) -> Recovery {
             (JournalRecord::Finished(finished), _) => {
                 return Recovery::HandOver(finished.clone(), next_seq);
             }
-            (JournalRecord::Intent(intent), None) => {
+            (JournalRecord::Intent(intent), None) => progressed = Some(Progressed::new(intent)),
+            (JournalRecord::Successor(successor), None) => {
                 progressed = Some(Progressed {
-                    intent: (**intent).clone(),
-                    ended: vec![],
-                    in_flight: None,
-                    why: String::new(),
-                    next_seq: 0,
-                    previous: vec![],
+                    ended: successor.ended.clone(),
+                    why: successor.why.clone(),
+                    predecessor: Some(successor.predecessor.clone()),
+                    ..Progressed::new(&successor.intent)
                 });
             }
             (
@@ -299,9 +334,17 @@ pub fn abandoned(
     let touched = progressed.touched(None);
     let Progressed { intent, ended, .. } = progressed;
     let left = if touched {
-        "its changes were not rolled back: inspect the host before running anything else on it"
+        let steps = ended
+            .iter()
+            .filter(|e| e.phase == Phase::Steps && e.line.status != StepStatus::Skipped);
+        let mut names: Vec<_> = steps.map(|e| format!("`{}`", e.line.step)).collect();
+        names.push("any step that was interrupted".into());
+        format!(
+            "its changes were not rolled back; left to do: check the effect of {}",
+            names.join(", ")
+        )
     } else {
-        "nothing was changed"
+        "nothing was changed".into()
     };
     let outcome = Outcome {
         status: OutcomeStatus::Abandoned,
@@ -344,6 +387,8 @@ pub fn abandoned(
     Finished {
         report: crate::plan::settled(report),
         close,
+        has_left_changes: touched,
+        successor: None,
     }
 }
 
@@ -428,13 +473,28 @@ pub fn without_run(
     Finished {
         report: crate::plan::settled(report),
         close: None,
+        has_left_changes: false,
+        successor: None,
     }
 }
 
 impl Progressed {
+    fn new(intent: &Intent) -> Self {
+        Self {
+            intent: intent.clone(),
+            ended: vec![],
+            in_flight: None,
+            why: String::new(),
+            next_seq: 0,
+            previous: vec![],
+            predecessor: None,
+        }
+    }
+
     /// The playbook's steps that ran or may have, in the order they did.
     pub fn ran(&self) -> Vec<usize> {
-        let mut ran: Vec<usize> = vec![];
+        let inherited = self.predecessor.as_ref().map(|p| p.ran.clone());
+        let mut ran = inherited.unwrap_or_default();
         let ended = self
             .ended
             .iter()

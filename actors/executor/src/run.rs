@@ -13,13 +13,16 @@ mod lease_holder;
 mod leasing;
 mod messages;
 pub(crate) mod rollback;
+mod succession;
 #[cfg(test)]
 mod tests;
 
 use crate::env;
-use crate::journal::{Close, Ended, Finished, Intent, JournalRecord, Phase, Progressed};
+use crate::journal::{
+    Close, Ended, Finished, Intent, JournalRecord, Phase, Predecessor, Progressed,
+};
 use hale_model::planted::{self, Mistake};
-use hale_model::{LogLine, OutcomeStatus, Stage, StepStatus, Timestamp};
+use hale_model::{OutcomeStatus, Stage, StepStatus, Timestamp};
 use hale_playbooks::Env;
 use hale_playbooks::language::{Playbook, Step};
 use holding::Holding;
@@ -111,14 +114,6 @@ struct Stopping {
     killed: bool,
 }
 
-#[derive(Debug, Clone, Default)]
-struct Logs {
-    pre_checks: Vec<LogLine>,
-    steps: Vec<LogLine>,
-    verification: Vec<LogLine>,
-    rollback: Vec<LogLine>,
-}
-
 /// One run of a playbook.
 #[derive(Debug, Clone)]
 pub struct Run {
@@ -132,12 +127,13 @@ pub struct Run {
     began: Duration,
     seq: u64,
     ticket: u64,
-    logs: Logs,
+    /// The log of all phases.
+    ended: Vec<Ended>,
     unwritten: Vec<Ended>,
     /// The steps that ran or may have, in order.
     ran: Vec<usize>,
     /// The rollback entries that run, in order.
-    undo: Vec<usize>,
+    undo: Vec<rollback::Entry>,
     /// The verifications that passed and have to go on doing so.
     holding: Holding,
     /// Why it is undone.
@@ -147,6 +143,9 @@ pub struct Run {
     is_resolved: bool,
     is_frozen: bool,
     was_told: bool,
+    /// Whether the ledger has responded to a request for the lease.
+    has_response: bool,
+    predecessor: Option<Predecessor>,
     recovered: Option<Box<Progressed>>,
 }
 
@@ -164,7 +163,7 @@ impl Run {
             began: Duration::ZERO,
             seq: 0,
             ticket: 0,
-            logs: Logs::default(),
+            ended: vec![],
             unwritten: vec![],
             ran: vec![],
             undo: vec![],
@@ -174,6 +173,8 @@ impl Run {
             is_resolved: false,
             is_frozen: false,
             was_told: false,
+            has_response: false,
+            predecessor: None,
             recovered: None,
         }
     }
@@ -185,9 +186,6 @@ impl Run {
         run.seq = progressed.next_seq;
         run.ran = progressed.ran();
         run.why.clone_from(&progressed.why);
-        if !run.why.is_empty() {
-            run.undo = rollback::order(&run.setup.playbook, &run.ran);
-        }
         for ended in &progressed.ended {
             let is_check = ended.phase == Phase::PreChecks;
             env::remember(
@@ -197,7 +195,11 @@ impl Run {
                 &ended.line.result,
             );
             env::remember_facts(&mut run.setup.env, ended.phase, &ended.line);
-            run.log_of(ended.phase).push(ended.line.clone());
+        }
+        run.ended.clone_from(&progressed.ended);
+        run.predecessor.clone_from(&progressed.predecessor);
+        if !run.why.is_empty() {
+            run.undo = run.planned_rollback();
         }
         run.recovered = Some(Box::new(progressed));
         run
@@ -218,6 +220,9 @@ impl Run {
             Event::Resume { lease, is_open } => self.resume(lease, is_open),
             Event::Journaled { seq, result } => self.journaled(seq, result),
             Event::Leased { ask, answer } => {
+                if answer.is_ok() {
+                    self.on_ledger_response();
+                }
                 let news = self.lease.answered(self.now, ask, answer);
                 self.heard(news);
             }
@@ -324,10 +329,7 @@ impl Run {
             doing: doing.into(),
             phase: cursor.map(|c| c.phase),
             step: cursor.and_then(|c| self.step_at(c)).map(|s| s.name.clone()),
-            ended: self.logs.pre_checks.len()
-                + self.logs.steps.len()
-                + self.logs.verification.len()
-                + self.logs.rollback.len(),
+            ended: self.ended.len(),
         }
     }
 
@@ -428,7 +430,7 @@ impl Run {
                 );
             }
             State::Leasing { since } => self.mind_the_queue(since),
-            State::Regaining { since, .. } => self.mind_the_regaining(since),
+            State::Regaining { since, cursor, .. } => self.mind_the_regaining(since, cursor),
             _ => {}
         }
     }
@@ -440,17 +442,14 @@ impl Run {
             Phase::PreChecks => playbook.pre_execution_checks.get(cursor.at),
             Phase::Steps => playbook.steps.get(cursor.at),
             Phase::Verification => playbook.verification.get(cursor.at),
-            Phase::Rollback => self
-                .undo
-                .get(cursor.at)
-                .and_then(|i| playbook.rollback.get(*i)),
+            Phase::Rollback => self.undo.get(cursor.at).map(|entry| &entry.step),
         }
     }
 
     /// Its number in the playbook.
     fn index_of(&self, cursor: &Cursor) -> usize {
         match cursor.phase {
-            Phase::Rollback => self.undo.get(cursor.at).copied().unwrap_or(cursor.at),
+            Phase::Rollback => self.undo.get(cursor.at).map_or(cursor.at, |e| e.index),
             _ => cursor.at,
         }
     }
@@ -471,12 +470,21 @@ impl Run {
         }
     }
 
-    fn log_of(&mut self, phase: Phase) -> &mut Vec<LogLine> {
+    /// Adds a line to the log, and to the next journal record.
+    fn append(&mut self, ended: Ended) {
+        self.unwritten.push(ended.clone());
+        self.ended.push(ended);
+    }
+
+    /// Returns the step that the journal calls by this phase and number.
+    pub fn journaled_step(&self, phase: Phase, index: usize) -> Option<&Step> {
+        self.step_at(&self.start_of(phase, self.position_of(phase, index)))
+    }
+
+    fn position_of(&self, phase: Phase, index: usize) -> usize {
         match phase {
-            Phase::PreChecks => &mut self.logs.pre_checks,
-            Phase::Steps => &mut self.logs.steps,
-            Phase::Verification => &mut self.logs.verification,
-            Phase::Rollback => &mut self.logs.rollback,
+            Phase::Rollback => self.undo.iter().position(|e| e.index == index).unwrap_or(0),
+            _ => index,
         }
     }
 

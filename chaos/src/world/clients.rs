@@ -6,7 +6,7 @@ use super::registers;
 use super::{Due, LOOK_TTL_MS, PATIENCE_MS, TTL_MS, World};
 use crate::event::{Operation, Outcome, What};
 use hale_consensus::LedgerEvent;
-use hale_executor::journal::{self, Intent};
+use hale_executor::journal::{self, Intent, JournalRecord};
 use hale_executor::plan;
 use hale_executor::run::Event;
 use hale_model::ledger::{
@@ -173,10 +173,17 @@ impl World {
         if waits != Some(closes) {
             return self.lose_power();
         }
-        at.outbox.remove(execution);
+        let successor = at.outbox.remove(execution).and_then(|f| f.successor);
         at.journal.remove(execution.as_str());
         if let Some(lease) = at.grants.ended(execution, closes.is_some()) {
             self.close_orphan(host, lease);
+        }
+        if let Some(successor) = successor {
+            let at = &mut self.hosts[host];
+            let (name, boot) = (successor.intent.plan.execution.to_string(), at.boot);
+            at.journal
+                .insert(name, vec![(0, JournalRecord::Successor(successor))]);
+            self.after(1, Due::TakeUp { host, boot });
         }
         self.lose_power();
     }

@@ -3,11 +3,12 @@
 
 use super::notify::Alert;
 use super::{CALL_TIMEOUT, Context, timeline};
-use hale_decision::actor::Message;
+use hale_decision::actor::{Changes, Message};
 use hale_decision::incident::Doubt;
 use hale_executor::actor as executor;
+use hale_executor::journal::Finished;
 use hale_model::ledger::{Approval, ApprovalState};
-use hale_model::{ExecutionReport, Incident, OutcomeStatus, Severity};
+use hale_model::{ExecutionReport, Incident, IncidentId, OutcomeStatus, Severity};
 use std::sync::Arc;
 
 impl Context {
@@ -27,6 +28,27 @@ impl Context {
             _ => Message::Notified(id),
         };
         self.slots.decision.send(message);
+    }
+
+    pub(super) async fn on_changing(self: Arc<Self>, id: IncidentId) {
+        self.slots
+            .decision
+            .send(Message::Changes(id, Changes::Pending));
+    }
+
+    /// Reports what became of the changes of a run that did not succeed.
+    pub(super) fn report_changes(&self, finished: &Finished) {
+        let report = &finished.report;
+        let changes = match report.outcome.status {
+            OutcomeStatus::Success => return,
+            _ if finished.successor.is_some() => return,
+            _ if finished.has_left_changes => Changes::Left,
+            _ if report.execution_log.is_empty() => return,
+            _ => Changes::Settled,
+        };
+        self.slots
+            .decision
+            .send(Message::Changes(report.incident.id.clone(), changes));
     }
 
     pub(super) async fn on_unattended(self: Arc<Self>, (incident, why): (Incident, String)) {

@@ -6,6 +6,7 @@ mod attention;
 pub(crate) mod autonomy;
 pub(crate) mod cache;
 mod check_results;
+mod intervention;
 mod ledger_events;
 mod maintenance;
 mod notes;

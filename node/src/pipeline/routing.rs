@@ -207,6 +207,7 @@ impl Context {
     pub(super) async fn on_finished(self: Arc<Self>, finished: Finished) -> Result<(), String> {
         let evidence = self.evidence_from(&finished.report).await;
         let id = finished.report.incident.id.clone();
+        self.report_changes(&finished);
         self.report_attention(&finished.report);
         match finished.report.outcome.status {
             _ if finished.report.continues_as_approval() => {}

@@ -193,6 +193,8 @@ impl Context {
                     .collect())
             }),
             finished: context_port(self, Self::on_finished),
+            changing: context_port(self, Self::on_changing),
+            intervention: context_port(self, Self::intervention),
             progress: context_port(self, Self::on_progress),
             leases: context_port(self, |context, ()| async move {
                 let leases = context

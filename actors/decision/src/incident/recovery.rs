@@ -28,6 +28,8 @@ pub enum Doubt {
     CheckNotPassing(String),
     /// The node lost the incident's signals.
     StateLost,
+    /// A run left changes that it should have rolled back.
+    ChangesLeft,
 }
 
 impl fmt::Display for Doubt {
@@ -42,6 +44,7 @@ impl fmt::Display for Doubt {
                 write!(f, "{series} has not returned to its earlier level")
             }
             Self::CheckNotPassing(check) => write!(f, "the check {check} has not passed again"),
+            Self::ChangesLeft => write!(f, "a run did not complete its rollback"),
             Self::StateLost => write!(f, "the node lost the incident's state in a restart"),
         }
     }

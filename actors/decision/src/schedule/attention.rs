@@ -51,6 +51,14 @@ impl Scheduler {
         let (store, states) = (&self.store, &self.states);
         let mut doubts = BTreeMap::new();
         let may_end = |id: &IncidentId, quiet: &Quiet| {
+            let unsettled = store.unsettled(id);
+            if unsettled.keeps_open(quiet) {
+                return false;
+            }
+            if unsettled.is_left {
+                doubts.insert(id.clone(), Doubt::ChangesLeft);
+                return true;
+            }
             let attention = store.attention(id);
             let is_verified = attention == Some(Attention::Verified);
             let Some(doubt) = quiet.doubt.clone().filter(|_| !is_verified) else {
@@ -110,7 +118,11 @@ impl Scheduler {
     }
 
     fn on_relapse(&mut self, now: Instant, id: &IncidentId, was_skipped: bool, at: Timestamp) {
-        if was_skipped {
+        let mut unsettled = self.store.unsettled(id);
+        if std::mem::take(&mut unsettled.is_left) {
+            // The fault is no longer hidden, so its recovery can be measured.
+            self.set_unsettled(id, unsettled);
+        } else if was_skipped {
             self.store.mark_needed_after_all(id);
         } else {
             self.effects.push(Effect::ReportStillFailing(id.clone()));

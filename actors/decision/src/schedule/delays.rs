@@ -84,6 +84,10 @@ pub(super) const LOG_BURST_WINDOW: Duration = secs(60);
 pub(super) const UNATTENDED_TIMEOUT: Duration = secs(600);
 /// The same for a fault that has returned.
 pub(super) const RELAPSE_TIMEOUT: Duration = secs(60);
+/// How long an incident without signals waits for the end of a run that may still roll back.
+pub(super) const PENDING_CHANGES_TIMEOUT: Duration = Duration::from_secs(3600);
+/// How long an incident without signals stays open after an incomplete rollback.
+pub(super) const LEFT_CHANGES_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// Interval at which that escalation is repeated until a notification is confirmed.
 pub(super) const ESCALATION_RETRY_DELAY: Duration = secs(60);
 /// Time for which an incident without a measured recovery stays open after its signals stop. After

@@ -216,8 +216,10 @@ impl Scheduler {
         self.save_record(&decided);
         // An incident that resolved during its evaluation must not start a run.
         if is_new && self.is_open(&id) {
-            // The next playbook gets its own post-check.
-            self.state(&id).post_check = None;
+            // The next playbook gets its own post-check. That of an incomplete rollback goes on.
+            if !self.store.unsettled(&id).is_left {
+                self.state(&id).post_check = None;
+            }
             self.effects.push(Effect::ReportDecision(decided));
         }
     }

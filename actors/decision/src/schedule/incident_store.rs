@@ -1,6 +1,7 @@
 //! The bounded, persisted history of incidents and their decisions.
 
 use super::attention::Attention;
+use super::changes::Unsettled;
 use super::delays::RUN_GRACE_PERIOD;
 use super::{Attempts, Decided, Kept};
 use hale_model::{Decision, Incident, IncidentId, IncidentState, PlaybookName, Route, Timestamp};
@@ -20,6 +21,8 @@ pub(crate) struct Record {
     /// Absent in the records of earlier versions.
     #[serde(default)]
     attention: Option<Attention>,
+    #[serde(default)]
+    unsettled: Unsettled,
     decisions: Vec<Decision>,
     /// The last chosen playbook failed its pre-checks and changed nothing.
     #[serde(default)]
@@ -51,6 +54,7 @@ impl Record {
         Self {
             incident: incident.clone(),
             attention: Some(Attention::starting(incident.updated_at)),
+            unsettled: Unsettled::default(),
             decisions: vec![],
             is_declined: false,
             extent_at_decline: 0,
@@ -295,6 +299,16 @@ impl IncidentStore {
     pub(super) fn set_attention(&mut self, id: &IncidentId, attention: Attention) {
         if let Some(record) = self.0.get_mut(id) {
             record.attention = Some(attention);
+        }
+    }
+
+    pub(super) fn unsettled(&self, id: &IncidentId) -> Unsettled {
+        self.0.get(id).map(|r| r.unsettled).unwrap_or_default()
+    }
+
+    pub(super) fn set_unsettled(&mut self, id: &IncidentId, unsettled: Unsettled) {
+        if let Some(record) = self.0.get_mut(id) {
+            record.unsettled = unsettled;
         }
     }
 

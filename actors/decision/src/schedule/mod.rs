@@ -19,12 +19,14 @@
 //! | run succeeded, fault persists or returns | Evaluate, and report the result in any case. |
 //! | run was skipped, fault returns | Evaluate; the same playbook may run. |
 //! | signals stop, recovery not measured | Stay open until a person is notified, then close. |
+//! | signals stop, changes are pending or were left | Stay open. |
 //! | a notification is overdue | Escalate on [`Timer::Escalate`]. |
 //! | pending probe is due | Evaluate; use the result only if that probe now matches. |
 //! | operator responded | Stop running pending probes. |
 
 pub(crate) mod attempts;
 mod attention;
+mod changes;
 mod delays;
 mod evaluation;
 mod incident_store;
@@ -37,6 +39,7 @@ pub(crate) mod search;
 mod transient;
 
 pub use attempts::Attempts;
+pub use changes::Changes;
 pub use delays::Timer;
 pub use incident_store::Why;
 pub use maintenance::WindowQuery;
@@ -44,6 +47,7 @@ pub use recheck::RecheckState;
 
 use crate::incident::{Change, Correlator, Remembered};
 use attention::Attention;
+use changes::Unsettled;
 use delays::{DECLINED_RETRY_DELAY, FALLBACK_DELAY};
 use hale_model::ledger::Window;
 use hale_model::{Decision, Digest, Incident, IncidentId, Observed, ServiceName, Timestamp};
@@ -97,6 +101,8 @@ pub enum Event {
     /// A person was notified that the incident needs them, or denied its plan. An approval request
     /// counts only once it has ended.
     Notified(IncidentId),
+    /// A run that has a rollback starts to change the host, or has ended.
+    Changes(IncidentId, Changes),
     /// An operator approved or denied a request.
     Answered(IncidentId),
 }
@@ -197,7 +203,8 @@ impl Scheduler {
             let is_pending = store.held(id).is_some() || store.unreported(id).is_some();
             let state = IncidentState {
                 awaits_index: !store.is_decided(id) || is_pending,
-                post_check: is_verified.then(|| PostCheck::new(now, false)),
+                post_check: (is_verified || store.unsettled(id).is_left)
+                    .then(|| PostCheck::new(now, false)),
                 recheck: Some(Recheck::new(now)),
                 ..IncidentState::default()
             };
@@ -241,7 +248,11 @@ impl Scheduler {
                 self.store.mark_ineffective(&id);
                 self.evaluate(now, &id);
             }
-            Event::Succeeded(id) => self.state(&id).post_check = Some(PostCheck::new(now, false)),
+            Event::Changes(id, changes) => self.on_changes(now, &id, changes),
+            Event::Succeeded(id) => {
+                self.set_unsettled(&id, Unsettled::default());
+                self.state(&id).post_check = Some(PostCheck::new(now, false));
+            }
             Event::Skipped(id) => self.state(&id).post_check = Some(PostCheck::new(now, true)),
             Event::Verified(id) => self.set_attention(&id, Attention::Verified),
             Event::Notified(id) => self.set_attention(&id, Attention::Notified),

@@ -3,7 +3,7 @@
 use super::command::{self, Invocation};
 use super::{
     Context, Stop, Tools, Tried, inspect, journal, link, mount, mysql_query, path, redis_command,
-    script, service, sysctl, undo,
+    running_state, script, service, sysctl, undo,
 };
 use crate::run::{ActionResult, Perform};
 use hale_host::Output;
@@ -24,6 +24,9 @@ impl Attempt<'_> {
     /// Performs the action, or returns `None` if it has another type. These actions handle stop
     /// requests themselves.
     pub(super) async fn run(&self) -> Option<Tried> {
+        if let Err(why) = running_state::remember(self).await {
+            return Some(Err(why));
+        }
         Some(match &self.perform.step.action {
             Action::Service(step) => service::run(self, step).await,
             Action::Inspect(step) => inspect::run(self, step).await,

@@ -20,6 +20,7 @@ mod path;
 pub(crate) mod process;
 mod redis_command;
 pub mod requirements;
+mod running_state;
 mod script;
 mod service;
 mod sql_query;

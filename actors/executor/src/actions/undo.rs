@@ -2,8 +2,11 @@
 //! previous one is journaled before the wanted one is set, so a rollback can restore it even after a
 //! crash of the node.
 
-use super::{Attempt, Tried, link, lock, mount, mysql_query, path, redis_command, sysctl};
+use super::{
+    Attempt, Tried, link, lock, mount, mysql_query, path, redis_command, running_state, sysctl,
+};
 use crate::run::ActionResult;
+use crate::run::rollback::running_state::final_key;
 use hale_model::port::Port;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -19,6 +22,7 @@ pub(crate) enum State {
     Mount(mount::State),
     Mysql(mysql_query::State),
     Redis(redis_command::State),
+    Running(running_state::State),
 }
 
 /// The state before a step changed it.
@@ -46,6 +50,10 @@ impl UndoLog {
 
     pub(crate) fn is_empty(&self) -> bool {
         lock(&self.entries).is_empty()
+    }
+
+    pub(super) fn contains(&self, is_it: impl Fn(&State) -> bool) -> bool {
+        lock(&self.entries).iter().any(|entry| is_it(&entry.state))
     }
 
     pub(super) fn of_step(&self, step: &str) -> Vec<State> {
@@ -80,10 +88,13 @@ impl Attempt<'_> {
 
     /// Journals the state that a change is about to replace.
     pub(super) async fn remember(&self, previous: State) -> Result<(), String> {
-        let entry = Previous {
-            step: self.perform.step.name.clone(),
-            state: previous,
-        };
+        self.remember_as(self.perform.step.name.clone(), previous)
+            .await
+    }
+
+    /// Journals a state for the rollback step that `undoes` this key.
+    pub(super) async fn remember_as(&self, step: String, state: State) -> Result<(), String> {
+        let entry = Previous { step, state };
         let saved = self.context.undo.push(entry).await;
         saved.map_err(|why| format!("failed to journal the previous state: {why}"))?;
         if self.stop.is_requested() {
@@ -110,6 +121,7 @@ impl Attempt<'_> {
             State::Link(state) => link::set(self, state).await,
             State::Mount(state) => mount::set(self, state).await,
             State::Mysql(state) => mysql_query::set(self, state).await,
+            State::Running(state) => running_state::set(self, state).await,
             State::Redis(state) => redis_command::set(self, state).await,
         }
     }
@@ -122,6 +134,9 @@ pub(super) async fn run(attempt: &Attempt<'_>, restores: &hale_playbooks::Templa
     let message = match (changed, attempt.text(restores)) {
         (true, Ok(what)) => format!("restored {what}"),
         (true, Err(_)) => format!("restored the state before `{step}`"),
+        (false, Ok(what)) if step.ends_with(&final_key("")) => {
+            format!("{what} needs no further change")
+        }
         (false, _) => format!("`{step}` left nothing to restore"),
     };
     Ok(ActionResult::success(json!({"changed": changed}), message))

@@ -2,10 +2,13 @@
 
 use super::Message;
 use super::shared::{Owned, Shared, monotonic, persist, wall};
+use super::succession::{self, InterventionQuery};
 use crate::actions::{Context, Level, Previous, Stop, UndoLog, end_leftovers, lock, templates};
 use crate::journal::{self, JournalWrite, Progressed};
 use crate::plan;
-use crate::run::{ActionResult, Effect, Event, Guard, Perform, Run, Running, Setup};
+use crate::run::{
+    ActionResult, Effect, Event, Guard, Perform, Point, Run, Running, Setup, rollback,
+};
 use hale_model::execution::Mode;
 use hale_model::ledger::{Acquire, Answer, Command, EntryKind, Lease, LedgerError, Refusal, Scope};
 use hale_model::{ExecutionId, IncidentId, IncidentState};
@@ -104,6 +107,7 @@ pub(super) fn start(
         undo: Arc::new(undo_log(&shared, &execution, previous)),
     };
     let driver = Driver {
+        executor: myself.clone(),
         shared,
         run,
         context,
@@ -115,6 +119,7 @@ pub(super) fn start(
         guard: None,
         journaled: vec![],
         has_closed: false,
+        is_changing: false,
     };
     let (myself, id) = (myself.clone(), execution.clone());
     let task = tokio::spawn(async move {
@@ -141,6 +146,7 @@ fn undo_log(shared: &Arc<Shared>, execution: &ExecutionId, previous: Vec<Previou
 }
 
 struct Driver {
+    executor: ActorRef<Message>,
     shared: Arc<Shared>,
     run: Run,
     context: Context,
@@ -155,6 +161,8 @@ struct Driver {
     journaled: Vec<String>,
     /// Whether it ended with its grant closed.
     has_closed: bool,
+    /// Whether it has reported that it makes changes.
+    is_changing: bool,
 }
 
 impl Driver {
@@ -238,7 +246,10 @@ impl Driver {
                 });
             }
             Effect::Guard(guard) => self.guard(*guard),
-            Effect::Perform(perform) => self.perform(*perform),
+            Effect::Perform(perform) => {
+                self.announce(&perform).await;
+                self.perform(*perform);
+            }
             Effect::Stop { ticket } => {
                 if let Some((_, stop)) = self.action.as_ref().filter(|(t, _)| *t == ticket) {
                     let _ = stop.send(Level::Gently);
@@ -262,8 +273,19 @@ impl Driver {
                 forget.extend(approval.map(journal::question_key));
                 forget.sort();
                 forget.dedup();
-                self.shared.hand_over(*finished, forget).await;
+                if let Some(next) = succession::hand_over(&self.shared, *finished, forget).await {
+                    let _ = self.executor.cast(Message::Successor(Box::new(next)));
+                }
             }
+        }
+    }
+
+    /// Reports the first change of a run that has a rollback, so that its incident stays open.
+    async fn announce(&mut self, perform: &Perform) {
+        let is_change = perform.phase == journal::Phase::Steps && rollback::touches(&perform.step);
+        if is_change && !self.is_changing && !self.run.playbook().rollback.is_empty() {
+            self.is_changing = true;
+            (self.shared.ports.changing)(self.run.intent().plan.incident.clone()).await;
         }
     }
 
@@ -278,7 +300,21 @@ impl Driver {
     fn guard(&mut self, guard: Guard) {
         let shared = Arc::clone(&self.shared);
         let (intent, playbook) = (self.run.intent().clone(), self.run.playbook().clone());
+        let predecessor = self
+            .run
+            .predecessor()
+            .filter(|_| guard.point == Point::Admission);
+        let query = predecessor.map(|predecessor| InterventionQuery {
+            scope: intent.plan.scope.clone(),
+            since: predecessor.fence,
+        });
         let examination = self.later(async move {
+            if let Some(query) = query
+                && let Some(verdict) = succession::intervention(&shared, query).await
+            {
+                let ticket = guard.ticket;
+                return Event::Guarded { ticket, verdict };
+            }
             let (_running, stop) = Stop::channel();
             let guards = shared.guards(&intent, &playbook, &guard.env, stop);
             Event::Guarded {
@@ -352,14 +388,8 @@ impl Driver {
 
     /// What a dead node's step still has running is ended before anything else is done.
     async fn end_leftovers(&self, f: &journal::InFlight) {
-        let playbook = self.run.playbook();
-        let steps = match f.phase {
-            journal::Phase::PreChecks => &playbook.pre_execution_checks,
-            journal::Phase::Steps => &playbook.steps,
-            journal::Phase::Verification => &playbook.verification,
-            journal::Phase::Rollback => &playbook.rollback,
-        };
-        let Some(name) = steps.get(f.index).map(|s| s.name.clone()) else {
+        let step = self.run.journaled_step(f.phase, f.index);
+        let Some(name) = step.map(|step| step.name.clone()) else {
             return;
         };
         let (execution, phase) = (self.context.execution.clone(), f.phase);

@@ -2,7 +2,7 @@
 
 use super::driver::{Start, look_up};
 use super::shared::{Shared, persist, wall};
-use super::{Message, State, approvals};
+use super::{Message, State, approvals, succession};
 use crate::journal::{self, Asked, Finished, Intent, Progressed, Recovery};
 use crate::run::Setup;
 use hale_model::execution::Mode;
@@ -34,11 +34,12 @@ pub struct Recovered {
     is_frozen: bool,
 }
 
-struct Found {
-    progressed: Box<Progressed>,
-    keys: Vec<String>,
-    lease: Option<Lease>,
-    env: Env,
+/// A run to continue from its journal records.
+pub struct Found {
+    pub(super) progressed: Box<Progressed>,
+    pub(super) keys: Vec<String>,
+    pub(super) lease: Option<Lease>,
+    pub(super) env: Env,
 }
 
 /// Looks for it beside the mailbox: the ledger may need a moment to answer.
@@ -85,8 +86,15 @@ async fn find(shared: &Shared) -> Recovered {
     for (id, records) in &found.runs {
         let lease = own.iter().find(|l| l.execution.as_str() == id).cloned();
         match journal::recover(records) {
+            Recovery::HandOver(finished, _) if finished.successor.is_some() => {
+                out.runs
+                    .extend(succession::hand_over(shared, *finished, key_of(id)).await);
+            }
             Recovery::HandOver(finished, _) => out.over.push((*finished, key_of(id))),
             Recovery::TakeUp(progressed) => {
+                // The predecessor's own report closes its lease, and may still be in the outbox.
+                let predecessor = progressed.predecessor.as_ref().map(|p| &p.execution);
+                out.orphans.retain(|l| Some(&l.execution) != predecessor);
                 let intent = &progressed.intent;
                 let env = shared.env(&intent.incident, &intent.plan.params).await;
                 out.runs.push(Found {
@@ -207,13 +215,16 @@ impl State {
         });
     }
 
-    fn take_up(&mut self, myself: &ActorRef<Message>, found: Found, is_open: bool) {
+    pub(super) fn take_up(&mut self, myself: &ActorRef<Message>, found: Found, is_open: bool) {
         let Found {
             progressed,
             keys,
             lease,
             mut env,
         } = found;
+        if let Some(predecessor) = &progressed.predecessor {
+            self.grants.ended(&predecessor.execution, true);
+        }
         let plan = &progressed.intent.plan;
         let playbook = self.playbook(&plan.playbook);
         let playbook = playbook.filter(|p| p.digest == plan.playbook_digest);

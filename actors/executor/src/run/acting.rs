@@ -421,12 +421,11 @@ impl Run {
         });
         self.tell(stage, text, detail);
         let index = self.index_of(&cursor);
-        self.unwritten.push(Ended {
+        self.append(Ended {
             phase: cursor.phase,
             index,
-            line: line.clone(),
+            line,
         });
-        self.log_of(cursor.phase).push(line);
     }
 }
 

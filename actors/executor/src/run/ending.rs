@@ -3,12 +3,14 @@
 use super::leasing::resolved_alone;
 use super::rollback;
 use super::{Close, Cursor, Effect, Finished, JournalRecord, Run, State, Stopping, Then};
-use crate::journal::Phase;
+use crate::journal::{Phase, Successor};
 use crate::plan;
 use hale_model::execution::Mode;
 use hale_model::ledger::Disposition;
 use hale_model::{ExecutionReport, Outcome, OutcomeStatus, Stage, StepStatus};
+use hale_playbooks::language::Step;
 use serde_json::json;
+use std::collections::BTreeSet;
 
 /// The longest reason in a report, in bytes.
 const MAX_REASON_BYTES: usize = 2048;
@@ -102,6 +104,11 @@ impl Run {
     fn end_of_rollback(&self) -> Next {
         let why = &self.why;
         match &self.undo_failed {
+            // A failure before a restart of the node shows only in the log.
+            None if self.undo.iter().any(|entry| !self.is_done(entry)) => Next::End(
+                OutcomeStatus::Failed,
+                format!("{why}; the rollback is incomplete"),
+            ),
             None => Next::End(
                 OutcomeStatus::RolledBack,
                 format!("{why}; the changes were rolled back"),
@@ -119,6 +126,47 @@ impl Run {
         }
     }
 
+    /// Returns the rollback of the steps that have run.
+    pub(super) fn planned_rollback(&self) -> Vec<rollback::Entry> {
+        let has_failed = |step: &Step| {
+            let mut ended = self.ended.iter();
+            let last = ended.rfind(|e| e.phase == Phase::Steps && e.line.step == step.name);
+            last.is_some_and(|e| matches!(e.line.status, StepStatus::Failed | StepStatus::Warned))
+        };
+        rollback::running_state::plan(&self.setup.playbook, &self.ran, &self.setup.env, has_failed)
+    }
+
+    fn is_done(&self, entry: &rollback::Entry) -> bool {
+        use StepStatus::{Skipped, Success, Warned};
+        let line = self.last_attempt(entry.index);
+        line.is_some_and(|line| matches!(line.status, Success | Skipped | Warned))
+    }
+
+    /// Describes what a run leaves on the host if it ends now, unless the playbook intends that.
+    fn left_behind(&self, status: OutcomeStatus) -> Option<String> {
+        let is_cut_short = status == OutcomeStatus::Abandoned
+            || !self.why.is_empty()
+            || self.predecessor.is_some();
+        let is_complete = matches!(status, OutcomeStatus::Success | OutcomeStatus::RolledBack);
+        if !is_cut_short || is_complete || !self.has_touched() {
+            return None;
+        }
+        let mut entries = self.planned_rollback();
+        entries.retain(|entry| !self.is_done(entry));
+        let mut tasks: Vec<_> = entries.iter().map(|e| e.purpose(&self.setup.env)).collect();
+        if tasks.is_empty() {
+            let ran = self
+                .ran
+                .iter()
+                .filter_map(|at| self.setup.playbook.steps.get(*at));
+            let changes = ran.filter(|step| rollback::touches(step));
+            tasks.extend(changes.map(|step| format!("check the effect of `{}`", step.name)));
+        }
+        let mut seen = BTreeSet::new();
+        tasks.retain(|task| seen.insert(task.clone()));
+        Some(tasks.join(", "))
+    }
+
     /// Undoes what was done, if anything was.
     pub(super) fn roll_back(&mut self, why: String) {
         if !self.has_touched() {
@@ -127,7 +175,7 @@ impl Run {
                 format!("{why}; nothing was changed"),
             );
         }
-        self.undo = rollback::order(&self.setup.playbook, &self.ran);
+        self.undo = self.planned_rollback();
         if self.undo.is_empty() {
             let reason = self.setup.playbook.no_rollback_reason.as_deref();
             let reason = reason.unwrap_or("the playbook has no rollback for these changes");
@@ -141,8 +189,22 @@ impl Run {
     }
 
     /// The run is over: its report is written down, then handed over.
-    pub(super) fn conclude(&mut self, status: OutcomeStatus, mut reason: String) {
+    pub(super) fn conclude(&mut self, status: OutcomeStatus, reason: String) {
+        self.finish(status, reason, None);
+    }
+
+    pub(super) fn finish(
+        &mut self,
+        status: OutcomeStatus,
+        mut reason: String,
+        successor: Option<Box<Successor>>,
+    ) {
         hale_model::redact::in_place(&mut reason);
+        let left = self.left_behind(status);
+        if let Some(left) = &left {
+            let cause = plan::cut(&reason, MAX_REASON_BYTES / 2);
+            reason = format!("{cause}; left to do: {}", hale_model::redact::text(left));
+        }
         if status == OutcomeStatus::Escalated && !self.needs_approval() {
             self.tell(Stage::Escalated, reason.clone(), json!({"status": status}));
         }
@@ -152,7 +214,12 @@ impl Run {
         });
         self.lease.rest();
         let report = plan::settled(self.report(status, reason));
-        let finished = Box::new(Finished { report, close });
+        let finished = Box::new(Finished {
+            report,
+            close,
+            has_left_changes: left.is_some(),
+            successor,
+        });
         self.write(
             JournalRecord::Finished(finished.clone()),
             Then::Finish(finished),
@@ -169,9 +236,13 @@ impl Run {
         }
     }
 
-    fn report(&mut self, status: OutcomeStatus, reason: String) -> ExecutionReport {
+    fn report(&self, status: OutcomeStatus, reason: String) -> ExecutionReport {
         let intent = self.setup.intent.clone();
-        let logs = std::mem::take(&mut self.logs);
+        let log_of = |phase| -> Vec<_> {
+            let ended = self.ended.iter().filter(|ended| ended.phase == phase);
+            ended.map(|ended| ended.line.clone()).collect()
+        };
+        let rollback_log = log_of(Phase::Rollback);
         let is_fine = matches!(status, OutcomeStatus::Success | OutcomeStatus::SelfResolved);
         let resolution = self.wall.since(intent.incident.opened_at);
         let outcome = Outcome {
@@ -179,7 +250,7 @@ impl Run {
             resolution_time_seconds: resolution.as_millis() as f64 / 1000.0,
             verification_passed: status == OutcomeStatus::Success
                 && !self.setup.playbook.verification.is_empty(),
-            rollback_triggered: !logs.rollback.is_empty(),
+            rollback_triggered: !rollback_log.is_empty(),
             human_intervention_required: !is_fine || intent.mode != Mode::Autonomous,
             reason: plan::cut(&reason, MAX_REASON_BYTES),
         };
@@ -191,10 +262,10 @@ impl Run {
             fence: self.lease.fence(),
             started_at: intent.started_at,
             ended_at: self.wall,
-            pre_check_log: logs.pre_checks,
-            execution_log: logs.steps,
-            verification_log: logs.verification,
-            rollback_log: logs.rollback,
+            pre_check_log: log_of(Phase::PreChecks),
+            execution_log: log_of(Phase::Steps),
+            verification_log: log_of(Phase::Verification),
+            rollback_log,
             outcome,
         }
     }

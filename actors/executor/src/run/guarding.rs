@@ -60,6 +60,9 @@ impl Run {
         }
         // Waiting for a guard does not count towards the playbook's `max_duration`.
         self.began += self.now.saturating_sub(since);
+        if point == Point::Admission && self.predecessor.is_some() {
+            return self.take_over(verdict);
+        }
         let left = match self.has_touched() {
             true => "the earlier steps were not rolled back",
             false => "nothing was changed",

@@ -5,6 +5,7 @@ use crate::journal::{Ended, Phase, Progressed};
 use hale_model::ledger::{Lease, Refusal};
 use hale_model::planted::{self, Mistake};
 use hale_model::{Fence, LogLine, OutcomeStatus, Stage, StepStatus};
+use hale_playbooks::language::Action;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -45,7 +46,7 @@ impl Run {
 
     fn refused(&mut self, refusal: Refusal) {
         match &self.state {
-            State::Regaining { .. } => self.abandon(&refusal.to_string()),
+            State::Regaining { cursor, .. } => self.abandon(&refusal.to_string(), cursor.phase),
             // An older question may still become a grant: it has to be closed then.
             State::Leasing { .. } if !self.lease.is_settled() => {}
             State::Leasing { since } => match refusal {
@@ -83,11 +84,14 @@ impl Run {
 
     fn gone(&mut self, why: &str) {
         match self.state {
+            State::Leasing { .. } if self.predecessor.is_some() => {
+                self.abandon(why, Phase::PreChecks)
+            }
             State::Leasing { .. } => {
                 let why = format!("nothing was run: {why}; `hale status` shows the Raft group");
                 self.conclude(OutcomeStatus::Escalated, why);
             }
-            State::Regaining { .. } => self.abandon(why),
+            State::Regaining { cursor, .. } => self.abandon(why, cursor.phase),
             _ => {}
         }
     }
@@ -142,13 +146,11 @@ impl Run {
         self.lease.want_again(self.now);
     }
 
-    pub(super) fn mind_the_regaining(&mut self, since: Duration) {
+    pub(super) fn mind_the_regaining(&mut self, since: Duration, cursor: Cursor) {
         let wait = self.setup.limits.regain_wait;
         if self.now >= since + wait {
-            self.abandon(&format!(
-                "failed to reacquire the lease within {} s",
-                wait.as_secs()
-            ));
+            let why = format!("failed to reacquire the lease within {} s", wait.as_secs());
+            self.abandon(&why, cursor.phase);
         }
     }
 
@@ -175,15 +177,6 @@ impl Run {
         }
     }
 
-    fn abandon(&mut self, why: &str) {
-        let left = if self.has_touched() {
-            "its changes were not rolled back: inspect the host before running anything else on it"
-        } else {
-            "nothing was changed"
-        };
-        self.conclude(OutcomeStatus::Abandoned, format!("{why}; {left}"));
-    }
-
     pub(super) fn resume(&mut self, lease: Option<Lease>, is_open: bool) {
         let Some(progressed) = self.recovered.take() else {
             return;
@@ -203,13 +196,19 @@ impl Run {
             Some(lease) => {
                 self.lease.know(lease.fence);
                 self.state = State::Leasing { since: self.now };
-                self.abandon("the node stopped during the run and its lease expired");
+                self.abandon(
+                    "the node stopped during the run and its lease expired",
+                    cursor.phase,
+                );
             }
             None if progressed.in_flight.is_some() => {
                 self.state = State::Leasing { since: self.now };
-                self.abandon("the node stopped during the run and its lease was closed");
+                self.abandon(
+                    "the node stopped during the run and its lease was closed",
+                    cursor.phase,
+                );
             }
-            None if is_open => {
+            None if is_open || self.predecessor.is_some() => {
                 self.state = State::Leasing { since: self.now };
                 self.lease.want_again(self.now);
             }
@@ -225,11 +224,7 @@ impl Run {
         let Some(f) = &progressed.in_flight else {
             return self.start_of(Phase::PreChecks, 0);
         };
-        let at = match f.phase {
-            Phase::Rollback => self.undo.iter().position(|i| *i == f.index).unwrap_or(0),
-            _ => f.index,
-        };
-        let mut cursor = self.start_of(f.phase, at);
+        let mut cursor = self.start_of(f.phase, self.position_of(f.phase, f.index));
         cursor.since_wall = f.at;
         if let Some(step) = self.step_at(&cursor) {
             let line = LogLine {
@@ -243,18 +238,17 @@ impl Run {
                 attempts: f.attempt,
             };
             // Written with the next record: that it ran must outlast another death of the node.
-            self.unwritten.push(Ended {
+            self.append(Ended {
                 phase: f.phase,
                 index: f.index,
-                line: line.clone(),
+                line,
             });
-            self.log_of(f.phase).push(line);
         }
         cursor
     }
 
     /// The lease is held again. What was begun goes on only where that can't do harm.
-    fn take_up(&mut self, cursor: Cursor, in_flight: bool) {
+    pub(super) fn take_up(&mut self, cursor: Cursor, in_flight: bool) {
         // Whatever is verified is verified from its beginning.
         self.holding = Holding::default();
         if !self.has_touched() {
@@ -262,7 +256,15 @@ impl Run {
             return;
         }
         let is_idempotent = self.setup.playbook.idempotent;
+        // Restoring a journaled state twice does no harm.
+        let is_undo = self
+            .step_at(&cursor)
+            .is_some_and(|step| matches!(step.action, Action::Undo { .. }));
         match cursor.phase {
+            Phase::PreChecks if self.predecessor.is_some() => {
+                self.began = self.now;
+                self.guard(cursor, Point::Admission);
+            }
             Phase::PreChecks => self.go(self.start_of(Phase::PreChecks, 0)),
             Phase::Steps if is_idempotent && !self.is_resolved => {
                 self.go(self.start_of(Phase::Steps, cursor.at));
@@ -276,7 +278,7 @@ impl Run {
                 self.roll_back(format!("the run was interrupted and cannot resume: {why}"));
             }
             Phase::Verification => self.go(self.start_of(Phase::Verification, 0)),
-            Phase::Rollback if in_flight && !is_idempotent => {
+            Phase::Rollback if in_flight && !is_idempotent && !is_undo => {
                 let name = self
                     .step_at(&cursor)
                     .map_or("a rollback step", |s| s.name.as_str())

@@ -1,7 +1,29 @@
 //! What is undone, and in which order.
 
+pub(crate) mod running_state;
+
+use hale_playbooks::Env;
 use hale_playbooks::language::host::ServiceOperation;
 use hale_playbooks::language::{Action, FileOperation, Playbook, ProcessOperation, Step};
+
+/// A step of a rollback.
+#[derive(Debug, Clone)]
+pub(crate) struct Entry {
+    /// Its number in the journal. The playbook's own steps come first.
+    pub(crate) index: usize,
+    pub(crate) step: Step,
+}
+
+impl Entry {
+    /// Describes what is missing if the step does not succeed.
+    pub(crate) fn purpose(&self, env: &Env) -> String {
+        let Action::Undo { restores } = &self.step.action else {
+            return format!("run `{}`", self.step.name);
+        };
+        let what = restores.render_text(env);
+        format!("restore {}", what.as_deref().unwrap_or(restores.as_str()))
+    }
+}
 
 /// Which of the playbook's rollback entries run, given the steps that ran or may have, in order:
 /// the entries of the last step first, and those that undo no step in particular at the end.

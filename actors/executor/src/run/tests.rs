@@ -5,6 +5,7 @@ mod crash;
 mod faults;
 mod guards;
 mod library;
+mod succession;
 mod world;
 
 use super::{Effect, Event, Run};

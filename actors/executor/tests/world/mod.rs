@@ -218,6 +218,8 @@ fn ports(outside: &Arc<Mutex<Outside>>) -> Ports {
     let lookups = lookups();
     let freeze = with();
     Ports {
+        changing: port(|_| async {}),
+        intervention: port(|_| async { Ok(None) }),
         frozen: port(move |()| {
             let frozen = freeze.lock().unwrap().frozen;
             async move { Ok(frozen) }

@@ -4,6 +4,7 @@ use super::simulation::Mask::{Learned, Silent};
 use super::simulation::Step::{Failing, Fixed, Hide, Lossy, Told};
 use super::*;
 use crate::incident::Saved;
+use crate::schedule::{Changes, Timer};
 
 /// Runs the steps until second 800, and compares the log without its evaluations.
 #[track_caller]
@@ -179,4 +180,40 @@ proptest! {
             );
         }
     }
+}
+
+const PENDING: Step = Send("db", |id| Event::Changes(id, Changes::Pending));
+
+#[test]
+fn an_incident_does_not_resolve_while_its_run_may_roll_back() {
+    let healthy = [Start("db", Down), Until(5), PENDING, Stop("db"), Until(50)];
+    let settled = Send("db", |id| Event::Changes(id, Changes::Settled));
+    check(
+        &[&healthy[..], &[settled]].concat(),
+        "execute:a@0 resolved@53",
+    );
+    check(
+        &[&healthy[..], &[Fixed("db")]].concat(),
+        "execute:a@0 resolved@51",
+    );
+}
+
+#[test]
+fn an_incomplete_rollback_keeps_the_incident_of_a_healthy_service_open() {
+    let left = Send("db", |id| Event::Changes(id, Changes::Left));
+    let steps = [
+        Start("db", Down),
+        Until(5),
+        PENDING,
+        Stop("db"),
+        left,
+        Told("db"),
+        Until(50),
+    ];
+    let then = |more: &[Step]| [&steps[..], more].concat();
+    check(&then(&[Restart, IndexReady]), "execute:a@0");
+    check(&then(&[Fixed("db")]), "execute:a@0 resolved@51");
+    check(&then(&[Until(90_000)]), "execute:a@0 closed@86408");
+    let relapse = [Start("db", Down), Until(200), Stop("db")];
+    check(&then(&relapse), "execute:a@0 overdue@114 resolved@203");
 }

@@ -277,14 +277,14 @@ impl World {
                 phase: p, index, ..
             } => {
                 assert_eq!(
-                    (p, steps[index].name.as_str()),
+                    (p, self.run.journaled_step(p, index).unwrap().name.as_str()),
                     (phase, name),
                     "the journal's last"
                 );
             }
             other => panic!("{name} runs after {other:?}"),
         }
-        if phase == Phase::Rollback {
+        if phase == Phase::Rollback && steps.iter().any(|step| step.name == name) {
             self.check_order(&playbook, name);
         }
         self.performed.push((phase, name.into()));
