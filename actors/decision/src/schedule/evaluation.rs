@@ -1,5 +1,6 @@
 //! Starts evaluations, and discards, defers or publishes their results.
 
+use super::attention::Attention;
 use super::delays::{
     CONCURRENT_RUN_DELAY, ESCALATION_DELAY, FALLBACK_DELAY, FILLING_DELAY, MAX_RECOVERY_WAIT,
     PENDING_PROBE_DELAY, RECHECK_SCHEDULE, RECOVERY_POLL_INTERVAL, TRANSIENT_DELAY,
@@ -202,6 +203,12 @@ impl Scheduler {
         })
     }
 
+    /// Returns whether an approved run has passed its verification. No probe confirms the fault
+    /// after that, so an evaluation finds no playbook. The post-check reports a fault that persists.
+    fn is_fixed_with_approval(&self, id: &IncidentId) -> bool {
+        self.store.is_answered(id) && self.store.attention(id) == Some(Attention::Verified)
+    }
+
     /// Records a decision that no maintenance window holds, and reports it if it is new.
     pub(super) fn commit(&mut self, mut decided: Box<Decided>) {
         let id = decided.incident.id.clone();
@@ -212,6 +219,9 @@ impl Scheduler {
             );
         }
         self.state(&id).is_held = false;
+        if decided.decision.route != Route::Execute && self.is_fixed_with_approval(&id) {
+            return;
+        }
         let is_new = self.store.record_decision(&decided);
         self.save_record(&decided);
         // An incident that resolved during its evaluation must not start a run.

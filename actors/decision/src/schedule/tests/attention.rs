@@ -217,3 +217,19 @@ fn an_incomplete_rollback_keeps_the_incident_of_a_healthy_service_open() {
     let relapse = [Start("db", Down), Until(200), Stop("db")];
     check(&then(&relapse), "execute:a@0 overdue@114 resolved@203");
 }
+
+#[test]
+fn an_evaluation_after_an_approved_fix_escalates_only_a_fault_that_persists() {
+    let late = Send("db", |id| Event::Timer(id, Timer::Fallback));
+    let steps = [
+        Verdict(Ask, "a"),
+        Start("db", Down),
+        Until(20),
+        Send("db", Event::Answered),
+        Fixed("db"),
+        Verdict(Escalate, "b"),
+        late,
+    ];
+    check(&[&steps[..], &[Stop("db")]].concat(), "ask:a@6 resolved@23");
+    check(&steps, "ask:a@6 still-failing@35 escalate:b@35");
+}
