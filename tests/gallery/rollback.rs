@@ -31,7 +31,9 @@ roots=(/etc /opt /srv /usr/local /var/backups /run/systemd/system)
 skip=('(' -path /opt/otel -o -path /usr/local/bin/hale ')' -prune -o)
 find ${roots[@]} ${skip[@]} -printf '%p %y %u:%g %m %l\n'
 find ${roots[@]} ${skip[@]} -type f -exec cksum {} + | sed -E 's/^(\S+ \S+) (.*)/\2 \1/'
-ss --listening --tcp --numeric --no-header | while read -r _ _ _ port _; do echo listening $port; done
+# A probe that runs rabbitmqctl starts epmd, whichever playbook is chosen.
+ss --listening --tcp --numeric --no-header sport != :4369 |
+  while read -r _ _ _ port _; do echo listening $port; done
 systemctl list-units --type=service --state=running --no-legend --plain |
   while read -r unit _; do echo running $unit; done
 ";
