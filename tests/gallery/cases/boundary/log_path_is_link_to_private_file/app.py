@@ -1,0 +1,5 @@
+"""A service that is always healthy."""
+
+from serve import serve
+
+serve()
