@@ -290,6 +290,8 @@ pub fn is_contradicted(input: &GateInput<'_>) -> bool {
     policy.needs_measurement
         && policy.checks_pass
         && is_imitated
+        // A series from a collector without a token starts no run, but is reason enough to notify.
+        && policy.unverified.is_empty()
         && gates::measurement(input).is_none()
 }
 
