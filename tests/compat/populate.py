@@ -19,7 +19,8 @@ def populate(nodes: list[Node], service: shop.Shop) -> None:
     second.cli("thaw", "--by", "ada")
     third.cli("token", "create", "--ttl", "30d", "--uses", "5")
     _approved_incident(first, service)
-    _earn_autonomy(first)
+    _wait_for_promotion(first)
+    _manual_run(first)
     _unattended_incident(first, service)
     _denied_incident(first, service)
 
@@ -32,10 +33,14 @@ def _approved_incident(node: Node, service: shop.Shop) -> None:
     shop.wait_for_successes(node, 1)
 
 
-def _earn_autonomy(node: Node) -> None:
-    for successes in range(2, 6):
-        node.cli("playbook", "run", shop.PLAYBOOK, "--service", "shop", "--by", "ada")
-        shop.wait_for_successes(node, successes)
+def _manual_run(node: Node) -> None:
+    run = node.cli("playbook", "run", shop.PLAYBOOK, "--service", "shop", "--by", "ada")
+    path = "/v1/audit/entries?kind=record"
+    wait_for("its record", lambda: run["execution"].encode() in node.fetch("GET", path))
+    shop.wait_until_idle(node)
+
+
+def _wait_for_promotion(node: Node) -> None:
     signed = wait_for("a level", lambda: node.get("/v1/audit/entries?kind=level")["entries"])
     require(signed[-1]["body"]["to"] == "auto", f"the playbook is not promoted: {signed}")
 
@@ -44,7 +49,7 @@ def _unattended_incident(node: Node, service: shop.Shop) -> None:
     service.fail()
     shop.wait_for_anomaly(node)
     service.may_repair.set()
-    shop.wait_for_successes(node, 6)
+    shop.wait_for_successes(node, 2)
 
 
 def _denied_incident(node: Node, service: shop.Shop) -> None:

@@ -14,7 +14,9 @@ import cluster
 import fixtures
 import sandbox
 import shop
+import snapshot
 import state
+import stock
 import surface
 from checks import require
 from hale import Hale
@@ -48,14 +50,22 @@ def record_static_surface(hale: Hale, release: Path) -> list[str]:
     return list(views)
 
 
-def record_data(hale: Hale, release: Path, builtins: list[str], service: shop.Shop) -> dict:
+def record_data(
+    hale: Hale, release: Path, builtins: list[str], service: shop.Shop, second: shop.Shop
+) -> dict:
     (hale.directory / "playbooks").mkdir()
     shutil.copy(INPUTS / f"{shop.PLAYBOOK}.yaml", hale.directory / "playbooks")
-    nodes = shop.nodes(hale, builtins)
+    nodes = stock.nodes(hale, builtins)
     cluster.form(nodes)
+    tokens = stock.set_up(nodes[0])
     populate(nodes, service)
+    pending = stock.open_incident(nodes[1], second)
+    snapshot.force(nodes)
+    # This user is in the Raft log, but not in the snapshot.
+    nodes[0].cli("user", "add", "cy", "--role", "viewer", "--environment", "test")
     cluster.wait_for_equal_logs(nodes)
-    recorded = state.read(nodes[0])
+    recorded = state.read(nodes[0]) | {"user_tokens": tokens, "pending": pending}
+    recorded["snapshots"] = [snapshot.index(node) for node in nodes]
     nodes[0].cli("audit", "export", "export.jsonl")
     nodes[0].cli("backup", "backup")
     cluster.stop(nodes)
@@ -67,12 +77,18 @@ def record_data(hale: Hale, release: Path, builtins: list[str], service: shop.Sh
 
 
 def record_live_surface(
-    hale: Hale, release: Path, builtins: list[str], service: shop.Shop, incident: str
+    hale: Hale,
+    release: Path,
+    builtins: list[str],
+    service: shop.Shop,
+    second: shop.Shop,
+    recorded: dict,
 ) -> None:
     """Records responses and metrics from the unpacked fixtures, as `run` observes them."""
-    nodes = shop.nodes(hale, builtins)
+    nodes = stock.nodes(hale, builtins)
     cluster.start(nodes)
-    first = nodes[0]
+    stock.approve(nodes[1], second, recorded)
+    first, incident = nodes[0], recorded["incidents"][0]["id"]
     shop.wait_for_readings(first)
     surface.save(release, "responses-idle", responses.collect_idle(first, incident))
     surface.save(release, "responses-running", responses.collect_running(first, service))
@@ -90,13 +106,12 @@ def main() -> None:
     binary = sandbox.install(sys.argv[1], scratch / "bin")
     release = scratch / "release"
     release.mkdir()
-    service = shop.Shop()
+    services = shop.Shop(), shop.Shop(stock.PORT)
     hale = Hale(binary, scratch / "static")
     builtins = record_static_surface(hale, release)
-    recorded = record_data(Hale(binary, scratch / "data"), release, builtins, service)
+    recorded = record_data(Hale(binary, scratch / "data"), release, builtins, *services)
     fixtures.unpack(release, scratch / "live")
-    incident = recorded["incidents"][0]["id"]
-    record_live_surface(Hale(binary, scratch / "live"), release, builtins, service, incident)
+    record_live_surface(Hale(binary, scratch / "live"), release, builtins, *services, recorded)
     for path in (scratch, HERE):
         require(not fixtures.contains(release, str(path)), f"the fixtures mention {path}")
     target = HERE / hale.version()

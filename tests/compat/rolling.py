@@ -93,7 +93,9 @@ def next_node(nodes: list[Node], pending: list[Node], leader_first: bool) -> Nod
 
 
 def upgrade(nodes: list[Node], new: Hale, writers: list[Writer], leader_first: bool) -> None:
-    has_maintenance = new.run("maintenance", "--help").returncode == 0
+    had_maintenance, has_maintenance = (
+        hale.run("maintenance", "--help").returncode == 0 for hale in (nodes[0].hale, new)
+    )
     config = cluster.playbooks_config(cluster.builtin_names(new))
     pending = list(nodes)
     check_progress(writers)
@@ -106,7 +108,7 @@ def upgrade(nodes: list[Node], new: Hale, writers: list[Writer], leader_first: b
         node.start()
         cluster.wait_for_leader(nodes)
         check_progress(writers)
-        if has_maintenance and pending:
+        if has_maintenance and not had_maintenance and pending:
             for upgraded in set(nodes) - set(pending):
                 require_maintenance_refused(upgraded)
             check_progress(writers)

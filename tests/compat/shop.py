@@ -28,14 +28,17 @@ ask_at = 0.05
 [decision.autonomy]
 root_cause_after = 2
 """
+# Continues `[decision.autonomy]`. Since 0.6, manual runs do not count towards a promotion.
+EARLY_PROMOTION = "promote_after = 1\n"
 
 
-def nodes(hale: Hale, builtins: list[str]) -> list[Node]:
-    """Returns the cluster's nodes, not yet started."""
-    common = DECISION_CONFIG + cluster.playbooks_config(builtins)
+def nodes(hale: Hale, builtins: list[str], autonomy: str = "", second: str = "") -> list[Node]:
+    """Returns the nodes, not yet started, with further settings for autonomy and for node 2."""
+    common = DECISION_CONFIG + autonomy + cluster.playbooks_config(builtins)
     common += 'directory = "playbooks"\n'
+    own = {1: HEALTH_CONFIG, 2: second}
     return [
-        Node(hale, host, number, (HEALTH_CONFIG if number == 1 else "") + common)
+        Node(hale, host, number, own.get(number, "") + common)
         for number, host in enumerate(cluster.HOSTS, 1)
     ]
 
@@ -77,8 +80,8 @@ def wait_for_anomaly(node: Node) -> None:
 class Shop(ThreadingHTTPServer):
     """Serves `GET /health`, and `POST /repair`, which blocks until `may_repair` is set."""
 
-    def __init__(self):
-        super().__init__(("127.0.0.1", PORT), _Handler)
+    def __init__(self, port: int = PORT):
+        super().__init__(("127.0.0.1", port), _Handler)
         self.healthy = True
         self.repair_requested = threading.Event()
         self.may_repair = threading.Event()

@@ -1,6 +1,7 @@
 """Reads the stored state through the API and compares it with the recorded state."""
 
 import shop
+import stock
 from checks import require, require_equal
 from hale import Node
 
@@ -38,9 +39,27 @@ def _playbook(node: Node):
 
 def _incidents(node: Node):
     rows = node.get("/v1/incidents?state=all")["incidents"]
+    # `stock` checks the open incident, which a node evaluates again when it starts.
+    rows = [row for row in rows if row["service"] != "stock"]
     fields = ["id", "host", "service", "state", "title", "opened_at", "resolved_at"]
     return _pick(rows, *fields, "playbook", "route", "outcome")
 
+
+def _users(node: Node):
+    return node.get("/v1/users")["users"]
+
+
+def _policies(node: Node):
+    return node.get("/v1/policies")
+
+
+def _published(node: Node):
+    digest = node.get(f"/v1/playbooks/{stock.PLAYBOOK}")["digest"]
+    return {"digest": digest, "versions": node.get("/v1/playbook-versions")["versions"]}
+
+
+# The state that 0.5.0 did not have.
+ACCESS_AND_PLAYBOOKS = {"users": _users, "policies": _policies, "published": _published}
 
 READERS = {
     "members": _members,
@@ -50,6 +69,7 @@ READERS = {
     "notes": _notes,
     "playbook": _playbook,
     "incidents": _incidents,
+    **ACCESS_AND_PLAYBOOKS,
 }
 
 

@@ -1,6 +1,7 @@
 """Checks of a release's audit entries, export and backup."""
 
 import cluster
+import shop
 import state
 from checks import eventually, require, require_equal
 from hale import Hale, Node, entry_lines
@@ -40,12 +41,14 @@ def check_altered_export(hale: Hale) -> None:
 
 def check_backup(hale: Hale, builtins: list[str], recorded: dict) -> None:
     config = cluster.playbooks_config(builtins) + 'directory = "playbooks"\n'
+    if "pending" in recorded:
+        config += shop.DECISION_CONFIG + shop.EARLY_PROMOTION
     node = Node(hale, "restored", 4, config)
     node.cli("restore", "backup", "--yes", "--host", node.name, "--bind", node.bind)
     node.start()
     cluster.wait_for_leader([node])
     check_entries([node])
-    for name in ("budgets", "notes", "playbook"):
+    for name in recorded.keys() & {"budgets", "notes", "playbook", *state.ACCESS_AND_PLAYBOOKS}:
         eventually(lambda name=name: state.check([node], name, recorded))
     cluster.accept_writes([node])
     cluster.verify([node])

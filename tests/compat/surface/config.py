@@ -10,7 +10,7 @@ from checks import require, require_none
 from hale import Hale
 
 PROBE_KEY = "no_such_key"
-NAMED_TABLE = re.compile(r"^(secrets|executor\.databases)\.\w+")
+NAMED_TABLE = re.compile(r"^(secrets|executor\.databases|notify\.(?:slack|pagerduty|webhook))\.\w+")
 
 
 def _walk(value, path: tuple = ()) -> Iterator[tuple[tuple, object]]:
