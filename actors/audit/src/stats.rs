@@ -228,10 +228,11 @@ impl Collector {
 }
 
 /// Returns whether a record is of a real incident. A manual run without evidence opens one only to
-/// have an ID.
+/// have an ID. Under a policy its mode is `approved` or `none`, so only the evidence identifies it.
 pub(crate) fn is_incident(record: &Record) -> bool {
     let context = &record.incident_context;
-    record.decision.execution_mode != "manual"
+    record.decision.execution_mode == "autonomous"
+        || record.timestamp_first_signal.is_some()
         || !context.anomalies.is_empty()
         || !context.events.is_empty()
 }
@@ -376,6 +377,30 @@ mod tests {
         assert_eq!(weeks, [("2026-02-09", 3), ("2026-02-16", 1)]);
         assert_eq!(all.by_service["postgresql"], all.total);
         assert_eq!(stats(&log, Some("another")).total, Figures::default());
+    }
+
+    #[test]
+    fn a_manual_run_under_a_policy_is_no_incident() {
+        let mut log = vec![];
+        for (status, fence) in [
+            (OutcomeStatus::Success, Some(Fence(1))),
+            (OutcomeStatus::Denied, None),
+        ] {
+            let mut report = report_of(status);
+            (report.decision, report.mode) = (None, Mode::Approved { by: "ada".into() });
+            (report.incident.anomalies, report.incident.events) = (vec![], vec![]);
+            let record = record::of(&report, key(1).node_id(), fence);
+            extend(
+                &mut log,
+                fence.map_or(0, |f| f.0),
+                record::sign(&record, &key(1)),
+            );
+        }
+        let total = stats(&log, None).total;
+        assert_eq!(
+            (total.runs, total.incidents, total.time_to_resolve),
+            (1, 0, None)
+        );
     }
 
     #[test]

@@ -24,7 +24,16 @@ pub(super) enum Topic {
     Recoveries,
     Changes,
     Administration,
+    /// The entries of the next 4 topics.
     Access,
+    /// Join tokens, enrolments and removals of nodes.
+    Membership,
+    /// Changes of users, sessions and policies.
+    Users,
+    /// Requests that Hale refused.
+    Refusals,
+    /// Logged requests that were allowed and changed nothing, such as downloads.
+    Reads,
     /// Changes of the voters, and recoveries of the log itself.
     Custody,
     /// Runs that failed a step or a verification.
@@ -55,10 +64,12 @@ pub struct Collector {
     stats: stats::Collector,
 }
 
-fn topics(entry: &Entry, has_operator: bool) -> Vec<Topic> {
+fn topics(entry: &Entry, body: &Value) -> Vec<Topic> {
     use EntryKind as K;
     let mut topics = vec![Topic::Everything];
-    topics.extend(has_operator.then_some(Topic::Administration));
+    let is_refusal = summary::is_refusal(entry.kind, body);
+    let is_by_operator = summary::operator(body).is_some() && !is_refusal;
+    topics.extend(is_by_operator.then_some(Topic::Administration));
     match entry.kind {
         K::Intent
         | K::Approval
@@ -67,7 +78,10 @@ fn topics(entry: &Entry, has_operator: bool) -> Vec<Topic> {
         | K::Freeze
         | K::Maintenance
         | K::Playbooks => topics.push(Topic::Changes),
-        K::Enrolment | K::Removal | K::Token | K::User | K::Access => topics.push(Topic::Access),
+        K::Enrolment | K::Removal | K::Token => topics.extend([Topic::Access, Topic::Membership]),
+        K::User => topics.extend([Topic::Access, Topic::Users]),
+        K::Access if is_refusal => topics.extend([Topic::Access, Topic::Refusals]),
+        K::Access => topics.extend([Topic::Access, Topic::Reads]),
         K::Voters | K::Handover | K::Recovery => topics.push(Topic::Custody),
         K::Note | K::Notification => topics.push(Topic::Responses),
         K::Record => {
@@ -122,9 +136,8 @@ impl Collector {
     /// Adds the next entry of the period.
     pub fn add(&mut self, entry: &Entry) {
         let body: Value = serde_json::from_slice(&entry.body).unwrap_or_default();
-        let has_operator = summary::operator(&body).is_some();
         let is_unverified = summary::has_unverified_name(entry.kind, &body);
-        for topic in topics(entry, has_operator) {
+        for topic in topics(entry, &body) {
             let named = is_unverified.then(|| self.named.entry(topic).or_default());
             for sample in [self.samples.entry(topic).or_default()]
                 .into_iter()
@@ -166,7 +179,7 @@ impl Collector {
             Control {
                 id,
                 title,
-                evidence: statements(*topic, sample.count, &figures, context),
+                evidence: statements(*topic, &self, &figures, context),
                 entry_count: sample.count,
                 entries: sample.entries(),
                 gaps: self.gaps(*topic, concerns, context),
@@ -203,8 +216,9 @@ impl Collector {
     }
 }
 
-/// Describes the evidence of a topic, which has `count` entries in the period.
-fn statements(topic: Topic, count: u64, f: &Figures, context: &Context) -> Vec<String> {
+/// Describes the evidence of a topic in the period.
+fn statements(topic: Topic, collected: &Collector, f: &Figures, context: &Context) -> Vec<String> {
+    let count = collected.sample(topic).count;
     let entries = counted(count, "entry", "entries");
     let runs = counted(f.runs, "playbook run", "playbook runs");
     let incidents = counted(f.incidents, "incident", "incidents");
@@ -247,15 +261,29 @@ fn statements(topic: Topic, count: u64, f: &Figures, context: &Context) -> Vec<S
             ),
         ],
         Topic::Administration => vec![format!(
-            "Approvals, manual runs and changes of settings by operators: {entries}, each with a name and a time."
+            "Actions of operators, such as approvals, runs, downloads and changes of settings: {entries}, each with a name and a time."
         )],
-        Topic::Access => vec![
+        Topic::Access => [
+            Topic::Membership,
+            Topic::Users,
+            Topic::Refusals,
+            Topic::Reads,
+        ]
+        .into_iter()
+        .flat_map(|part| statements(part, collected, f, context))
+        .collect(),
+        Topic::Membership => vec![
             format!("Join tokens, enrolments and removals of nodes: {entries}."),
             format!(
                 "Only a registered key can write to the log; there are {} now.",
                 context.verification.roster.len()
             ),
         ],
+        Topic::Users => vec![format!(
+            "Changes of users, sessions and policies: {entries}."
+        )],
+        Topic::Refusals => vec![format!("Requests that Hale refused: {entries}.")],
+        Topic::Reads => vec![format!("Downloads and other logged reads: {entries}.")],
         Topic::Custody => custody(context),
     }
 }

@@ -1,8 +1,11 @@
 //! Describes an entry in one line of a report.
 
 use super::Reference;
+use hale_model::access::{AccessEvent, Actor, Method};
 use hale_model::chain::Entry;
+use hale_model::execution::Mode;
 use hale_model::ledger::EntryKind;
+use serde::Deserialize;
 use serde_json::Value;
 
 /// The longest summary, in characters.
@@ -10,27 +13,28 @@ const MAX_SUMMARY_CHARS: usize = 240;
 
 /// Returns the name of the operator who caused an entry.
 pub(super) fn operator(body: &Value) -> Option<&str> {
-    let named = ["/ended/by", "/closed/by", "/by", "/mode/by"]
+    ["/ended/by", "/closed/by", "/by", "/mode/by"]
         .iter()
-        .find_map(|p| body.pointer(p));
-    // An intent has `{"approved": {"by": …}}` or `{"manual": {"by": …}}`.
-    let started = || {
-        body["mode"]
-            .as_object()?
-            .values()
-            .find_map(|mode| mode.get("by"))
-    };
-    named.or_else(started)?.as_str()
+        .find_map(|p| body.pointer(p))?
+        .as_str()
 }
 
-/// Returns whether an entry names a person whom Hale did not authenticate.
+/// Returns whether an entry records a request that Hale refused.
+pub(super) fn is_refusal(kind: EntryKind, body: &Value) -> bool {
+    kind == EntryKind::Access
+        && matches!(
+            AccessEvent::deserialize(body),
+            Ok(AccessEvent::Refused { .. })
+        )
+}
+
+/// Returns whether an entry records an action of someone whom Hale did not authenticate as a person.
 pub(super) fn has_unverified_name(kind: EntryKind, body: &Value) -> bool {
-    let method = match kind {
-        // The answers that approved a run have entries of their own.
-        EntryKind::Intent if body["mode"].get("approved").is_some() => return false,
-        _ => body["actor"]["method"].as_str(),
-    };
-    operator(body).is_some() && method.is_none_or(|method| method == "local")
+    // The responses that approved a run have entries of their own.
+    let is_approved_run = kind == EntryKind::Intent
+        && matches!(Mode::deserialize(&body["mode"]), Ok(Mode::Approved { .. }));
+    let is_person = Actor::deserialize(&body["actor"]).is_ok_and(|a| a.method != Method::Local);
+    operator(body).is_some() && !is_person && !is_approved_run && !is_refusal(kind, body)
 }
 
 pub(super) fn reference(entry: &Entry) -> Reference {
