@@ -202,6 +202,7 @@ fn the_journal_is_followed_across_restarts_and_other_programs_stay_quiet() {
     host.start_node(service);
     host.sources("the journal is read", |s| s.contains("journal  working"));
     host.sh("for i in 1 2 3 4; do echo no printer | systemd-cat -t cups -p err; done");
+    host.sh("yes disk failed | head -20 | runuser -u nobody -- systemd-cat -t raid -p crit");
     host.stop_node();
     host.sh("echo 'ERROR: while down' >>lines");
     host.start_node(service);

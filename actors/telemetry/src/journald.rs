@@ -14,6 +14,19 @@ use std::path::PathBuf;
 
 /// The name of the source, and the start of its origins.
 pub const SOURCE: &str = "journal";
+/// The program under which the entries of users' own processes are counted.
+const USERS: &str = "users";
+/// The services that run commands of users, without the instance and the suffix of their names.
+const LAUNCHERS: [&str; 8] = [
+    "atd",
+    "cron",
+    "crond",
+    "getty",
+    "serial-getty",
+    "ssh",
+    "sshd",
+    "user",
+];
 
 /// The section `[telemetry.journal]`.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -64,15 +77,20 @@ pub struct Filter {
 impl Filter {
     /// Adds an entry to `log`, unless it is Hale's own or the kernel's.
     pub fn route(&self, entry: &Entry, log: &mut SystemLog, at: Timestamp) {
-        let Some(writer) = self.writer(entry) else {
+        let Some(mut writer) = self.writer(entry) else {
             return;
         };
         let number = |name| entry.field(name).parse::<u8>().ok();
-        let record = Record {
+        let mut record = Record {
             text: entry.field("MESSAGE"),
             severity: number("PRIORITY").map_or(Severity::Unknown, Severity::of_priority),
             program: program(entry),
         };
+        // Any user can log under any tag and priority, and must not open incidents in that way.
+        if !matches!(writer, Writer::Service(_)) && is_of_user(entry) {
+            writer = Writer::Program(USERS);
+            record.severity = Severity::Exact(Level::Info);
+        }
         log.take(writer, number("SYSLOG_FACILITY"), record, at);
     }
 
@@ -86,7 +104,9 @@ impl Filter {
         }
         // The instances of a template, and scopes, have a new name for each connection or session.
         let stem = unit.strip_suffix(".service").filter(|u| !u.contains('@'));
-        let program = stem.unwrap_or(program(entry));
+        // Only root can choose its name there, so that an account cannot pose as many programs.
+        let template = service_name(entry).filter(|_| is_unprivileged(entry));
+        let program = stem.or(template).unwrap_or(program(entry));
         let (host, machine) = (entry.field("_HOSTNAME"), entry.field("_MACHINE_ID"));
         let is_this_machine = !machine.is_empty() && machine == self.machine_id;
         if !is_this_machine && self.router.is_other(host) {
@@ -97,6 +117,21 @@ impl Filter {
         let service = services.of_unit(unit).or(services.of_process(process));
         Some(service.map_or(Writer::Program(program), Writer::Service))
     }
+}
+
+fn is_unprivileged(entry: &Entry) -> bool {
+    !matches!(entry.field("_UID"), "" | "0")
+}
+
+/// Returns the name of the writer's service unit, without its instance and suffix.
+fn service_name(entry: &Entry) -> Option<&str> {
+    let stem = entry.field("_SYSTEMD_UNIT").strip_suffix(".service")?;
+    stem.split('@').next()
+}
+
+/// Returns whether the writer is neither root nor the program of a system service.
+fn is_of_user(entry: &Entry) -> bool {
+    is_unprivileged(entry) && service_name(entry).is_none_or(|name| LAUNCHERS.contains(&name))
 }
 
 fn program(entry: &Entry) -> &str {

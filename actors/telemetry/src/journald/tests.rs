@@ -67,3 +67,21 @@ fn hales_own_lines_and_the_kernels_are_ignored() {
         assert_eq!(event(&changes), None, "{changes}");
     }
 }
+
+#[test]
+fn a_users_own_processes_cause_no_event_whatever_their_tag_and_priority() {
+    for (uid, unit, expected) in [
+        ("1000", "", None),
+        ("1000", "session-4.scope", None),
+        ("1000", "user@1000.service", None),
+        ("1000", "cron.service", None),
+        ("1000", "shop.service", Some("journal:web x")),
+        ("1000", "backup@daily.service", Some("journal:backup x")),
+        ("0", "session-4.scope", Some("journal:raid x")),
+    ] {
+        let changes = json!({
+            "_UID": uid, "_SYSTEMD_UNIT": unit, "SYSLOG_IDENTIFIER": "raid", "PRIORITY": "2",
+        });
+        assert_eq!(event(&changes).as_deref(), expected, "{changes}");
+    }
+}
