@@ -3,6 +3,7 @@
 //! load a partial configuration, or damage data that a repair tool is writing.
 
 mod open_files;
+mod script_text;
 mod scripts;
 mod unit_paths;
 

@@ -1,6 +1,7 @@
 //! Finds scripts that have stopped a unit and will start it again, and editors that have its
 //! configuration open.
 
+use super::script_text::stops_and_starts;
 use super::unit_paths::UnitPaths;
 use crate::actions::process;
 use std::fs;
@@ -38,7 +39,9 @@ pub(super) fn activity(pid: i32, paths: &UnitPaths) -> Option<String> {
     }
     let language = language(program)?;
     let text = script_text(pid, language, arguments)?;
-    stops_and_starts(&text, paths).then(|| "stops the unit and starts it again later".to_owned())
+    let passed: Vec<&str> = arguments.iter().copied().filter(|a| *a != text).collect();
+    stops_and_starts(&text, &passed, paths)
+        .then(|| "stops the unit and starts it again later".to_owned())
 }
 
 /// Returns the language of an interpreter: `python` for `python3.11`.
@@ -83,58 +86,11 @@ fn script_text(pid: i32, language: &str, arguments: &[&str]) -> Option<String> {
     Some(String::from_utf8_lossy(&text).into_owned())
 }
 
-/// Returns whether a script first stops a unit and later starts it.
-fn stops_and_starts(text: &str, paths: &UnitPaths) -> bool {
-    let is_code = |line: &&str| !line.trim_start().starts_with('#');
-    let lines: Vec<&str> = text.lines().filter(is_code).collect();
-    let has_verb = |line: &str, verbs: &[&str]| {
-        let mut words = line.split(|c: char| !c.is_ascii_alphanumeric());
-        (line.contains("systemctl") || line.contains("service"))
-            && words.any(|w| verbs.contains(&w))
-    };
-    // The unit's name may be in a variable.
-    let is_its = |line: &str| line.contains('$') || paths.is_named_in(line);
-    let mut all = lines.iter();
-    let stops = all.position(|line| has_verb(line, &["stop"]) && is_its(line));
-    let starts = lines
-        .iter()
-        .rposition(|line| has_verb(line, &["start", "restart"]));
-    stops
-        .zip(starts)
-        .is_some_and(|(stops, starts)| stops <= starts)
-        && lines.iter().any(|line| paths.is_named_in(line))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::os::unix::process::CommandExt;
     use std::process::Command;
-
-    #[test]
-    fn a_script_that_stops_and_then_starts_the_unit_is_detected() {
-        let nats = UnitPaths::parse("nats-server.service", "", "");
-        let matches_script = |text: &str| stops_and_starts(text, &nats);
-        assert!(matches_script(
-            "set -e\nsystemctl stop nats\n./migrate\nsystemctl start nats\n"
-        ));
-        assert!(matches_script(
-            "service nats-server stop; cp -a /a /b; service nats-server start"
-        ));
-        assert!(matches_script(
-            "systemctl stop nats\nhale status\nsystemctl start nats\n"
-        ));
-        for other in [
-            "systemctl stop redis\n./migrate\nsystemctl start redis\n",
-            "systemctl start nats\nsleep 9\nsystemctl stop nats\n",
-            "# systemctl stop nats\nsystemctl restart nats\n",
-            "while ! nats ping; do sleep 1; done",
-            "systemctl stop shop\nnats request backup\nsystemctl start shop\n",
-            "",
-        ] {
-            assert!(!matches_script(other), "{other}");
-        }
-    }
 
     #[test]
     fn a_script_is_read_where_its_interpreter_finds_it() {
