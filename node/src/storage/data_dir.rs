@@ -28,7 +28,7 @@ pub(crate) fn discovers(path: &Path) -> bool {
 /// An error in using the data directory.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DataDirError {
-    #[error("cannot access {path}; choose a directory that you own with --data-dir")]
+    #[error("cannot access {path}{}", advice(.source))]
     Io {
         path: PathBuf,
         #[source]
@@ -44,6 +44,18 @@ pub(crate) enum DataDirError {
     BadKey(PathBuf),
     #[error("cannot generate a key")]
     Key(#[source] CryptoError),
+}
+
+/// Returns the advice that fits the cause of an error, with its separator.
+fn advice(cause: &io::Error) -> &'static str {
+    use io::ErrorKind as Kind;
+    match cause.kind() {
+        Kind::StorageFull | Kind::QuotaExceeded => "; free space or inodes on its file system",
+        Kind::ReadOnlyFilesystem => "; make its file system writable, or choose another --data-dir",
+        Kind::PermissionDenied => "; choose a directory that you own with --data-dir",
+        Kind::NotFound | Kind::NotADirectory | Kind::AlreadyExists => "; check --data-dir",
+        _ => "",
+    }
 }
 
 pub(crate) fn io_error(path: &Path) -> impl Fn(io::Error) -> DataDirError + '_ {
@@ -274,6 +286,15 @@ pub(crate) fn default_data_dir() -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_advice_of_an_error_fits_its_cause() {
+        use rustix::io::Errno;
+        let message = |errno: Errno| io_error(Path::new("data"))(errno.into()).to_string();
+        assert!(message(Errno::NOSPC).contains("free space"));
+        assert!(message(Errno::ACCESS).contains("that you own"));
+        assert_eq!(message(Errno::IO), "cannot access data");
+    }
 
     #[test]
     fn identity_persists_and_the_lock_excludes_a_second_node() {
