@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
+#[path = "access/first_admin.rs"]
+mod first_admin;
+
 use hale_tests::{
     Answer, Client, Ended, Fleet, Playbook, SOON, check, command, wait_for, wait_until,
 };
@@ -486,6 +489,41 @@ impl Site {
         self.cli("viewer", 2, &["audit", "verify"]).succeeded();
     }
 
+    fn the_report_matches_what_happened(&self) {
+        let args = ["audit", "report", "--framework=soc2", "--format=json"];
+        let report = self.cli("viewer", 0, &args).succeeded().json();
+        let list = |value: &Value| value.as_array().unwrap().clone();
+        let (entries, controls) = (list(&report["entries"]), list(&report["controls"]));
+        let gaps = controls.iter().flat_map(|control| list(&control["gaps"]));
+        let unverified: Vec<Value> = gaps
+            .filter(|gap| gap["code"] == "unverified_approvers")
+            .flat_map(|gap| list(&gap["entries"]))
+            .collect();
+        assert!(!unverified.is_empty(), "a local token added the users");
+        for entry in entries.iter().filter(|e| unverified.contains(&e["index"])) {
+            let summary = entry["summary"].as_str().unwrap();
+            assert!(
+                summary.contains("by local:") && !summary.contains("refused"),
+                "{summary}"
+            );
+        }
+        let logged = |kind| {
+            let page = self
+                .client("viewer", 0)
+                .get(&format!("/v1/audit/entries?kind={kind}"));
+            list(&page["entries"]).len()
+        };
+        let of_nodes = logged("token") + logged("enrolment") + logged("removal");
+        let evidence = controls[0]["evidence"].to_string();
+        assert!(
+            evidence.contains(&format!("of nodes: {of_nodes} entries")),
+            "{evidence}"
+        );
+        let stats = self.cli("viewer", 0, &["stats", "--json"]).json();
+        let manual = &stats["by_playbook"]["touch_file"];
+        assert!(manual["runs"] != 0 && manual["incidents"] == 0, "{manual}");
+    }
+
     fn no_token_is_stored(&self) {
         let mut grep = std::process::Command::new("grep");
         for token in self.tokens.values() {
@@ -516,6 +554,7 @@ fn roles_scopes_and_policies_hold_on_every_node() {
     site.two_other_people_approve_what_they_are_shown();
     site.a_token_ends_on_every_node();
     site.a_confined_local_token_reaches_only_its_host();
+    site.the_report_matches_what_happened();
     site.no_token_is_stored();
     site.without_a_quorum_only_metrics_are_served();
 }

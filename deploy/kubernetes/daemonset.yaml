@@ -20,8 +20,8 @@ data:
   hale.toml: |
     [node]
     environment = "production"
-    # Before you apply the DaemonSet, run `hale init --data-dir /var/lib/hale` on one host. The
-    # other pods join through the seeds. Create their token on that host with
+    # Before you apply the DaemonSet, run `hale init --admin NAME --data-dir /var/lib/hale` on one
+    # host. The other pods join through the seeds. As that admin, create their token with
     # `hale token create --uses N`, and store it in the Secret hale-join under the key `token`.
     [cluster]
     bind = "0.0.0.0:7118"

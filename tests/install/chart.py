@@ -186,7 +186,12 @@ def test_chart(world: World) -> None:
     denied = "auth can-i --list --as system:serviceaccount:hale:hale"
     require("secrets" not in kubernetes.kubectl(denied), "the account can read Secrets")
 
-    token = first.json(founder.exec("hale token create --uses 100 --ttl 30d --json"))["token"]
+    admin = first.json(founder.exec("cat /var/lib/hale/init.json"))["admin"]["token"]
+    require(admin not in first.sh("journalctl -u container"), "the admin's token is in the log")
+    scope = first.json(founder.exec("hale whoami --json"))["scope"]
+    require(scope["hosts"] == [first.name], "the local token is not confined")
+    create = f"HALE_TOKEN={admin} hale token create --uses 100 --ttl 30d --json"
+    token = first.json(founder.exec(create))["token"]
     kubernetes.kubectl("create secret generic hale-join --from-file token=/dev/stdin", token)
     seeds = {"cluster": {"seeds": [f"{first.address}:7118"]}}
     kubernetes.helm("upgrade hale --reuse-values", seeds)

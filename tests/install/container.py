@@ -58,6 +58,8 @@ class Container:
         self.host = host
         self.env = ["env", "-i", *env]
         command = shlex.join(["/case/contain", *mounts, "--", *self.env, *argv])
+        # systemd would expand the variables of a script.
+        command = command.replace("$", "$$")
         host.sh(f"systemd-run --unit container -p KillMode=mixed {command}")
         host.wait_until_ready()
 

@@ -22,7 +22,7 @@ def test_deb(world: World) -> None:
     first, second = Host(world), Host(world)
     for host in (first, second):
         hint = host.sh(INSTALL_DEB)
-        require("hale init && systemctl enable --now hale" in hint, hint)
+        require("hale init --admin NAME && systemctl enable --now hale" in hint, hint)
         host.sh("[ ! -e /var/lib/hale ] && [ $(stat -c %a /etc/hale/hale.env) = 600 ]")
     depends = first.sh("dpkg-query -W -f '${Depends}' hale")
     require("libc6 (>= 2." in depends and "ca-certificates" in depends, depends)
@@ -30,9 +30,10 @@ def test_deb(world: World) -> None:
     first.sh("systemctl reload hale")
 
     # The node has run alone, so `hale init` finds its data.
-    first.sh(f"hale init --bind {first.address}:7118; systemctl restart hale")
+    admin = first.json(f"hale init --admin ana --bind {first.address}:7118 --json")["admin"]
+    first.sh("systemctl restart hale")
     first.wait_until_ready()
-    token = first.json("hale token create --json")["token"]
+    token = first.json(f"HALE_TOKEN={admin['token']} hale token create --json")["token"]
     second.write("/etc/hale/join.token", token)
     second.sh(
         f"sed -i -e '/^#! token_file = .*join.token/s/^#! //' "
@@ -90,7 +91,7 @@ def test_rpm(world: World) -> None:
     needs = host.sh("rpm --query --requires --package /case/hale-*.rpm")
     require("libc.so.6(GLIBC_" in needs and "ca-certificates" in needs, needs)
     hint = host.sh(f"{RPM} --install /case/hale-*.rpm")
-    require("hale init && systemctl enable --now hale" in hint, hint)
+    require("hale init --admin NAME && systemctl enable --now hale" in hint, hint)
     host.sh(f"hale init --bind {host.address}:7118")
     check_sample_webhook(host)
     host.sh("hale token create")

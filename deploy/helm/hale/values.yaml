@@ -8,6 +8,9 @@ imagePullSecrets: []
 cluster:
   # First step of the bootstrap: run only on this Kubernetes node, and create the cluster there.
   firstNode: ""
+  # The first admin of a new cluster, whose token is written to init.json in dataDir on that node.
+  # With "", there is none, and root on any host administers the whole cluster.
+  admin: admin
   # Second step: run on all nodes, and join through these members, given as HOST:PORT.
   seeds: []
   # The Secret whose key `token` holds the join token.

@@ -3,8 +3,7 @@
 use axum::http::StatusCode;
 use hale_model::ledger::{LedgerError, Refusal};
 
-const FORBIDDEN_NEXT: &str =
-    "`hale whoami` shows your role; use another token, or ask someone who has the right";
+const FORBIDDEN_NEXT: &str = "`hale whoami` shows your role and scope; set HALE_TOKEN to a token that has the right, or ask an admin";
 
 /// An error code. Each maps to one HTTP status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -69,7 +69,7 @@ pub struct Readiness {
 
 /// A summary of the node's state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(transform = Optional(&["mode", "mode_note", "maintenance", "audit", "config", "published", "sources", "services", "incidents_digest"]))]
+#[schemars(transform = Optional(&["mode", "mode_note", "maintenance", "audit", "config", "published", "sources", "services", "incidents_digest", "access_warning"]))]
 pub struct Status {
     /// The Hale version.
     pub version: String,
@@ -137,6 +137,19 @@ pub struct Status {
     /// node cannot list them, or is older than 0.10.
     #[serde(default)]
     pub incidents_digest: Option<Digest>,
+    /// A warning that a node's local token administers other hosts too. Null if all local tokens are
+    /// confined, or the node is standalone.
+    #[serde(default)]
+    pub access_warning: Option<AccessWarning>,
+}
+
+/// A weakness in the cluster's access control. It does not make a node unhealthy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AccessWarning {
+    /// A description of the weakness.
+    pub message: String,
+    /// The commands that remove it.
+    pub fix: String,
 }
 
 const fn mode_of_0_5() -> NodeMode {

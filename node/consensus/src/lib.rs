@@ -104,7 +104,7 @@ pub enum ConsensusError {
     #[error("this node already belongs to a cluster; see `hale status`")]
     Founded,
     /// There is no cluster yet.
-    #[error("this node does not belong to a cluster; create one with `hale init`")]
+    #[error("this node does not belong to a cluster; create one with `hale init --admin NAME`")]
     NotFounded,
     /// It was recovered, and nobody can be told.
     #[error("the ledger was recovered, but writing the recovery entry failed: {0}")]

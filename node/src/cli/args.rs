@@ -24,7 +24,8 @@ Getting started:
   hale demo                 watch Hale fix real faults on this machine, in under a minute
   hale doctor               check this host
   hale node                 run a node on this host
-  hale init, hale join      create a cluster and add hosts
+  hale init --admin NAME    create a cluster and its first admin
+  hale join                 add this host to a cluster
   hale status               show the node's status
   hale ui                   print a login link for the web console
   hale why INCIDENT         explain what Hale did about an incident
@@ -98,15 +99,17 @@ pub(crate) enum Command {
     /// Create a cluster with this host as its first member
     #[command(after_help = "\
 Examples:
-  hale init                                       create a cluster, then start it with `hale node`
-  hale init --bind 10.0.0.5:7118 --zone rack-1
-  hale init --config /etc/hale/hale.toml
+  hale init --admin ana                           create a cluster, then start it with `hale node`
+  hale init --admin ana --bind 10.0.0.5:7118 --zone rack-1
+  hale init --admin ana --config /etc/hale/hale.toml --json | jq -r .admin.token
+
+Without --admin, root on any host of the cluster administers all of its hosts.
 
 Run this once, on one host. Other hosts use `hale join`. The data directory stores --bind,
 --advertise and --zone. Pass all other options again at each start; `hale init` prints the command.
 
 A standalone node keeps its data and becomes the first member at its next start.")]
-    Init(NodeArgs),
+    Init(InitArgs),
     /// Join a cluster and run a node on this host
     Join(JoinArgs),
     /// Inject real faults on this machine and watch Hale fix them
@@ -307,11 +310,25 @@ impl NodeArgs {
     }
 }
 
+/// The options of `hale init`.
+#[derive(Debug, Args)]
+pub(crate) struct InitArgs {
+    /// Add this admin, print their token, and confine each node's local token to its own host
+    #[arg(long, value_name = "NAME", value_parser = user_name)]
+    pub(crate) admin: Option<String>,
+    #[command(flatten)]
+    pub(crate) node: NodeArgs,
+}
+
+fn user_name(text: &str) -> Result<String, String> {
+    hale_model::access::check_name(text).map(|()| text.to_owned())
+}
+
 /// The options of `hale join`.
 #[derive(Debug, Clone, Default, Args)]
 #[command(after_help = "\
 Examples:
-  hale token create                                on a member: prints the token
+  hale token create                                as an admin: prints the token
   hale join 10.0.0.5:7118 --token TOKEN            on the new host
   hale join db-1:7118 db-2:7118 db-3:7118 --token-file /run/hale.token --config /etc/hale/hale.toml
 

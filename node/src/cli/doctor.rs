@@ -46,7 +46,7 @@ enum Verdict {
     Ok,
     /// The check could not be made.
     Skipped,
-    /// A node runs, but cannot do everything.
+    /// A node runs, but cannot do everything or has a risky setting.
     Warning,
     /// A node does not start, or cannot use something that it is configured to use.
     Failed,

@@ -1,7 +1,8 @@
 //! The entry point: parses the command line, starts the runtime and dispatches the command.
 
 use super::args::{
-    Cli, ClientCommand, Command, DecisionCommand, DemoServiceCommand, Globals, JoinArgs, NodeArgs,
+    Cli, ClientCommand, Command, DecisionCommand, DemoServiceCommand, Globals, InitArgs, JoinArgs,
+    NodeArgs,
 };
 use super::baseline::BaselineCommand;
 use crate::daemon::{ConfigSource, Overrides};
@@ -113,11 +114,16 @@ async fn node(args: NodeArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Err
     Ok(daemon::permanent_failure_code(&error, file.as_deref()).map_or(failure, ExitCode::from))
 }
 
-async fn init(args: NodeArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Error>> {
-    let options = args.for_each_start();
-    let config = ConfigSource::new(overrides(args, globals)).load()?;
-    let founding = daemon::init(config).await?;
-    cli::print_initialized(&founding, &options, globals);
+async fn init(args: InitArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Error>> {
+    let options = args.node.for_each_start();
+    let config = ConfigSource::new(overrides(args.node, globals)).load()?;
+    Box::pin(cli::init::run(
+        &config,
+        args.admin.as_deref(),
+        &options,
+        globals,
+    ))
+    .await?;
     Ok(ExitCode::SUCCESS)
 }
 

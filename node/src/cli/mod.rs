@@ -19,6 +19,7 @@ mod error;
 mod facts;
 mod freeze;
 mod incidents;
+mod init;
 mod join_token;
 mod leases;
 mod login;
@@ -67,42 +68,6 @@ pub(crate) async fn run(command: ClientCommand, globals: &Globals) -> ExitCode {
             ExitCode::from(error.code())
         }
     }
-}
-
-/// Prints the result of `hale init` and the next commands.
-pub(crate) fn print_initialized(
-    founding: &crate::daemon::InitResult,
-    options: &str,
-    globals: &Globals,
-) {
-    let out = Out::new(globals.json, globals.verbose);
-    if globals.json {
-        // The cluster exists even if the output cannot be written.
-        let _ = out.value(founding);
-        return;
-    }
-    let dir = founding.data_dir.display();
-    let unit = match founding.data_dir == std::path::Path::new("/var/lib/hale") {
-        true => "  or as a unit:  systemctl enable hale && systemctl restart hale\n",
-        false => "",
-    };
-    let start = match founding.was_standalone {
-        true => "The standalone node keeps its data. Restart it to open the cluster port:\n",
-        false => "",
-    };
-    let text = format!(
-        "Created cluster {}\n  host     {}, node {}\n  address  UDP {}, advertised as {}\n  data     {dir}\n\n\
-         {start}\
-         Start the node:  hale node --data-dir {dir}{options}\n\
-         {unit}\
-         Add a host:      hale token create --data-dir {dir}\n",
-        founding.cluster,
-        founding.host,
-        founding.node.short(),
-        founding.bind,
-        founding.advertise
-    );
-    let _ = out.line(&text);
 }
 
 /// Prints the error of any other command in the same format.

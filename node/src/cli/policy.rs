@@ -5,8 +5,8 @@ use super::out::{Out, Style, Table, many, plain};
 use super::scope::{ClaimedName, ScopeArgs};
 use super::{CliError, Client};
 use clap::{Args, Subcommand};
-use hale_api::ByRequest;
 use hale_api::identity::{LocalTokenRequest, Policies, SetPolicyRequest};
+use hale_api::{AccessWarning, ByRequest, Status};
 use hale_model::access::{LocalTokenScope, MAX_APPROVERS, Policy};
 use reqwest::Method;
 use std::process::ExitCode;
@@ -95,6 +95,7 @@ pub(super) async fn run(
                 policy.scope
             );
             out.wrapped("", &out.paint(Style::Plain, &text))?;
+            warn_of_local_tokens(client, out).await;
         }
         PolicyCommand::Rm(args) => {
             let (path, by) = (format!("/v1/policies/{}", part(&args.name)), args.by.get());
@@ -124,6 +125,14 @@ pub(super) async fn run(
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Warns if a local token can remove the policy. The policy is set, so a failed read is ignored.
+async fn warn_of_local_tokens(client: &Client, out: &Out) {
+    let status: Result<Status, _> = client.get("/v1/status?consistency=stale").await;
+    if let Some(AccessWarning { message, fix }) = status.ok().and_then(|s| s.access_warning) {
+        out.warn(&format!("{message} and can remove this policy; {fix}"));
+    }
 }
 
 fn demands(policy: &Policy) -> String {

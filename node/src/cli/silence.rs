@@ -12,6 +12,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 const PATH: &str = "/v1/silences";
+/// Maximum number of silences in `hale status`, unless `--verbose` is set.
+const MAX_SUMMARIZED: usize = 5;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SilenceCommand {
@@ -145,4 +147,36 @@ async fn list(client: &Client, out: &Out) -> Result<(), CliError> {
         ]);
     }
     table.print(out)
+}
+
+/// Returns the active silences in the node's own copy of the ledger, which needs no quorum.
+pub(super) async fn active(client: &Client) -> Result<Vec<Silence>, CliError> {
+    match client
+        .list(&format!("{PATH}?consistency=stale"), "silences")
+        .await
+    {
+        // The node is too old to have silences.
+        Err(CliError::Api { status: 404, .. }) => Ok(vec![]),
+        response => response,
+    }
+}
+
+/// Prints the silences as lines of `hale status`.
+pub(super) fn summarize(silences: &[Silence], out: &Out) -> Result<(), CliError> {
+    let shown = if out.verbose {
+        usize::MAX
+    } else {
+        MAX_SUMMARIZED
+    };
+    for silence in silences.iter().take(shown) {
+        let Silence { id, by, reason, .. } = silence;
+        let (scope, end) = (silence.scope(), until(silence.until));
+        let text = format!("{scope} by {by}, ends {end}: {reason} ({id})");
+        out.fact("silenced", &out.paint(Style::Warn, &text))?;
+    }
+    if silences.len() > shown {
+        let text = format!("{} more; see `hale silence ls`", silences.len() - shown);
+        out.fact("silenced", &out.paint(Style::Warn, &text))?;
+    }
+    Ok(())
 }

@@ -1,9 +1,10 @@
 //! `hale status`: summarizes the state of the node and of its cluster.
 
 use super::out::{Out, Style, ago, count, many, span};
-use super::{CliError, Client, cluster_summary, maintenance, ok_unless};
+use super::{CliError, Client, cluster_summary, maintenance, ok_unless, silence};
 use clap::Args;
 use hale_api::{ClusterSummary, Code, LedgerStatus, Seat, Status};
+use hale_model::notify::Silence;
 use hale_model::{NodeId, NodeMode, SourceState, SourceStatus};
 use serde::Serialize;
 use std::process::ExitCode;
@@ -21,7 +22,8 @@ In JSON and messages, the ledger is the cluster state that Raft replicates: memb
 approvals and budgets. It is distinct from the audit log.
 
 Exits with 1 if this node is not ready, has a problem or has an open incident. The state of the
-other hosts and of the telemetry sources does not change the exit code.")]
+other hosts and of the telemetry sources does not change the exit code, nor do silences or the
+warning about local tokens that are not confined.")]
 pub(crate) struct StatusArgs {
     /// Read only this node's local state, without contacting other nodes
     #[arg(long)]
@@ -36,6 +38,7 @@ struct Report<'a> {
     #[serde(flatten)]
     node: &'a Status,
     cluster: Option<&'a ClusterSummary>,
+    silences: &'a [Silence],
 }
 
 pub(super) async fn run(
@@ -56,10 +59,12 @@ pub(super) async fn run(
             s.problems.push(NO_QUORUM.into());
         }
     }
+    let silences = silence::active(client).await?;
     let wrong = !s.ready || !s.problems.is_empty() || s.incidents_open > 0;
     out.value(&Report {
         node: &s,
         cluster: cluster.as_ref(),
+        silences: &silences,
     })?;
     let is_degraded = match &cluster {
         Some(c) => c.responding < c.hosts || !c.unhealthy.is_empty(),
@@ -75,6 +80,7 @@ pub(super) async fn run(
         () if is_degraded => (Style::Warn, "cluster degraded"),
         () if has_incidents_elsewhere => (Style::Warn, "incidents open on other hosts"),
         () if has_failing_source => (Style::Warn, "sources failing"),
+        () if !silences.is_empty() => (Style::Warn, "healthy, with active silences"),
         () => (Style::Good, "healthy"),
     };
     out.line(format!(
@@ -93,6 +99,11 @@ pub(super) async fn run(
         cluster_summary::print(&cluster, &s, out)?;
     }
     facts(&s, out)?;
+    silence::summarize(&silences, out)?;
+    if let Some(warning) = &s.access_warning {
+        out.fact("warning", &out.paint(Style::Warn, &warning.message))?;
+        out.fact("", &out.paint(Style::Dim, &warning.fix))?;
+    }
     Ok(ok_unless(wrong))
 }
 

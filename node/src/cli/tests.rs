@@ -364,7 +364,7 @@ fn init_prints_the_options_that_each_start_must_repeat() {
     let Command::Init(args) = parsed(line).unwrap().command else {
         panic!("{line}");
     };
-    let again = format!("hale node{}", args.for_each_start());
+    let again = format!("hale node{}", args.node.for_each_start());
     assert_eq!(
         again,
         "hale node --listen 127.0.0.1:2 --interval 1s --host a"

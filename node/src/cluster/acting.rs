@@ -4,7 +4,7 @@ use crate::support::now;
 use hale_api::{ApprovalView, Problem};
 use hale_consensus::ledger::RULES_WITH_USERS;
 use hale_consensus::{Consensus, Ledger};
-use hale_model::access::{Caller, Method};
+use hale_model::access::{AccessChange, Caller, Method, USER_SCHEMA};
 use hale_model::ledger::{
     Answer, Approval, Command, Delegated, EntryKind, LedgerError, Proof, Refusal, Signed,
 };
@@ -65,6 +65,23 @@ pub(crate) async fn write(
         Answer::Refused(refusal) => Err(refusal.into()),
         answer => Ok(answer),
     }
+}
+
+/// Changes a user, a policy or the scope of local tokens.
+pub(crate) async fn change_access(
+    consensus: &Consensus,
+    key: &Keypair,
+    caller: &Caller,
+    change: AccessChange,
+) -> Result<(), Problem> {
+    let mut body = json!(change);
+    body["schema"] = USER_SCHEMA.into();
+    body["by"] = caller.name().into();
+    body["at"] = json!(now());
+    let entry = sign(consensus, key, caller, EntryKind::User, body)?;
+    write(consensus, caller, Command::Access { entry })
+        .await
+        .map(drop)
 }
 
 /// Describes a request with the state of its approvals.

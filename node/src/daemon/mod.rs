@@ -3,6 +3,7 @@
 
 mod check;
 mod discovery;
+mod first_admin;
 mod memory;
 mod node;
 mod permanent;
@@ -20,10 +21,11 @@ use crate::cluster::join::JoinError;
 use crate::cluster::{self, ClusterError};
 use crate::config::{Config, ConfigError};
 use crate::pipeline::PipelineError;
-use crate::storage::data_dir::DataDirError;
+use crate::storage::data_dir::{DataDir, DataDirError};
 use crate::storage::store::StoreError;
 use crate::support::logging;
-use hale_api::ServerError;
+use hale_api::identity::NewUser;
+use hale_api::{Problem, ServerError};
 use hale_audit::log::Options;
 use hale_consensus::{Consensus, ConsensusError, NoPeers, SegmentChain};
 use hale_membership::join::JoinToken;
@@ -73,6 +75,14 @@ pub(crate) enum NodeError {
          the directory away and join again"
     )]
     Standalone(PathBuf),
+    #[error("cannot open the ledger in {0}, because its standalone node is running")]
+    StandaloneRunning(PathBuf),
+    #[error(
+        "cannot set up the admin: {}; on the running node, use `hale user add NAME --role admin` \
+         and `hale policy local-token own-host`",
+        .0.message
+    )]
+    FirstAdmin(Problem),
     /// The node joined a cluster, but its copy of the ledger is missing.
     #[error(
         "{0} belongs to a cluster that this node joined, but holds no ledger; restore the \
@@ -133,7 +143,7 @@ pub(crate) async fn run(
 }
 
 /// The result of `hale init`.
-#[derive(Debug, Clone, serde::Serialize)]
+#[derive(Clone, serde::Serialize)]
 pub(crate) struct InitResult {
     pub(crate) cluster: String,
     pub(crate) node: hale_model::NodeId,
@@ -143,36 +153,40 @@ pub(crate) struct InitResult {
     pub(crate) advertise: SocketAddr,
     /// Whether the directory held a standalone node, which opens its port at its next start.
     pub(crate) was_standalone: bool,
+    /// The first admin and their token, if one was requested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) admin: Option<NewUser>,
 }
 
 /// Creates a single-node cluster, which `hale node` then runs. A standalone node becomes its first
-/// member and keeps its data.
+/// member and keeps its data. With `admin`, it adds that user and confines the local tokens.
 ///
 /// # Errors
 /// Fails if the data directory already belongs to a cluster or cannot be used.
-pub(crate) async fn init(config: Config) -> Result<InitResult, NodeError> {
-    if let Some(opened) = standalone::open_to_peers(&config)? {
+pub(crate) async fn init(config: &Config, admin: Option<&str>) -> Result<InitResult, NodeError> {
+    if let Some(opened) = standalone::open_to_peers(config, admin).await? {
         return Ok(opened);
     }
-    let (data, dir, key, host) = open_data_dir(&config)?;
-    let mut settings = settings(&config, &data)?;
+    let (data, dir, key, host) = open_data_dir(config)?;
+    let mut settings = settings(config, &data)?;
     let bind = *settings
         .bind
         .get_or_insert_with(|| cluster::address_book::default_bind(&[]));
     let advertise = advertised(&settings, bind)?;
-    let chain = SegmentChain::open(&data.join("chain"), Options::default());
-    let chain = Arc::new(chain.map_err(NodeError::Chain)?);
     let id = data.cluster_or_create()?;
-    let mut ledger = ledger_config(&config, &data, &key, &host, id);
+    let mut ledger = ledger_config(config, &data, &key, &host, id);
     ledger.addr = advertise.to_string();
-    let consensus = Consensus::start(ledger, chain, Arc::new(NoPeers)).await?;
-    let founded = match consensus.is_founded() {
-        true => Err(NodeError::AlreadyInCluster(dir.clone())),
-        false => consensus.found().await.map_err(NodeError::from),
-    };
-    consensus.stop().await;
-    founded?;
-    settings.write(data.path())?;
+    let admin = with_ledger(&data, ledger, async |consensus| {
+        if consensus.is_founded() {
+            return Err(NodeError::AlreadyInCluster(dir.clone()));
+        }
+        consensus.found().await?;
+        settings.write(data.path())?;
+        let Some(name) = admin else { return Ok(None) };
+        let added = first_admin::add(consensus, &key, name).await;
+        added.map(Some).map_err(NodeError::FirstAdmin)
+    })
+    .await?;
     data.token()?;
     Ok(InitResult {
         cluster: format!("{id:016x}"),
@@ -182,5 +196,20 @@ pub(crate) async fn init(config: Config) -> Result<InitResult, NodeError> {
         bind,
         advertise,
         was_standalone: false,
+        admin,
     })
+}
+
+/// Runs the ledger of a stopped node, without a network, for the duration of `work`.
+async fn with_ledger<T>(
+    data: &DataDir,
+    ledger: hale_consensus::Config,
+    work: impl AsyncFnOnce(&Consensus) -> Result<T, NodeError>,
+) -> Result<T, NodeError> {
+    let chain = SegmentChain::open(&data.join("chain"), Options::default());
+    let chain = Arc::new(chain.map_err(NodeError::Chain)?);
+    let consensus = Consensus::start(ledger, chain, Arc::new(NoPeers)).await?;
+    let result = work(&consensus).await;
+    consensus.stop().await;
+    result
 }

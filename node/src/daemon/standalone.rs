@@ -1,11 +1,11 @@
 //! `hale init` and `hale join` on a host whose node has already run alone, as after a package's unit
 //! was started.
 
-use super::setup::{Overrides, advertised, data_dir_of, host_of, settings_in};
-use super::{InitResult, NodeError};
+use super::setup::{Overrides, advertised, data_dir_of, host_of, ledger_config, settings_in};
+use super::{InitResult, NodeError, first_admin, with_ledger};
 use crate::cluster::address_book::{AddressBook, Settings, default_bind};
 use crate::config::Config;
-use crate::storage::data_dir::{stored_cluster, stored_key};
+use crate::storage::data_dir::{DataDir, DataDirError, stored_cluster, stored_key};
 use std::path::Path;
 
 /// Returns whether a node has run in the directory, without `hale init`, a join or any peer.
@@ -19,7 +19,11 @@ fn is_standalone(dir: &Path) -> bool {
 /// Stores a cluster port for a standalone node. Returns `None` for any other data directory.
 ///
 /// The node may be running: it reads the settings only when it starts, and never writes them.
-pub(super) fn open_to_peers(config: &Config) -> Result<Option<InitResult>, NodeError> {
+/// Adding an admin needs its ledger, and so fails in that case before anything is changed.
+pub(super) async fn open_to_peers(
+    config: &Config,
+    admin: Option<&str>,
+) -> Result<Option<InitResult>, NodeError> {
     let dir = data_dir_of(config);
     if !is_standalone(&dir) {
         return Ok(None);
@@ -31,6 +35,22 @@ pub(super) fn open_to_peers(config: &Config) -> Result<Option<InitResult>, NodeE
     let bind = *settings.bind.get_or_insert_with(|| default_bind(&[]));
     let advertise = advertised(&settings, bind)?;
     let host = host_of(config)?;
+    let admin = match admin {
+        None => None,
+        Some(name) => {
+            let data = DataDir::open(&dir).map_err(|error| match error {
+                DataDirError::InUse(dir) => NodeError::StandaloneRunning(dir),
+                error => error.into(),
+            })?;
+            let mut ledger = ledger_config(config, &data, &key, &host, cluster);
+            ledger.is_standalone = true;
+            let adding = with_ledger(&data, ledger, async |consensus| {
+                let added = first_admin::add(consensus, &key, name).await;
+                added.map_err(NodeError::FirstAdmin)
+            });
+            Some(adding.await?)
+        }
+    };
     settings.write(&dir)?;
     Ok(Some(InitResult {
         cluster: format!("{cluster:016x}"),
@@ -40,6 +60,7 @@ pub(super) fn open_to_peers(config: &Config) -> Result<Option<InitResult>, NodeE
         bind,
         advertise,
         was_standalone: true,
+        admin,
     }))
 }
 

@@ -21,7 +21,7 @@ const ZONE_TAG: &str = "zone";
 pub(crate) fn standalone_error() -> Problem {
     Problem::unavailable(
         "this node is standalone: it has no cluster port",
-        "run `hale init` or set [cluster] bind, then restart it; or restart it with --bind 0.0.0.0:7118",
+        "run `hale init --admin NAME` or set [cluster] bind, then restart it; or restart it with --bind 0.0.0.0:7118",
     )
 }
 

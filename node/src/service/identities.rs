@@ -2,6 +2,7 @@
 
 use super::NodeState;
 use super::backend::NodeBackend;
+use crate::cluster::acting;
 use crate::support::now;
 use hale_api::identity::{
     BrowserLogin, DeviceLogin, DevicePoll, ExchangeRequest, Identities, NewUser, Policies,
@@ -10,13 +11,10 @@ use hale_api::{Backend, Consistency, Problem, Reply};
 use hale_consensus::Ledger;
 use hale_consensus::ledger::RULES_WITH_USERS;
 use hale_model::access::{
-    AccessChange, AccessEvent, Caller, LocalTokenScope, Role, Selector, USER_SCHEMA, User,
-    UserToken,
+    AccessChange, AccessEvent, Caller, LocalTokenScope, Role, Selector, User, UserToken,
 };
-use hale_model::ledger::{Command, EntryKind};
 use hale_model::port::Later;
 use hale_model::{Digest, HostName, ServiceName};
-use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -66,14 +64,7 @@ impl NodeState {
                 "`hale members` shows their versions",
             ));
         }
-        let mut body = json!(change);
-        body["schema"] = USER_SCHEMA.into();
-        body["by"] = caller.name().into();
-        body["at"] = json!(now());
-        let entry = self.signed_as(caller, EntryKind::User, body)?;
-        self.propose_as(caller, Command::Access { entry })
-            .await
-            .map(drop)
+        acting::change_access(&self.consensus, &self.key, caller, change).await
     }
 }
 

@@ -3,7 +3,9 @@
 use super::NodeState;
 use crate::pipeline::CALL_TIMEOUT;
 use crate::support::now;
-use hale_api::{Consistency, HostView, Problem, Readiness, Status};
+use hale_api::{AccessWarning, Consistency, HostView, Problem, Readiness, Status};
+use hale_consensus::Ledger;
+use hale_model::access::LocalTokenScope;
 use hale_model::ledger::ApprovalState;
 use hale_model::{Digest, Incident, IncidentState};
 use std::time::Duration;
@@ -132,6 +134,8 @@ impl NodeState {
             sources: self.sources().await,
             services: config.local_services(),
             incidents_digest,
+            access_warning: (self.cluster.as_ref())
+                .and_then(|_| self.consensus.read_stale(access_warning)),
         })
     }
 
@@ -158,6 +162,28 @@ impl NodeState {
             incidents_open: Some(count_open(&incidents) as u64),
         }
     }
+}
+
+/// Returns a warning unless every local token is confined to its own host.
+fn access_warning(ledger: &Ledger) -> Option<AccessWarning> {
+    Some(match ledger.local_token_scope() {
+        LocalTokenScope::Cluster => AccessWarning {
+            message:
+                "local tokens are not confined, so root on any host administers the whole cluster"
+                    .into(),
+            fix: "run `hale user add NAME --role admin`, then `hale policy local-token own-host`"
+                .into(),
+        },
+        LocalTokenScope::OwnHost => AccessWarning {
+            message: format!(
+                "the local token of {} is not confined since a recovery, so root on that host \
+                 administers the whole cluster",
+                ledger.exempt_host()?
+            ),
+            fix: "check that an admin's token works, then run `hale policy local-token own-host`"
+                .into(),
+        },
+    })
 }
 
 fn count_open(incidents: &[Incident]) -> usize {

@@ -42,7 +42,23 @@ spec:
         - name: hale
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- if and .Values.cluster.admin (not .Values.cluster.seeds) }}
+          # Creates the cluster once. The admin's token goes to a file, because logs are collected.
+          command:
+            - /bin/sh
+            - -ec
+            - |
+              [ -e "$HALE_DATA_DIR/api.token" ] || (
+                umask 077
+                /usr/bin/hale-on-host init --admin {{ .Values.cluster.admin }} --json \
+                  --config /run/hale/container/etc/hale/hale.toml >"$HALE_DATA_DIR/init.json" ||
+                  { cat "$HALE_DATA_DIR/init.json"; exit 1; }
+              )
+              exec "$0" "$@"
+            - /usr/bin/hale-on-host
+          {{- else }}
           command: [/usr/bin/hale-on-host]
+          {{- end }}
           args: [node, --config, /run/hale/container/etc/hale/hale.toml, --mode, {{ .Values.mode }}]
           env:
             - name: HALE_HOST

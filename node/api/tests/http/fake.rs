@@ -80,6 +80,7 @@ impl Backend for Fake {
             )],
             services: vec![],
             incidents_digest: None,
+            access_warning: None,
             published: hale_api::PublishedStatus::default(),
             config: hale_api::ConfigStatus::default(),
             mode: hale_model::NodeMode::Safe,

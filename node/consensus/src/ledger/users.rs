@@ -6,7 +6,7 @@ use hale_model::access::{
     self, AccessChange, AccessEvent, LocalTokenScope, MAX_APPROVERS, Policy, Role, User,
 };
 use hale_model::ledger::{Answer, EntryKind, Refusal, Signed};
-use hale_model::{Digest, Fence, NodeId};
+use hale_model::{Digest, Fence, HostName, NodeId};
 use std::collections::BTreeMap;
 
 fn conflict<T>(why: String) -> Result<T, Refusal> {
@@ -47,6 +47,11 @@ impl Ledger {
             None => LocalTokenScope::Cluster,
             Some(_) => LocalTokenScope::OwnHost,
         }
+    }
+
+    /// Returns the host whose local token a recovery has exempted from the confinement.
+    pub fn exempt_host(&self) -> Option<&HostName> {
+        self.roster.get(&self.access.confinement?.except?)
     }
 
     /// Returns a node's configured tags, if it has any.

@@ -105,6 +105,13 @@ fn problems(status: &Status) -> Vec<Finding> {
         let message = format!("changed settings are not in force yet: {keys}");
         findings.push(Finding::new(Verdict::Warning, message, "restart the node"));
     }
+    if let Some(warning) = &status.access_warning {
+        findings.push(Finding::new(
+            Verdict::Warning,
+            &warning.message,
+            &warning.fix,
+        ));
+    }
     if status.ready {
         let (version, mode) = (&status.version, status.mode);
         findings.insert(
