@@ -199,11 +199,12 @@ def test_chart(world: World) -> None:
     founder.stop()
     founder = kubernetes.start_pod(first, trust)
     member = kubernetes.start_pod(second, [])
-    first.wait(founder.exec(f"hale members | grep {second.name}"))
+    first.wait(founder.exec(f"HALE_TOKEN={admin} hale members | grep {second.name}"))
 
     # A running node sees a changed ConfigMap.
     kubernetes.helm("upgrade hale --reuse-values", {"playbooks": {"repair.yaml": PLAYBOOK}})
     kubernetes.sync_volumes(second)
+    member.env.append(f"HALE_TOKEN={admin}")
     check_repairs(member)
 
     member.stop()

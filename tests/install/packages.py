@@ -40,7 +40,7 @@ def test_deb(world: World) -> None:
         f"-e 's/^#! seeds = .*/seeds = [\"{first.address}:7118\"]/' /etc/hale/hale.toml"
     )
     start(second)
-    first.wait(f"hale members | grep {second.name}")
+    first.wait(f"HALE_TOKEN={admin['token']} hale members | grep {second.name}")
     require(token not in second.sh("ps -eww -o args"), "the token is in the process list")
 
     second.sh("apt-get remove --yes hale; [ -z $(pgrep -x hale) ]; [ -f /var/lib/hale/node.key ]")

@@ -1,6 +1,7 @@
 //! Finds the node that runs in the data directory, and reports its own problems.
 
 use super::{Finding, Verdict};
+use crate::cli::CliError;
 use crate::cli::args::Globals;
 use crate::cli::client::Client;
 use crate::support::with_causes;
@@ -22,7 +23,8 @@ pub(super) struct Node {
 pub(super) struct Api {
     pub(super) url: String,
     pub(super) status: Status,
-    pub(super) members: Vec<MemberView>,
+    /// `None` if the local token is confined, and so may not list them.
+    pub(super) members: Option<Vec<MemberView>>,
 }
 
 impl Node {
@@ -67,14 +69,18 @@ fn is_hidden(data_dir: &Path) -> bool {
     std::fs::read_dir(data_dir).is_err_and(|e| e.kind() == std::io::ErrorKind::PermissionDenied)
 }
 
-async fn query(local: &Globals) -> Result<Api, crate::cli::CliError> {
+async fn query(local: &Globals) -> Result<Api, CliError> {
     let client = Client::new(local)?;
     Ok(Api {
         url: client.base().to_owned(),
         status: client.get("/v1/status?consistency=stale").await?,
-        members: client
+        members: match client
             .list("/v1/members?consistency=stale", "members")
-            .await?,
+            .await
+        {
+            Err(CliError::Api { status: 403, .. }) => None,
+            response => Some(response?),
+        },
     })
 }
 

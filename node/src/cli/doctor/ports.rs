@@ -94,7 +94,10 @@ fn try_bind(key: &str, protocol: Protocol, addr: SocketAddr, held: &mut Vec<Owne
 
 /// Lists the members that gossip does not reach. The sources report the receivers' ports.
 fn of_running(api: &Api) -> Vec<Finding> {
-    let others = api.members.iter().filter(|m| !m.is_self && !m.removed);
+    let Some(members) = &api.members else {
+        return of_counts(api);
+    };
+    let others = members.iter().filter(|m| !m.is_self && !m.removed);
     let (alive, silent): (Vec<_>, Vec<_>) = others.partition(|m| m.state == MemberState::Alive);
     let mut message = format!("the API listens at {}", api.url);
     if !alive.is_empty() {
@@ -121,4 +124,17 @@ fn of_running(api: &Api) -> Vec<Finding> {
         .into_iter()
         .chain(unreachable)
         .collect()
+}
+
+/// Reports only how many members gossip reaches, which every token may read.
+fn of_counts(api: &Api) -> Vec<Finding> {
+    let ledger = &api.status.ledger;
+    let (url, alive, known) = (&api.url, ledger.members_alive, ledger.members_known);
+    let message = format!("the API listens at {url}; members alive: {alive} of {known}");
+    let fix = "`hale status` names the missing hosts; start their nodes, and allow UDP between the \
+               cluster ports in both directions";
+    vec![match alive < known {
+        true => Finding::new(Verdict::Warning, message, fix),
+        false => Finding::ok(message),
+    }]
 }
