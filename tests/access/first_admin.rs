@@ -58,7 +58,7 @@ fn the_first_admin_administers_the_cluster_and_no_local_token_does() {
 
     fleet.members.iter_mut().for_each(Member::stop);
     let first = &mut fleet.members[0];
-    cli(first, "recover --yes").succeeded();
+    cli(first, "recover --as-sole-voter --yes").succeeded();
     first.run();
     let status = cli(first, "status").stdout;
     assert!(status.contains("host-1 is not confined"), "{status}");
@@ -125,4 +125,21 @@ fn unconfined_tokens_and_silences_are_shown_without_changing_exit_codes() {
     node.cli(&["silence", "rm", silence["id"].as_str().unwrap()])
         .succeeded();
     assert_eq!(listed(), json!([]));
+}
+
+#[test]
+fn the_only_node_of_a_cluster_can_replace_a_lost_admin_token() {
+    let mut fleet = Fleet::new(None);
+    let node = &mut fleet.members[0];
+    cli(
+        node,
+        &format!("init --admin ana --host host-1 --bind {}", node.udp),
+    )
+    .succeeded();
+    cli(node, "recover --as-sole-voter --yes").succeeded();
+    node.run();
+    cli(node, "user rotate ana").succeeded();
+    cli(node, "audit verify").succeeded();
+    cli(node, "policy local-token own-host").succeeded();
+    assert_eq!(cli(node, "user rotate ana").code, Some(4));
 }

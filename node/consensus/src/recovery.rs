@@ -114,7 +114,7 @@ fn go_on(
     at: Timestamp,
 ) -> Result<Recovered, RecoveryError> {
     let survey = &opened.survey;
-    if survey.voters.len() == 1 {
+    if survey.is_needless() {
         return Err(RecoveryError::Alone);
     }
     let me = key.node_id();

@@ -23,8 +23,8 @@ pub(super) enum InitError {
     )]
     Confine(#[source] CliError),
     #[error(
-        "created the cluster, but cannot print the admin's token; `hale recover` lets the local \
-         token replace it with `hale user rotate NAME`"
+        "created the cluster, but cannot print the admin's token; `hale recover --as-sole-voter` \
+         lets the local token replace it with `hale user rotate NAME`"
     )]
     TokenLost(#[source] CliError),
 }

@@ -30,6 +30,9 @@ that regains its quorum needs no recovery. Stop `hale node` on every voter and l
   3. On every other surviving voter and learner, delete the data directory and join again with
      `hale token create` and `hale join`. Nodes without a Raft role reconnect automatically.
 
+A recovery also lets this node's confined local token administer the cluster, so that you can replace
+a lost admin token with `hale user rotate NAME`.
+
 In the output, SEAT is the node's Raft role.
 
 Exits with 1 if this node cannot be recovered.")]
@@ -67,7 +70,7 @@ pub(super) fn run(args: RecoverArgs, globals: &Globals, out: &Out) -> Result<Exi
         explain(&survey, &dir, out)?;
         return Ok(ExitCode::SUCCESS);
     }
-    if survey.voters.len() == 1 {
+    if survey.is_needless() {
         return Err(failed(RecoveryError::Alone));
     }
     print_survey(&survey, &held, out)?;

@@ -68,6 +68,16 @@ pub struct Survey {
     pub chain: Tip,
     /// The chain once the whole log is applied.
     pub leads_to: Tip,
+    /// Whether this node's local token is confined to its host.
+    pub is_confined: bool,
+}
+
+impl Survey {
+    /// Returns whether a recovery would achieve nothing. A sole voter has its quorum, so it needs
+    /// one only to exempt its local token after the last admin's token was lost.
+    pub fn is_needless(&self) -> bool {
+        self.voters.len() == 1 && !(self.is_confined && self.voters[0].node == self.node)
+    }
 }
 
 /// Looks at a stopped node's files. Nothing of what they say is changed; what a crash tore off the
@@ -193,8 +203,10 @@ fn look(
         replay.on_chain,
     ];
     let committed = known.into_iter().max().unwrap_or(0);
+    let caller = replay.ledger.local_caller(&node);
     Ok(Survey {
         node,
+        is_confined: caller.is_some_and(|caller| !caller.scope.is_everything()),
         voters: peers(true),
         learners: peers(false),
         roster: roster(&replay.ledger),
