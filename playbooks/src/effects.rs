@@ -4,6 +4,7 @@
 mod commands;
 mod database;
 mod host;
+pub mod reloads;
 #[cfg(test)]
 mod tests;
 

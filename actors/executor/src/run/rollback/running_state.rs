@@ -5,9 +5,9 @@
 //! reloads come last, when the files are back.
 
 use super::{Entry, order, touches};
+use hale_playbooks::effects::reloads::{is_reload, is_repeatable};
 use hale_playbooks::effects::{Effect, Target};
-use hale_playbooks::language::host::{Control, ServiceOperation};
-use hale_playbooks::language::{Action, Playbook, ProcessOperation, Step, UnitOperation};
+use hale_playbooks::language::{Action, Playbook, Step};
 use hale_playbooks::{Env, FailAction, Template};
 use std::time::Duration;
 
@@ -136,55 +136,6 @@ fn place_before(entries: &[Entry], steps: &[&Step]) -> usize {
     let mut keys = entries.iter().map(|entry| entry.step.undoes.as_ref());
     keys.position(|key| key.is_none_or(is_theirs))
         .unwrap_or(entries.len())
-}
-
-/// Returns whether running the step again makes its service load the restored files.
-fn is_repeatable(step: &Step, env: &Env) -> bool {
-    is_reload(step)
-        || match &step.action {
-            Action::Service(service) if touches(step) => {
-                matches!(service.control(env), Ok(Control::Command(_)))
-            }
-            Action::Command { argv, .. } => {
-                matches!(
-                    words(argv)[..],
-                    ["systemctl", "daemon-reload"] | ["${service.restart_command}"]
-                )
-            }
-            _ => false,
-        }
-}
-
-fn is_reload(step: &Step) -> bool {
-    match &step.action {
-        Action::Service(step) => step.operation == ServiceOperation::Reload,
-        Action::SystemdUnit { operation, .. } => *operation == UnitOperation::Reload,
-        Action::Process {
-            operation:
-                ProcessOperation::Signal {
-                    signal, kill_after, ..
-                },
-            ..
-        } => signal.ends_with("HUP") && !kill_after,
-        Action::Command { argv, .. } => matches!(
-            words(argv)[..],
-            ["systemctl", "reload", ..]
-                | ["service" | "invoke-rc.d", _, "reload"]
-                | ["nginx", .., "-s", "reload"]
-                | ["apachectl" | "apache2ctl", .., "graceful"]
-                | ["${service.reload_command}"]
-        ),
-        _ => false,
-    }
-}
-
-/// Returns a command's words as written, without the program's directory.
-fn words(argv: &[Template]) -> Vec<&str> {
-    let mut words: Vec<&str> = argv.iter().map(Template::as_str).collect();
-    if let Some(program) = words.first_mut() {
-        *program = program.rsplit('/').next().unwrap_or(program);
-    }
-    words
 }
 
 fn stop_of(step: &Step, controlled: &[(Verb, Target)]) -> Option<Step> {
