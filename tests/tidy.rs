@@ -390,6 +390,56 @@ fn facts_only_read() {
     report("a fact changes nothing, and runs only a `Tool`:", &wrong);
 }
 
+/// The code that opens computed paths which no other account controls.
+const OPENS_TRUSTED_PATHS: &[&str] = &[
+    // The kernel's files.
+    "host/src/proc/",
+    "host/src/files/open.rs",
+    "host/src/facts/postgres/host.rs",
+    "executor/src/actions/file/listed.rs",
+    "executor/src/actions/sysctl.rs",
+    "telemetry/src/sensors/kernel.rs",
+    "telemetry/src/sensors/links.rs",
+    "telemetry/src/sensors/open_files.rs",
+    "telemetry/src/sensors/system.rs",
+    // The system's files.
+    "host/src/account.rs",
+    "host/src/programs.rs",
+    "host/src/unit/intentionally_stopped.rs",
+    "telemetry/src/sensors/journald.rs",
+    "telemetry/src/sensors/servers/unit.rs",
+    // The node's own files.
+    "executor/src/actions/command/transient/channel.rs",
+    "telemetry/src/receivers/access.rs",
+    "telemetry/src/sensors/journald/position.rs",
+    "telemetry/src/sensors/kubernetes/config.rs",
+    "telemetry/src/sensors/logs/positions.rs",
+];
+
+#[test]
+fn paths_are_opened_through_the_resolver() {
+    let opens = r"fs::(read|read_to_string|read_dir|open|write)\(|\bFile::(open|create|options)|OpenOptions::|UnixStream::connect";
+    let opens = Regex::new(opens).unwrap();
+    let fixed = Regex::new(r#""/(proc|sys|etc|dev)\b"#).unwrap();
+    let mut wrong = vec![];
+    for (path, text) in shipped_sources() {
+        let is_in = |place: &&str| path.starts_with(&format!("actors/{place}"));
+        let is_exempt = is_in(&"host/src/path/") || OPENS_TRUSTED_PATHS.iter().any(is_in);
+        if is_exempt || !["host/", "executor/", "telemetry/"].iter().any(is_in) {
+            continue;
+        }
+        for (n, line) in shipped(&text) {
+            if opens.is_match(&line) && !fixed.is_match(&line) {
+                wrong.push(format!("{path}:{n}: {}", line.trim()));
+            }
+        }
+    }
+    report(
+        "an account may control the path; open it with `hale_host::path`:",
+        &wrong,
+    );
+}
+
 #[test]
 fn the_core_is_pure() {
     let impure = Regex::new(IMPURE_NAMES).unwrap();

@@ -176,9 +176,22 @@ impl Inode {
         }
         let is_foreign = |parent: &Self| is_trusted(owner) || !parent.writers().includes(owner);
         match parent {
-            Some(parent) if self.may_be_renamed(parent) && is_foreign(parent) => self.replacers(),
+            Some(parent) if self.may_be_renamed(parent) && is_foreign(parent) => {
+                let movers = self.replacers();
+                // A new directory whose mode was just set looks renamed, but has nothing to expose.
+                if movers.is_root_alone() || self.is_empty_directory() {
+                    Control::default()
+                } else {
+                    movers
+                }
+            }
             _ => Control::default(),
         }
+    }
+
+    fn is_empty_directory(&self) -> bool {
+        self.metadata.is_dir()
+            && std::fs::read_dir(self.pinned_path()).is_ok_and(|mut all| all.next().is_none())
     }
 
     /// A rename sets the change time of the file and of its directory. No account can set those

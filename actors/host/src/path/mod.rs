@@ -14,6 +14,7 @@ pub use control::{Account, Control, Principal};
 pub use resolved::{Last, Resolved};
 pub use steering::{Access, Refusal};
 
+use std::ffi::OsStr;
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -100,6 +101,15 @@ pub async fn connect(socket: impl AsRef<Path>) -> io::Result<UnixStream> {
     UnixStream::connect(socket.pinned_path(Access::Connect)?).await
 }
 
+/// Returns the directory that contains all matches of a glob. Any other path is returned as it is.
+pub fn before_wildcards(glob: &Path) -> PathBuf {
+    let is_literal = |part: &&OsStr| !part.to_string_lossy().contains(['*', '?', '[', '{']);
+    match glob.iter().skip_while(is_literal).any(|part| part == "..") {
+        true => "/".into(),
+        false => glob.iter().take_while(is_literal).collect(),
+    }
+}
+
 fn read_bounded(file: File) -> io::Result<Vec<u8>> {
     let mut bytes = vec![];
     if file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_FILE_BYTES {
@@ -108,3 +118,6 @@ fn read_bounded(file: File) -> io::Result<Vec<u8>> {
     }
     Ok(bytes)
 }
+
+#[cfg(test)]
+mod tests;

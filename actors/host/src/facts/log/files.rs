@@ -185,7 +185,7 @@ mod tests {
             "pg-15-test.log",
             "15-main-access.log",
         ] {
-            fs::write(path(name), name).unwrap();
+            std::fs::write(path(name), name).unwrap();
         }
         std::os::unix::fs::symlink(path("pg-15-test.log"), path("15-main-link.log")).unwrap();
         let sources = Sources {
