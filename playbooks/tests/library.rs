@@ -186,3 +186,42 @@ fn no_expression_is_too_much_work_for_a_talkative_incident() {
     }
     assert!(refused.is_empty(), "{}", refused.join("\n"));
 }
+
+/// These programs follow the links of any account. The `file` step does not.
+#[test]
+fn root_runs_no_file_utility_on_a_computed_path() {
+    const UTILITIES: &str =
+        "chgrp chmod chown cp gzip install ln mkdir mv rm rmdir tee touch truncate unlink";
+    // Only root controls the paths that these steps compute.
+    const REVIEWED: [&str; 8] = [
+        "haproxy_foreign_file_aside m",
+        "nginx_dead_site_link m",
+        "nginx_site_copy_aside m",
+        "cron_script_executable chmod",
+        "default_certificate_make rm",
+        "k8s_control_plane_cert_renew cp",
+        "script_line_ends_repair cp",
+        "tmp_mode_repair",
+    ];
+    let mut wrong = vec![];
+    for playbook in playbooks() {
+        let steps = playbook.pre_execution_checks.iter().chain(&playbook.steps);
+        for step in steps
+            .chain(&playbook.verification)
+            .chain(&playbook.rollback)
+        {
+            let Action::Command { argv, .. } = &step.action else {
+                continue;
+            };
+            let words: Vec<&str> = argv.iter().map(|word| word.as_str()).collect();
+            let line = format!("{} {}", playbook.name, words.join(" "));
+            let is_utility = UTILITIES.split(' ').any(|name| name == words[0]);
+            let is_reviewed = line.contains(" /run/systemd/system/")
+                || REVIEWED.iter().any(|start| line.starts_with(start));
+            if words.contains(&"-delete") || is_utility && line.contains("${") && !is_reviewed {
+                wrong.push(line);
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "use the `file` step: {wrong:#?}");
+}

@@ -107,10 +107,15 @@ pre_execution_checks:
 
 steps:
   - name: delete_stale_files
-    type: command
-    argv: [find, "${params.directory}", -ignore_readdir_race, -xdev, -mindepth, "1", -maxdepth, "4", -type, f,
-      -size, -64k, "${checks.stale.unused}", "${checks.stale.not_copied}",
-      "!", -iregex, '.*[.]\(txt\|md\|rst\|org\|rtf\)', -delete]
+    type: file
+    operation: sweep
+    path: ${params.directory}
+    depth: 4
+    where: >-
+      item.type == 'file' && item.size_bytes <= 63 * 1024 && item.age_seconds > checks.stale.minutes * 60
+      && item.accessed_seconds > min([checks.stale.minutes, 60]) * 60
+      && (checks.stale.host_is_new || item.age_seconds <= 90000 || item.changed_seconds >= 86400)
+      && !item.name.matches('(?i)[.](txt|md|rst|org|rtf)$')
     timeout: 10m
     reason: Text files are kept, because they may be someone's notes.
 

@@ -66,9 +66,11 @@ pre_execution_checks:
 
 steps:
   - name: delete_old_entries
-    type: command
-    argv: [find, "${params.directory}", -xdev, -mindepth, "1", -maxdepth, "3", -type, f,
-      -mtime, "+${params.older_than_days}", -delete]
+    type: file
+    operation: sweep
+    path: ${params.directory}
+    depth: 3
+    where: item.type == 'file' && item.age_seconds >= (params.older_than_days + 1) * 86400
     timeout: 10m
     fail_action: escalate
   - use: resume_blocked_writers

@@ -139,10 +139,7 @@ pre_execution_checks:
       fail_action: escalate }
 
 steps:
-  - name: delete
-    type: command
-    argv: [find, "${checks.abandoned.paths}", -maxdepth, "0", -type, f, -mmin, "+0.2", -delete]
-    reason: The `file` step does not act below /dev.
+  - { name: delete, type: file, operation: delete, path: "${checks.abandoned.paths}", older_than: 12s }
 
 verification:
   - { use: disk_has_room, with: { below_percent: 90 } }

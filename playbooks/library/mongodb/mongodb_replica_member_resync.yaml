@@ -76,8 +76,10 @@ pre_execution_checks:
 steps:
   - { name: stop, type: systemd_unit, unit: "${service.unit}", operation: stop, expect_state: inactive, timeout: 5m }
   - name: delete_data
-    type: command
-    argv: [find, "${params.data_dir}", -xdev, -mindepth, "1", -delete]
+    type: file
+    operation: sweep
+    path: ${params.data_dir}
+    where: "true"
     timeout: 30m
   - { name: start, type: systemd_unit, unit: "${service.unit}", operation: start, expect_state: active, timeout: 5m }
 

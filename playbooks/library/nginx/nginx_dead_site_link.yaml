@@ -100,6 +100,7 @@ pre_execution_checks:
     expect: result.count == 0
     fail_action: escalate
     reason: A file that is newer than the link and is not enabled may be the missing site.
+  - { use: only_root_controls_path, with: { path: "${params.enabled}" } }
 
 steps:
   - use: set_files_aside

@@ -85,6 +85,7 @@ pre_execution_checks:
     expect: result.count == 0
     fail_action: escalate
     reason: A copy without its original may be the site itself.
+  - { use: only_root_controls_path, with: { path: "${params.enabled}" } }
 
 steps:
   - use: set_files_aside

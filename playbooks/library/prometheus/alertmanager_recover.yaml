@@ -114,10 +114,12 @@ steps:
     operation: move_aside
     path: ${params.configuration}
   - name: restore_last_good
-    type: command
+    type: file
     impact: change
     when: "!checks.config.valid"
-    argv: [cp, --preserve, --no-clobber, --no-target-directory, "${params.last_good}", "${params.configuration}"]
+    operation: copy
+    source: ${params.last_good}
+    path: ${params.configuration}
   - name: set_notification_log_aside
     type: file
     impact: change
