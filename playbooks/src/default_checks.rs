@@ -69,5 +69,6 @@ fn check(name: &str, action: Action, fail_action: FailAction) -> Step {
         undoes: None,
         impact: None,
         reverses: None,
+        chosen_paths: vec![],
     }
 }

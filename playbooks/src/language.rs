@@ -318,6 +318,9 @@ pub struct Step {
     /// The withdrawal that it reverses, where its arguments do not show that.
     #[serde(skip)]
     pub reverses: Option<String>,
+    /// The paths that it takes from log text or from files.
+    #[serde(skip)]
+    pub chosen_paths: Vec<crate::origin::ChosenPath>,
 }
 
 /// What a unit is told.

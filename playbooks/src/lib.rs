@@ -23,6 +23,7 @@ mod lazy;
 mod library;
 mod lint;
 mod node;
+pub mod origin;
 mod quantity;
 mod relations;
 mod requirements;

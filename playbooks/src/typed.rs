@@ -101,6 +101,7 @@ pub(crate) fn playbook(root: &Node) -> Result<Playbook, String> {
         digest: Digest::ZERO,
     };
     playbook.digest = canonical::digest(&playbook).map_err(|e| e.to_string())?;
+    crate::origin::trace(&mut playbook);
     crate::default_checks::add(&mut playbook);
     Ok(playbook)
 }
@@ -224,6 +225,7 @@ fn step(node: &Node, habits: Habits) -> Result<Step, String> {
         undoes: text(node, "undoes"),
         impact: impact(node),
         reverses: text(node, "reverses"),
+        chosen_paths: vec![],
     })
 }
 

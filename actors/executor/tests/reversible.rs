@@ -4,6 +4,8 @@
 
 #[path = "reversible/accounts.rs"]
 mod accounts;
+#[path = "reversible/chosen_paths.rs"]
+mod chosen_paths;
 #[path = "reversible/content.rs"]
 mod content;
 #[path = "reversible/inspect.rs"]

@@ -69,6 +69,12 @@ impl Names {
         self.0.get(&id).cloned().unwrap_or_else(|| id.to_string())
     }
 
+    /// Returns the ID for a name or a number.
+    pub fn id(&self, name: &str) -> Option<u32> {
+        let named = self.0.iter().find(|(_, known)| *known == name);
+        named.map(|(id, _)| *id).or_else(|| name.parse().ok())
+    }
+
     fn read(path: &str) -> Self {
         let bytes = std::fs::read(path).unwrap_or_default();
         let entry = |line: &str| {

@@ -115,6 +115,7 @@ fn step(name: &str, action: Action) -> Step {
         action,
         impact: None,
         reverses: None,
+        chosen_paths: vec![],
         reason: None,
         when: None,
         expect: None,

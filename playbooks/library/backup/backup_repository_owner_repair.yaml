@@ -67,6 +67,7 @@ pre_execution_checks:
   - { use: denied_path, with: { since: 24h } }
   - name: repository
     type: value
+    verified: The next check requires that the job's account owns the repository.
     values:
       path: >-
         checks.denied.path.capture(

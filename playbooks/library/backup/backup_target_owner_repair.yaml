@@ -76,6 +76,7 @@ pre_execution_checks:
   - { use: denied_path, with: { since: 24h } }
   - name: job
     type: value
+    verified: The following checks require that the unit, or a script of root that it runs, names the directory.
     values:
       is_rsync: >-
         checks.command.programs.map(p, p.basename()) == ['rsync'] && !checks.command.arguments.contains('--remove-s')

@@ -108,12 +108,16 @@ pre_execution_checks:
       (result.group in checks.account.groups || result.mode.endsWith('4'))
     fail_action: escalate
     reason: Unless an earlier log or logrotate's `create` admits the shipper, the log may be closed on purpose.
+  - name: rotated
+    type: value
+    verified: The file only gets the access that its predecessor has, or that logrotate is configured to give it.
+    values: { path: checks.denied.path }
 
 steps:
-  - { name: set_group, type: file, operation: owner, path: "${checks.denied.path}", owner: ":${checks.wanted.group}" }
-  - { name: set_mode, type: file, operation: mode, path: "${checks.denied.path}", mode: "${checks.wanted.mode}" }
+  - { name: set_group, type: file, operation: owner, path: "${checks.rotated.path}", owner: ":${checks.wanted.group}" }
+  - { name: set_mode, type: file, operation: mode, path: "${checks.rotated.path}", mode: "${checks.wanted.mode}" }
   - { name: start, type: service, operation: start, timeout: 60s }
 
 verification:
-  - { use: user_access, with: { user: "${checks.account.user}", path: "${checks.denied.path}" } }
+  - { use: user_access, with: { user: "${checks.account.user}", path: "${checks.rotated.path}" } }
   - use: service_is_healthy

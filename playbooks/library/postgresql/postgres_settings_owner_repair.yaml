@@ -99,18 +99,22 @@ pre_execution_checks:
     expect: result.count + checks.settings.count > 0
     fail_action: escalate
     reason: A key with another group, or outside /etc/postgresql, is shared with other services.
+  - name: own_keys
+    type: value
+    verified: The files are in /etc/postgresql, and their paths contain no link.
+    values: { paths: checks.keys.items }
 
 steps:
   - name: restore_owner
     type: file
     operation: owner
-    path: ${checks.settings.items + checks.keys.items}
+    path: ${checks.settings.items + checks.own_keys.paths}
     owner: "${params.owner}:"
   - { name: allow_reading, type: file, operation: mode, path: "${checks.settings.items}", mode: u+rX }
   - name: protect_keys
     type: file
     operation: mode
-    path: ${checks.keys.items}
+    path: ${checks.own_keys.paths}
     mode: u+r,go=
     reason: PostgreSQL refuses a key of its own that its group can read.
   - { name: start, type: service, operation: start, timeout: 5m }

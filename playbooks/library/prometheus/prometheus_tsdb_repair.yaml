@@ -113,6 +113,7 @@ pre_execution_checks:
     select: item.directory
   - name: damage
     type: value
+    verified: The log only chooses among fixed places in the data directory.
     values:
       blocks: (checks.incomplete.items + checks.blank.items).distinct()
       paths: "params.damaged == 'blocks' ? result.blocks : [params.data + '/' + params.damaged]"

@@ -96,6 +96,7 @@ pre_execution_checks:
   - { name: parent, type: inspect, source: files, path: "${[checks.file.items[0].directory]}" }
   - name: access
     type: value
+    verified: The file is the account's, is in its directory, is its log or is on the unit's command line.
     values:
       file: checks.file.items[0]
       is_log: result.file.directory == '/var/log'

@@ -59,6 +59,7 @@ pre_execution_checks:
     fail_action: escalate
   - name: file
     type: value
+    verified: The following checks require that the configuration names the file, and that it has no content.
     values:
       path: checks.error.lines[0].capture(r'["<](/etc/[\w./@-]+)[">]')
     expect: result.path != '' && !result.path.contains('/..')

@@ -106,13 +106,22 @@ pre_execution_checks:
     select: item.path
     expect: result.count == 1
     fail_action: escalate
+  - { name: groups, type: command, argv: [id, --groups, --, "${checks.refused.user}"], fail_action: escalate }
+  - name: secret
+    type: value
+    verified: The file belongs to the service's account or to one of its groups.
+    values: { path: checks.refused.path, file: "checks.file.items[0]" }
+    expect: >-
+      checks.refused.user in ['root', result.file.owner] || string(result.file.gid) in checks.groups.stdout.words()
+    fail_action: escalate
+    reason: The log names a file of another service.
 
 # The `file` step refuses /root. The owner runs chmod, so a link cannot redirect it to another user's file.
 steps:
   - name: close_to_others
     type: command
     argv: [runuser, -u, "${checks.file.items[0].owner}", --,
-      chmod, "${checks.file.items[0].owner == checks.refused.user ? 'go=' : 'g-wx,o='}", "${checks.refused.path}"]
+      chmod, "${checks.file.items[0].owner == checks.refused.user ? 'go=' : 'g-wx,o='}", "${checks.secret.path}"]
   - { name: start, type: service, operation: start, when: "!facts.unit.is_job", timeout: 5m }
   - { name: run_job, type: service, operation: start, when: facts.unit.is_job, timeout: 1h }
 
@@ -125,4 +134,4 @@ rollback:
     type: command
     undoes: close_to_others
     argv: [runuser, -u, "${checks.file.items[0].owner}", --,
-      chmod, "${checks.file.items[0].mode}", "${checks.refused.path}"]
+      chmod, "${checks.file.items[0].mode}", "${checks.secret.path}"]

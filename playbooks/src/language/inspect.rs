@@ -9,6 +9,9 @@ use serde_json::{Map, Value};
 pub struct ValueStep {
     /// The values, in the order of evaluation.
     pub values: Vec<NamedValue>,
+    /// Why the paths among them are safe to use although an account may have chosen them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verified: Option<String>,
 }
 
 /// One entry of a [`ValueStep`].

@@ -153,6 +153,7 @@ pub(super) fn undo_steps(root: &Node) -> Result<Vec<Step>, String> {
             undoes: Some(step.name.clone()),
             impact: None,
             reverses: None,
+            chosen_paths: vec![],
             ..step.clone()
         })
     };

@@ -20,6 +20,7 @@ pub(super) fn action(node: &Node) -> Result<Option<Action>, String> {
                 };
                 let values = all.entries().iter().map(|(key, _)| named(&key.name));
                 Action::Value(ValueStep {
+                    verified: text(node, "verified"),
                     values: values.collect::<Result<_, String>>()?,
                 })
             }

@@ -2,6 +2,7 @@
 //! decides whether the run continues.
 
 mod attempt;
+mod chosen_paths;
 pub(crate) mod command;
 mod concurrency_check;
 mod condition;
@@ -219,6 +220,12 @@ impl Tools {
             if let Some(activity) = operator_activity::on_run_units(env, stop.clone()).await {
                 return Ok(activity);
             }
+        }
+        let mut stopped = stop.clone();
+        tokio::select! {
+            biased;
+            checked = Box::pin(chosen_paths::check(step, env)) => checked?,
+            () = stopped.requested() => return Ok(ActionResult::interrupted()),
         }
         let attempt = Attempt {
             tools: self,

@@ -63,6 +63,7 @@ pub(crate) fn step(name: &str, action: Action) -> Step {
         action,
         impact: None,
         reverses: None,
+        chosen_paths: vec![],
         reason: None,
         when: None,
         expect: None,

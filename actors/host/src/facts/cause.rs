@@ -13,6 +13,7 @@ use super::database::State;
 use super::health::Check;
 use super::text::excerpt;
 use super::{Facts, Read, Target, blocking, log, port, tool};
+use crate::belonging::Places;
 use crate::health::FailureKind;
 use crate::proc::requests;
 use classify::Evidence;
@@ -34,7 +35,8 @@ pub struct Cause {
     /// The log line or response that shows it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub evidence: Option<String>,
-    /// The file or directory involved.
+    /// The file or directory involved. A logged path that does not belong to the service is only in
+    /// `summary`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
     /// The port that the service cannot bind.
@@ -171,6 +173,11 @@ pub(super) async fn read(facts: &Facts) -> Read<Cause> {
         evidence
     })
     .await?;
+    if evidence.findings.iter().any(|f| f.cause.path.is_some()) {
+        let places = Box::pin(Places::of(facts.target())).await?;
+        let all = std::mem::take(&mut evidence.findings).into_iter();
+        evidence.findings = blocking(move || all.map(|f| f.within(&places)).collect()).await?;
+    }
     findings::retry_lookups(&mut evidence).await;
     Ok(Some(classify::classify(&evidence)))
 }

@@ -88,7 +88,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Job> {
     job.failure = failure_of(unit, found.map(|(failure, _)| failure));
     if let Some((_, line)) = found.filter(|(failure, _)| *failure == job.failure) {
         job.evidence = Some(excerpt(line));
-        job.blocker = blocker::examine(job.failure, line, run.started).await?;
+        job.blocker = Box::pin(blocker::examine(job.failure, line, run.started, target)).await?;
     }
     Ok(Some(job))
 }

@@ -34,6 +34,9 @@ const FILE_KEYS: &[Key] = &[
     ("limit", "stat truncate delete compress owner mode", ""),
 ];
 
+/// The fields of `item` in the condition of a `sweep`.
+const SWEEP_FIELDS: &str = "path name type size_bytes age_seconds changed_seconds accessed_seconds";
+
 const INSPECT_KEYS: &[Key] = &[
     ("path", "files lines", "files lines"),
     ("depth", "files lines", ""),
@@ -214,20 +217,28 @@ fn inspect(node: &Node, findings: &mut Findings) {
         let (Some(known), Some(node)) = (source.fields(), node.get(key)) else {
             continue;
         };
-        for path in expression.iter().flat_map(Expr::paths) {
-            if let [item, field, ..] = path.as_slice()
-                && item == "item"
-                && !known.split(' ').any(|name| name == field)
-            {
-                let instead = format!("available fields: {}", known.replace(' ', ", "));
-                findings.error(node.at, format!("unknown field `item.{field}`"), instead);
-            }
+        item_fields(node, expression.as_ref(), known, findings);
+    }
+}
+
+fn item_fields(node: &Node, expression: Option<&Expr>, known: &str, findings: &mut Findings) {
+    for path in expression.into_iter().flat_map(Expr::paths) {
+        if let [item, field, ..] = path.as_slice()
+            && item == "item"
+            && !known.split(' ').any(|name| name == field)
+        {
+            let instead = format!("available fields: {}", known.replace(' ', ", "));
+            findings.error(node.at, format!("unknown field `item.{field}`"), instead);
         }
     }
 }
 
 fn file(node: &Node, root: &Node, findings: &mut Findings) {
     keys(node, "operation", "stat", FILE_KEYS, findings);
+    if let Some(filter) = node.get("where") {
+        let expression = filter.text().and_then(|text| Expr::parse(text).ok());
+        item_fields(filter, expression.as_ref(), SWEEP_FIELDS, findings);
+    }
     if let Some(mode) = node.get("mode") {
         let is_valid = |text: &str| text.contains("${") || FileMode::parse(text).is_some();
         if !mode.text().is_some_and(is_valid) {

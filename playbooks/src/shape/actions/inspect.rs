@@ -7,11 +7,18 @@ const ON_ITEM: Want = Want::Condition(&["item"]);
 pub(super) const VALUE: ActionShape = ActionShape {
     kind: "value",
     about: "Names the values of expressions. Result: one field per name.",
-    fields: &[must(
-        "values",
-        Want::Map(&Want::Condition(&["result"])),
-        "CEL expressions by name. Each can read the earlier ones in `result`.",
-    )],
+    fields: &[
+        must(
+            "values",
+            Want::Map(&Want::Condition(&["result"])),
+            "CEL expressions by name. Each can read the earlier ones in `result`.",
+        ),
+        may(
+            "verified",
+            crate::shape::LINE,
+            "How the playbook has verified paths from a log or file. Hale then does not test them.",
+        ),
+    ],
 };
 
 pub(super) const INSPECT: ActionShape = ActionShape {

@@ -7,6 +7,7 @@ use super::classify::Evidence;
 use super::patterns::{self, Row, Test};
 use super::{Cause, Kind, data_paths, lock};
 use crate::address;
+use crate::belonging::Places;
 use crate::facts::Target;
 use crate::facts::log::{Author, Line};
 use crate::facts::port::{self, Listener};
@@ -40,6 +41,28 @@ pub(super) struct Finding {
     pub(super) is_cleared: bool,
     /// Whether it is among the service's last lines.
     pub(super) is_final: bool,
+}
+
+impl Finding {
+    /// Withholds a logged path that does not belong to the service, so that no playbook acts on it.
+    pub(super) fn within(mut self, places: &Places) -> Self {
+        let cause = &mut self.cause;
+        let Some(path) = cause
+            .path
+            .take_if(|path| places.check(Path::new(path)).is_err())
+        else {
+            return self;
+        };
+        if self.test == Test::Lock && !self.is_cleared {
+            cause.kind = Kind::Locked;
+            cause.is_confirmed = false;
+            cause.summary =
+                format!("{path} does not belong to the service; if it does, set `lock_file`");
+        } else if cause.summary.is_empty() {
+            cause.summary = path;
+        }
+        self
+    }
 }
 
 /// Returns the findings, the health check's response first and then the newest line first.

@@ -1,12 +1,14 @@
 //! Tests whether the server or path that made a job fail is available again.
 
 use super::Failure;
-use crate::facts::blocking;
+use crate::belonging::Places;
 use crate::facts::text::Pattern;
+use crate::facts::{Target, blocking};
+use crate::path::{self, Access, Last};
 use serde::Serialize;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::TcpStream;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_SCANNED_ENTRIES: usize = 1000;
@@ -43,7 +45,11 @@ pub(super) async fn examine(
     failure: Failure,
     line: &str,
     started: Option<SystemTime>,
+    target: &Target,
 ) -> Result<Blocker, String> {
+    if !may_probe(failure, line, target).await? {
+        return Ok(Blocker::Unknown);
+    }
     let is_back = match failure {
         Failure::Unreachable => {
             let connected = tokio::time::timeout(CONNECT_TIMEOUT, accepts_connections(line));
@@ -62,9 +68,23 @@ pub(super) async fn examine(
     })
 }
 
+/// Returns false if a line names a path that the job's account could not probe itself.
+async fn may_probe(failure: Failure, line: &str, target: &Target) -> Result<bool, String> {
+    let (pattern, access) = match failure {
+        Failure::Unreachable => (&UNIX_SOCKET, Access::Connect),
+        Failure::MissingFile => (&PATH, Access::Read),
+        _ => return Ok(true),
+    };
+    let Some(logged) = pattern.groups(line).first().map(PathBuf::from) else {
+        return Ok(true);
+    };
+    let places = Places::of(target).await?;
+    blocking(move || places.may(access, &logged)).await
+}
+
 async fn accepts_connections(line: &str) -> Option<bool> {
     Some(match UNIX_SOCKET.groups(line).first() {
-        Some(path) => UnixStream::connect(path).await.is_ok(),
+        Some(path) => path::connect(path).await.is_ok(),
         None => TcpStream::connect(server(line)?).await.is_ok(),
     })
 }
@@ -91,10 +111,10 @@ fn has_file_from_before(directory: &Path, time: SystemTime) -> bool {
     let mut pending = vec![directory.to_owned()];
     let mut budget = 0..MAX_SCANNED_ENTRIES;
     while let Some(directory) = pending.pop() {
-        let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
-        for (entry, _) in entries.zip(&mut budget) {
+        let entries = path::resolve(&directory, Last::Enter).and_then(|found| found.entries());
+        for (entry, _) in entries.into_iter().flatten().zip(&mut budget) {
             match entry.metadata() {
-                Ok(found) if found.is_dir() => pending.push(entry.path()),
+                Ok(found) if found.is_dir() => pending.push(directory.join(entry.file_name())),
                 Ok(found) if found.is_file() && found.len() > 0 && is_older(&found) => return true,
                 _ => {}
             }
@@ -143,7 +163,11 @@ mod tests {
             "Can't connect to local server through socket '{}' (2)",
             socket.display()
         );
-        let blocker = || examine(Failure::Unreachable, &line, None);
+        let mut target = Target::default();
+        let of_stranger = examine(Failure::Unreachable, &line, None, &target).await;
+        assert_eq!(of_stranger, Ok(Blocker::Unknown));
+        target.settings.insert("user".into(), "root".into());
+        let blocker = || examine(Failure::Unreachable, &line, None, &target);
         assert_eq!(blocker().await, Ok(Blocker::Present));
         let _listener = tokio::net::UnixListener::bind(&socket).unwrap();
         assert_eq!(blocker().await, Ok(Blocker::Gone));
