@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// Allows for a busy machine.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const CLI_TIMEOUT: Duration = Duration::from_secs(40);
 /// The path of the node's log in the host.
 pub(crate) const LOG: &str = "/gallery/node.log";
@@ -74,11 +74,16 @@ impl<'a> Node<'a> {
 
     /// Sends a GET request and parses the JSON response.
     pub(crate) fn get(&self, path: &str) -> Result<Value, String> {
-        // Retries, because some faults drop connections.
+        // Retries, because some faults drop connections and a busy node responds with 503.
         let response = stop::wait_for(
             &format!("the node responds to GET {path}"),
             RESPONSE_TIMEOUT,
-            || self.client.send("GET", path, &[], b"").ok(),
+            || {
+                self.client
+                    .send("GET", path, &[], b"")
+                    .ok()
+                    .filter(|r| r.status != 503)
+            },
         )?;
         match response.status {
             200 => serde_json::from_slice(&response.body)
