@@ -54,7 +54,9 @@ fn of_files(playbook: &Playbook, step: &Step) -> Vec<ChosenPath> {
             | PathOperation::Symlink { target: other } => (vec![&step.path, other], &[]),
             _ => (vec![&step.path], &[]),
         },
-        Action::Inspect(step) if returns_content(step) => (vec![], &step.path),
+        Action::Inspect(step) if step.path.iter().any(is_computed) && returns_content(step) => {
+            (vec![], &step.path)
+        }
         Action::LogCheck { path, .. } => (vec![], path.as_slice()),
         _ => return vec![],
     };
@@ -109,7 +111,7 @@ fn of_arguments(playbook: &Playbook, step: &Step) -> Vec<ChosenPath> {
 /// Returns whether a step's result can contain text from the files that it lists.
 fn returns_content(step: &InspectStep) -> bool {
     let selects = |fields: &[&str]| {
-        let mut paths = step.select.iter().flat_map(Expr::paths);
+        let mut paths = step.select.iter().flat_map(variables);
         paths.any(|path| {
             path[0] == "item"
                 && path
@@ -121,6 +123,29 @@ fn returns_content(step: &InspectStep) -> bool {
         Source::Lines => step.select.is_none() || selects(&["text", "groups", "previous"]),
         Source::Files => selects(&["text"]),
         _ => false,
+    }
+}
+
+fn is_computed(template: &Template) -> bool {
+    template.as_str().contains("${")
+}
+
+/// Returns the variables that an expression reads, or none if no trace can lead through them. A
+/// playbook is loaded while an incident waits, so this avoids parsing most expressions.
+fn variables(expression: &Expr) -> BTreeSet<Vec<String>> {
+    const TRACED: [&str; 9] = [
+        "incident", "facts", "params", "target", "checks", "steps", "result", "item", "log_",
+    ];
+    let text = expression.as_str().trim();
+    if text
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "._".contains(c))
+    {
+        [text.split('.').map(str::to_owned).collect()].into()
+    } else if TRACED.iter().any(|name| text.contains(name)) {
+        expression.paths()
+    } else {
+        BTreeSet::new()
     }
 }
 
@@ -148,7 +173,7 @@ impl<'a> Trace<'a> {
     }
 
     fn template(&mut self, template: &Template) {
-        let expressions = template.expressions().into_iter().flat_map(Expr::parse);
+        let expressions = template.expressions().into_iter().map(Expr::from_checked);
         expressions.for_each(|expression| self.expression(&expression));
     }
 
@@ -158,7 +183,7 @@ impl<'a> Trace<'a> {
         let is_measured = reads(".kind")
             && reads(".origin")
             && !["message", "template", "fields"].into_iter().any(reads);
-        let paths = expression.paths().into_iter();
+        let paths = variables(expression).into_iter();
         let traced =
             paths.filter(|path| !(is_measured && path.iter().take(2).eq(["incident", "events"])));
         traced.for_each(|path| self.variable(&path));
@@ -246,7 +271,7 @@ impl<'a> Trace<'a> {
     fn values(&mut self, step: &ValueStep, path: &[String]) {
         let values = step.values.iter().filter(|_| step.verified.is_none());
         let named = values.filter(|value| path.get(2).is_none_or(|field| *field == value.name));
-        for input in named.flat_map(|value| value.expression.paths()) {
+        for input in named.flat_map(|value| variables(&value.expression)) {
             match input.split_first() {
                 Some((root, rest)) if root == "result" => {
                     self.variable(&[&path[..2], rest].concat())
