@@ -4,6 +4,8 @@
 
 #[path = "access/first_admin.rs"]
 mod first_admin;
+#[path = "access/manual_runs.rs"]
+mod manual_runs;
 
 use hale_tests::{
     Answer, Client, Ended, Fleet, Playbook, SOON, check, command, wait_for, wait_until,

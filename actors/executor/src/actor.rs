@@ -4,9 +4,13 @@
 mod approvals;
 mod diagnosis;
 mod driver;
+mod dry_run;
 mod inspection;
 mod manual;
+mod proposal;
 mod recovery;
+mod rehearsal;
+mod renewal;
 mod routing;
 mod shared;
 mod spared;
@@ -17,6 +21,7 @@ use crate::grants::Grants;
 use crate::journal::{Asked, Finished, Intent, JournalWrite};
 use crate::run::{Event, Progress, Running, Setup};
 use driver::Handle;
+pub use dry_run::{DryRun, DryStep};
 use hale_model::ledger::{Answer, Approval, Command, Lease, LedgerError, Refusal};
 use hale_model::port::Port;
 use hale_model::{
@@ -25,7 +30,7 @@ use hale_model::{
 };
 use hale_playbooks::{LazyPlaybook, Playbook};
 pub use inspection::{Inspected, Inspection};
-pub use manual::{DryRun, DryStep, Manual, ManualAnswer, Start};
+pub use manual::{Draft, Manual, ManualAnswer, Start};
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use recovery::Recovered;
 use shared::Shared;
@@ -104,8 +109,16 @@ pub enum Message {
     Unattended(Box<Incident>, String),
     /// The cluster was frozen or thawed.
     Frozen(bool),
-    /// A human starts a playbook, or asks what it would do.
-    RunManual(Box<Manual>, RpcReplyPort<Result<ManualAnswer, String>>),
+    /// Plans a manual run, so that its caller can be authorized.
+    DraftManual(Box<Manual>, RpcReplyPort<Result<Box<Draft>, String>>),
+    /// Describes or starts a manual run whose caller is authorized.
+    RunManual(
+        Box<Draft>,
+        Start,
+        RpcReplyPort<Result<ManualAnswer, String>>,
+    ),
+    /// Internal: a run for this incident has passed its guards and changes the host.
+    Acting(IncidentId),
     /// What the probes of playbooks find for an incident: changes nothing.
     Diagnose(
         Box<Incident>,
@@ -133,10 +146,10 @@ pub enum Message {
     /// The ledger took a question, or did not: from the actor to itself.
     ApprovalSubmitted(ApprovalId, Result<(), Refusal>),
     /// An approved plan can be begun, or not any more: from the actor to itself.
-    Approved(Box<Asked>, Result<Box<Setup>, String>),
+    Approved(ApprovalId, Result<manual::Next, String>),
     /// A run by hand is planned, or can't be: from the actor to itself.
     ManualPlanned(
-        Result<Box<(Setup, Manual)>, String>,
+        Result<manual::Next, String>,
         RpcReplyPort<Result<ManualAnswer, String>>,
     ),
     /// A decision is planned, or can't be: from the actor to itself.
@@ -233,7 +246,8 @@ impl Actor for Executor {
                 state.take(&myself, Early::Answered(approval)).await;
             }
             Message::ApprovalSubmitted(id, put) => state.approval_submitted(&id, put),
-            Message::Approved(asked, setup) => state.approved(&myself, *asked, setup),
+            Message::Approved(id, next) => state.approved(&myself, &id, next),
+            Message::Acting(incident) => state.withdraw_requests_of(&incident),
             Message::IncidentResolved(id) => state.take(&myself, Early::Resolved(id)).await,
             Message::Unattended(incident, why) => state.unattended(*incident, why),
             Message::Frozen(frozen) => {
@@ -246,9 +260,12 @@ impl Actor for Executor {
                 state.diagnose(*incident, &playbooks, enough, reply);
             }
             Message::Inspect(service, reply) => state.inspect(service, reply),
-            Message::RunManual(manual, reply) => state.run_manual(&myself, *manual, reply),
-            Message::ManualPlanned(planned, reply) => {
-                state.manual_planned(&myself, planned.map(|s| *s), reply);
+            Message::DraftManual(manual, reply) => state.draft_manual(*manual, reply),
+            Message::RunManual(draft, start, reply) => {
+                state.run_manual(&myself, *draft, start, reply)
+            }
+            Message::ManualPlanned(next, reply) => {
+                let _ = reply.send(next.and_then(|next| state.start_manual(&myself, next)));
             }
             Message::Running(reply) => {
                 let _ = reply.send(state.running.values().map(Handle::shown).collect());
@@ -264,7 +281,9 @@ impl Actor for Executor {
             Message::Successor(found) => state.take_up(&myself, *found, true),
             Message::Granted(lease) => state.granted(*lease),
             Message::Ended(id, has_closed, unapproved) => {
-                state.running.remove(&id);
+                if let Some(run) = state.running.remove(&id) {
+                    state.resume_approved(&myself, &run.incident);
+                }
                 let left = state.grants.ended(&id, has_closed);
                 left.into_iter().for_each(|lease| state.close_orphan(lease));
                 state.start_waiting(&myself);

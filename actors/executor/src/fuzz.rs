@@ -47,6 +47,7 @@ fn intent() -> JournalRecord {
         playbook_digest: Digest::of(b"playbook"),
         params: [("seconds".to_owned(), serde_json::json!(3600))].into(),
         idempotent: true,
+        targets: None,
     };
     JournalRecord::Intent(Box::new(journal::Intent {
         actor: None,

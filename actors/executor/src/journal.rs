@@ -167,6 +167,9 @@ pub struct Asked {
     /// The parameters that the requester gave. The journal holds them redacted.
     #[serde(default)]
     pub given: std::collections::BTreeMap<String, serde_json::Value>,
+    /// Whether it replaces a request whose targets had changed by the time it was approved.
+    #[serde(default)]
+    pub is_renewal: bool,
 }
 
 /// The key of a run's record.

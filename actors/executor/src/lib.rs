@@ -8,12 +8,14 @@ pub mod config;
 pub mod env;
 pub mod error;
 mod facts;
+mod flow;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 pub mod grants;
 pub mod guards;
 pub mod journal;
 pub mod plan;
+pub mod reach;
 mod review;
 pub mod run;
 #[cfg(any(test, fuzzing))]

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 /// The largest plan that the ledger keeps to show it to a human, in bytes.
 pub const MAX_PLAN_BYTES: usize = 64 << 10;
 /// The longest rationale put before a human, in bytes: the ledger's bound.
-const MAX_RATIONALE_BYTES: usize = 4096;
+pub(crate) const MAX_RATIONALE_BYTES: usize = 4096;
 
 /// What would be run. `params` are settled: typed, checked, complete. The plan holds them redacted.
 pub fn of(
@@ -41,6 +41,7 @@ pub fn of(
         // The digest must be the same after the plan has been through the journal.
         params: settled(params.into_iter().map(redacted).collect()),
         idempotent: playbook.idempotent,
+        targets: None,
     }
 }
 
@@ -57,6 +58,13 @@ pub fn scope(incident: &Incident, kind: &ScopeKind) -> Scope {
             Scope::Service(incident.host.clone(), service.clone())
         }
         (ScopeKind::Host | ScopeKind::Service, _) => Scope::Host(incident.host.clone()),
+    }
+}
+
+/// Widens a lease on one service to its host.
+pub(crate) fn lease_host(plan: &mut Plan) {
+    if plan.scope.service().is_some() {
+        plan.scope = Scope::Host(plan.host.clone());
     }
 }
 

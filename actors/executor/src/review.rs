@@ -1,26 +1,40 @@
 //! Builds what an approver is shown, with the templates of each step resolved.
 
+use crate::actions::targets::Rules;
 use crate::actions::templates;
-use crate::env;
 use crate::plan::cut;
 use crate::run::Setup;
-use hale_model::execution::Mode;
+use crate::run::rollback::touches;
+use crate::{env, flow};
 use hale_model::review::{Review, ReviewStep};
-use hale_model::{Anomaly, Incident, redact};
-use hale_playbooks::language::host::Control;
+use hale_model::targets::{RuleKind, Targets};
+use hale_model::{Anomaly, Digest, Incident, redact};
+use hale_playbooks::language::host::{Control, unit_of};
 use hale_playbooks::language::{Action, Step};
-use hale_playbooks::{Env, Expr, Template};
+use hale_playbooks::{Env, Expr, Playbook, Template};
+use regex::Regex;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 /// The maximum number of anomalies, of events and of top consumers.
 const MAX_EVIDENCE_OF_A_KIND: usize = 5;
 /// The longest line of evidence, in bytes.
 const MAX_LINE_BYTES: usize = 400;
+/// The longest description of a typed step whose values come from checks, in bytes.
+const MAX_STEP_BYTES: usize = 4096;
 
-pub(crate) fn of(setup: &Setup) -> Review {
+/// Returns the review of a plan with targets. `env` holds the results of the checks, and `failure`
+/// is the check that would end a run now.
+pub(crate) fn of(setup: &Setup, env: &Env, failure: Option<String>) -> Review {
     let (intent, playbook) = (&setup.intent, &setup.playbook);
-    let resolved = |steps: &[Step]| steps.iter().map(|step| resolve(step, &setup.env)).collect();
+    let targets = intent.plan.targets.clone().unwrap_or_default();
+    let resolved = |steps: &[Step]| {
+        let shown = steps
+            .iter()
+            .filter_map(|step| shown(playbook, step, env, &targets));
+        shown.collect()
+    };
     Review {
         title: line(&intent.incident.title),
         severity: Some(intent.incident.severity),
@@ -30,14 +44,78 @@ pub(crate) fn of(setup: &Setup) -> Review {
         impact: playbook.impact.as_str().to_owned(),
         params: intent.plan.params.clone(),
         steps: resolved(&playbook.steps),
-        verification: resolved(&playbook.verification),
+        targets: target_lines(playbook, &targets),
+        failing_check: failure.as_deref().map(line),
+        verification: playbook
+            .verification
+            .iter()
+            .map(|step| shortened(step, env))
+            .collect(),
         rollback: resolved(&playbook.rollback),
         no_rollback_reason: playbook.no_rollback_reason.clone(),
-        requested_by: match &intent.mode {
-            Mode::Manual { by } => Some(by.clone()),
-            Mode::Autonomous | Mode::Approved { .. } => None,
-        },
+        requested_by: intent.actor.as_ref().map(|actor| actor.name.clone()),
     }
+}
+
+/// Returns whether a step's `when` is known to be false before anything has changed.
+pub(crate) fn is_skipped(playbook: &Playbook, step: &Step, env: &Env) -> bool {
+    let is_false = |when: &Expr| {
+        when.holds(env) == Ok(false) && !flow::awaits_a_change(playbook, when.paths())
+    };
+    step.when.as_ref().is_some_and(is_false)
+}
+
+/// Returns a step as the approver sees it, or `None` if it neither applies nor has targets.
+fn shown(playbook: &Playbook, step: &Step, env: &Env, targets: &Targets) -> Option<ReviewStep> {
+    let is_bound = |name: &String| targets.contains_key(name);
+    let mut shown = shortened(step, env);
+    match step.action {
+        Action::Undo { .. } => return step.undoes.iter().all(is_bound).then_some(shown),
+        _ if is_bound(&step.name) => {}
+        _ if is_skipped(playbook, step, env) => return None,
+        _ if touches(step) => {
+            shown.does = format!(
+                "{}, on targets that are not known yet; Hale asks again once they are",
+                step.action.kind()
+            );
+        }
+        _ => {}
+    }
+    Some(shown)
+}
+
+/// Limits the long lists and file contents that checks can put into a step. A command stays whole.
+fn shortened(step: &Step, env: &Env) -> ReviewStep {
+    let mut shown = resolve(step, env);
+    if !matches!(step.action, Action::Command { .. } | Action::Script(_))
+        && flow::of_result(step, None)
+            .iter()
+            .any(|read| flow::is_measured(read))
+    {
+        shown.does = cut(&shown.does, MAX_STEP_BYTES);
+    }
+    shown
+}
+
+fn target_lines(playbook: &Playbook, targets: &Targets) -> Vec<String> {
+    let mut lines = vec![];
+    for (name, step) in flow::changes(playbook).filter_map(|s| targets.get_key_value(&s.name)) {
+        let rule = step
+            .rules
+            .values()
+            .map(|rule| rule.limit)
+            .max()
+            .map(|limit| match limit {
+                1 => format!("{name} measures a value again when it runs"),
+                _ => format!("{name} selects again when it runs, and takes at most {limit} items"),
+            });
+        for line in step.lines().into_iter().chain(rule) {
+            if !lines.contains(&line) {
+                lines.push(line);
+            }
+        }
+    }
+    lines
 }
 
 fn line(text: &str) -> String {
@@ -67,12 +145,10 @@ fn evidence(incident: &Incident) -> Vec<String> {
 
 /// Renders a step's templates with secrets masked.
 pub(crate) fn resolve(step: &Step, env: &Env) -> ReviewStep {
-    let templates = templates(&step.action);
-    let secrets = templates.iter().flat_map(|t| t.secrets());
-    let masked: BTreeMap<String, &str> = secrets.map(|name| (name, env::MASK)).collect();
-    let mut env = env.clone();
-    env.insert("secret".into(), json!(masked));
-    let rendered = templates.iter().map(|t| (t.as_str(), render(t, &env)));
+    let env = with_masked_secrets(step, env);
+    let rendered = templates(&step.action)
+        .into_iter()
+        .map(|t| (t.as_str(), render(t, &env)));
     let mut action = json!(step.action);
     substitute(&mut action, &rendered.collect());
     match control(step, &env) {
@@ -84,12 +160,67 @@ pub(crate) fn resolve(step: &Step, env: &Env) -> ReviewStep {
     ReviewStep::new(&step.name, &redact::value(action), when)
 }
 
+/// Returns the digest of a step's action with its values. It leaves out what `rules` leave open,
+/// and the paths, which an approval binds one by one.
+///
+/// # Errors
+/// If a template has no value.
+pub(crate) fn action_digest(step: &Step, env: &Env, rules: &Rules) -> Result<Digest, String> {
+    let env = with_masked_secrets(step, env);
+    let mut rendered = BTreeMap::new();
+    for template in templates(&step.action) {
+        let value = || template.render(&env).map_err(|e| e.to_string());
+        let value = match rules.get(template.as_str()).map(|rule| rule.kind) {
+            None => value()?,
+            Some(RuleKind::Numbers) => without_numbers(&value()?).into(),
+            Some(RuleKind::Sessions | RuleKind::Deferred) => Value::Null,
+        };
+        rendered.insert(template.as_str(), value);
+    }
+    let mut action = json!(step.action);
+    substitute(&mut action, &rendered);
+    match &step.action {
+        Action::File { .. } | Action::Path(_) => action["path"] = Value::Null,
+        Action::Service(service) if rules.is_empty() => {
+            action["unit"] = json!(unit_of(service.unit.as_ref(), &env)?);
+            action["argv"] = json!(service.command(&env));
+        }
+        _ => {}
+    }
+    Ok(Digest::of(redact::value(action).to_string().as_bytes()))
+}
+
+/// Returns the distinct items of a value, with each number in them replaced by `0`.
+pub(crate) fn without_numbers(value: &Value) -> Vec<String> {
+    static NUMBER: LazyLock<Option<Regex>> =
+        LazyLock::new(|| Regex::new(r"[0-9]+(\.[0-9]+)?").ok());
+    let items = value
+        .as_array()
+        .map_or(std::slice::from_ref(value), Vec::as_slice);
+    let masked = |item: &Value| {
+        NUMBER
+            .iter()
+            .fold(item.to_string(), |text, n| n.replace_all(&text, "0").into())
+    };
+    let mut items = Vec::from_iter(items.iter().map(masked));
+    items.dedup();
+    items
+}
+
+pub(crate) fn with_masked_secrets(step: &Step, env: &Env) -> Env {
+    let secrets = templates(&step.action)
+        .into_iter()
+        .flat_map(Template::secrets);
+    let masked: BTreeMap<String, &str> = secrets.map(|name| (name, env::MASK)).collect();
+    let mut env = env.clone();
+    env.insert("secret".into(), json!(masked));
+    env
+}
+
 /// Returns the unit or command by which a step changes a service.
 fn control(step: &Step, env: &Env) -> Option<Control> {
     match &step.action {
-        Action::Service(service) if crate::run::rollback::touches(step) => {
-            service.control(env).ok()
-        }
+        Action::Service(service) if touches(step) => service.control(env).ok(),
         _ => None,
     }
 }
@@ -101,7 +232,9 @@ fn render(template: &Template, env: &Env) -> Value {
         for expression in template.expressions() {
             let value = match Expr::parse(expression).map(|e| e.evaluate(env)) {
                 Ok(Ok(Value::String(value))) => value,
-                Ok(Ok(value @ (Value::Number(_) | Value::Bool(_)))) => value.to_string(),
+                Ok(Ok(value @ (Value::Number(_) | Value::Bool(_) | Value::Array(_)))) => {
+                    value.to_string()
+                }
                 _ => continue,
             };
             text = text.replace(&format!("${{{expression}}}"), &value);

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
+#[path = "actor/approvals.rs"]
+mod approvals;
 mod support;
 mod world;
 
@@ -254,22 +256,19 @@ async fn a_dry_run_tells_what_would_be_done_and_does_nothing() {
         ..step("of_others", condition("false"))
     });
     let world = World::start(vec![known]).await;
-    let manual = |dry_run| Manual {
+    let manual = Manual {
         playbook: PlaybookName::new("revive").unwrap(),
         incident: None,
         service: Some(ServiceName::new("shop").unwrap()),
         params: BTreeMap::new(),
-        start: if dry_run { Start::DryRun } else { Start::Now },
         actor: hale_model::access::Actor::local(&"db-1".parse().unwrap()),
     };
-    let run = async |m: Manual| {
-        let answer = world.actor.call(
-            |r| Message::RunManual(Box::new(m), r),
-            Some(Duration::from_secs(10)),
-        );
-        answer.await.unwrap().success_or(()).unwrap()
+    let run = async |manual: &Manual, start| {
+        let draft =
+            ractor::call!(world.actor, Message::DraftManual, Box::new(manual.clone())).unwrap()?;
+        ractor::call!(world.actor, Message::RunManual, draft, start).unwrap()
     };
-    let Ok(ManualAnswer::DryRun(told)) = run(manual(true)).await else {
+    let Ok(ManualAnswer::DryRun(told)) = run(&manual, Start::DryRun).await else {
         panic!("a dry run")
     };
     assert_eq!(told.steps.len(), 6, "a command is no check that only looks");
@@ -277,7 +276,7 @@ async fn a_dry_run_tells_what_would_be_done_and_does_nothing() {
     assert_eq!(told.checks[0].status, StepStatus::Skipped);
     assert!(noted(&file).is_empty());
     assert!(matches!(
-        run(manual(false)).await,
+        run(&manual, Start::Now).await,
         Ok(ManualAnswer::Started { .. })
     ));
     let finished = world.finished(1).await;
@@ -290,9 +289,14 @@ async fn a_dry_run_tells_what_would_be_done_and_does_nothing() {
     assert_eq!(finished[0].report.outcome.status, OutcomeStatus::Success);
     let unknown = Manual {
         playbook: PlaybookName::new("other").unwrap(),
-        ..manual(true)
+        ..manual.clone()
     };
-    assert!(run(unknown).await.unwrap_err().contains("hale playbook ls"));
+    assert!(
+        run(&unknown, Start::DryRun)
+            .await
+            .unwrap_err()
+            .contains("hale playbook ls")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

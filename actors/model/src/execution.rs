@@ -53,16 +53,19 @@ pub struct Plan {
     pub params: BTreeMap<String, serde_json::Value>,
     /// Whether the playbook is safe to run repeatedly.
     pub idempotent: bool,
+    /// What each step may act on, by the step's name. Only a plan that needs approval has targets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub targets: Option<crate::targets::Targets>,
 }
 
 impl Plan {
-    /// What an approval agrees to: playbook, parameters, place. The run's id is left out, so
+    /// What an approval agrees to: playbook, parameters, targets. The run's id is left out, so
     /// that the same plan made again after a restart is still the same plan.
     ///
     /// # Errors
     /// If a parameter has no canonical form.
     pub fn digest(&self) -> Result<Digest, NotCanonical> {
-        canonical::digest(&serde_json::json!({
+        let mut bound = serde_json::json!({
             "incident": self.incident,
             "host": self.host,
             "service": self.service,
@@ -72,7 +75,11 @@ impl Plan {
             "playbook_digest": self.playbook_digest,
             "params": self.params,
             "idempotent": self.idempotent,
-        }))
+        });
+        if let Some(targets) = &self.targets {
+            bound["targets"] = serde_json::json!(targets);
+        }
+        canonical::digest(&bound)
     }
 }
 

@@ -38,6 +38,7 @@ pub mod series;
 pub mod signal;
 pub mod source;
 pub mod stats;
+pub mod targets;
 pub mod time;
 pub mod timeline;
 pub mod trace;

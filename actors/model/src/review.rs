@@ -28,6 +28,10 @@ pub struct Review {
     pub params: BTreeMap<String, Value>,
     /// The steps that change the host.
     pub steps: Vec<ReviewStep>,
+    /// The units, paths, processes and servers to which an approval limits the run.
+    pub targets: Vec<String>,
+    /// The check that failed when the request was made, with its reason. The run repeats it.
+    pub failing_check: Option<String>,
     /// The checks that decide whether the run succeeded.
     pub verification: Vec<ReviewStep>,
     /// The steps that run after a failure.
@@ -43,7 +47,7 @@ pub struct Review {
 pub struct ReviewStep {
     /// The step's name.
     pub name: String,
-    /// The command line, SQL or other action. A value from an earlier step appears as `${…}`.
+    /// The command line, SQL or other action. A value from an earlier change appears as `${…}`.
     pub does: String,
     /// The condition under which the step runs.
     pub when: Option<String>,
@@ -89,6 +93,8 @@ impl Review {
             ("Evidence", self.evidence.clone()),
             ("Parameters", params.collect()),
             ("Steps", lines(&self.steps)),
+            ("Targets", self.targets.clone()),
+            ("Fails now", Vec::from_iter(self.failing_check.clone())),
             ("Rollback", rollback),
         ];
         sections.retain(|(_, lines)| !lines.is_empty());

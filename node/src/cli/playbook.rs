@@ -105,6 +105,8 @@ Examples:
   hale playbook run service_restart --incident inc_20260212_112600_a8f3b2c1
 
 A parameter value is parsed as JSON if possible (600, true, [\"a\"]), and is otherwise a string.
+Only an admin of the host may set a parameter that becomes a program, its options or a statement.
+A dry run that sets parameters is recorded in the audit log.
 
 Running a playbook manually counts as approving it. Its pre-checks, lease and audit record apply as
 usual. It is refused while remediation is frozen.")]

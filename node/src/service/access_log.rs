@@ -1,4 +1,4 @@
-//! Writes refused writes and exports to the audit log.
+//! Writes refused writes, exports and dry runs to the audit log.
 
 use super::NodeState;
 use crate::cluster::acting;
@@ -14,6 +14,8 @@ use tokio::sync::Semaphore;
 
 /// The number of refusals that a node logs per minute. The next entry counts those beyond it.
 const MAX_REFUSALS_PER_MINUTE: u32 = 300;
+/// The same limit for dry runs.
+const MAX_DRY_RUNS_PER_MINUTE: u32 = 300;
 /// The number of entries that can wait for the ledger.
 const MAX_PENDING: usize = 256;
 /// How long a response waits for its entry. Exports must work without a quorum.
@@ -30,6 +32,7 @@ pub(crate) struct Limits {
 struct Window {
     since: Instant,
     refusals: u32,
+    dry_runs: u32,
     /// The hashes of the exports with their callers. A script that polls is logged once a minute.
     exports: BTreeSet<Digest>,
     omitted: u64,
@@ -49,6 +52,7 @@ impl Window {
         Self {
             since,
             refusals: 0,
+            dry_runs: 0,
             exports: BTreeSet::new(),
             omitted,
         }
@@ -71,6 +75,10 @@ impl Window {
                     self.refusals = self.refusals.saturating_add(1);
                     self.refusals <= MAX_REFUSALS_PER_MINUTE
                 }
+                AccessEvent::DryRun { .. } => {
+                    self.dry_runs = self.dry_runs.saturating_add(1);
+                    self.dry_runs <= MAX_DRY_RUNS_PER_MINUTE
+                }
                 AccessEvent::Exported { request } => self.exports.insert(Digest::of_parts(&[
                     name.as_bytes(),
                     b"\0",
@@ -83,7 +91,8 @@ impl Window {
 }
 
 impl NodeState {
-    pub(super) async fn log_access(self: Arc<Self>, caller: Caller, event: AccessEvent) {
+    /// Logs an event, and returns whether its entry is in the audit log already.
+    pub(super) async fn log_access(self: Arc<Self>, caller: Caller, event: AccessEvent) -> bool {
         let permit = Arc::clone(&self.access_log.pending).try_acquire_owned();
         let admitted = {
             let mut window = self
@@ -93,9 +102,13 @@ impl NodeState {
                 .unwrap_or_else(PoisonError::into_inner);
             window.admit(&caller.actor.name, &event, permit.is_ok(), Instant::now())
         };
-        let Some(omitted) = admitted else { return };
+        let Some(omitted) = admitted else {
+            return false;
+        };
         let mut body = json!(event);
-        body["request"] = redact::value(body["request"].take());
+        if let Some(request) = body.get_mut("request") {
+            *request = redact::value(request.take());
+        }
         tracing::info!(by = caller.name(), event = %body, "access");
         body["schema"] = ACCESS_SCHEMA.into();
         body["by"] = caller.name().into();
@@ -105,26 +118,32 @@ impl NodeState {
         let writing = tokio::spawn(async move {
             let _permit = permit;
             while let Some(node) = node.upgrade() {
-                if node.try_log(&caller, body.clone()).await {
-                    return;
+                if let Some(is_logged) = node.try_log(&caller, body.clone()).await {
+                    return is_logged;
                 }
                 drop(node);
                 tokio::time::sleep(RETRY_DELAY).await;
             }
+            false
         });
-        drop(tokio::time::timeout(RESPONSE_DELAY, writing).await);
+        matches!(
+            tokio::time::timeout(RESPONSE_DELAY, writing).await,
+            Ok(Ok(true))
+        )
     }
 
-    /// Proposes an entry, and returns whether the ledger responded.
-    async fn try_log(&self, caller: &Caller, body: Value) -> bool {
+    /// Proposes an entry, and returns whether it was accepted, or `None` without a response.
+    async fn try_log(&self, caller: &Caller, body: Value) -> Option<bool> {
         let Ok(entry) = self.signed_as(caller, EntryKind::Access, body) else {
-            return true;
+            return Some(false);
         };
         let response = acting::propose(&self.consensus, caller, Command::Access { entry }).await;
         if let Ok(Answer::Refused(refusal)) = &response {
             tracing::warn!(%refusal, "failed to write an access to the audit log");
         }
-        response.is_ok()
+        response
+            .ok()
+            .map(|answer| !matches!(answer, Answer::Refused(_)))
     }
 }
 

@@ -1,11 +1,14 @@
 //! Manual runs and dry runs of a playbook.
 
 use super::NodeState;
+use super::run_permission::{self, Restrictions};
 use hale_api::{PlannedStep, Problem, RunRequest, RunView};
-use hale_executor::actor::{DryRun, Manual, ManualAnswer, Message, Start};
+use hale_executor::actor::{Draft, DryRun, Manual, ManualAnswer, Message, Start};
 use hale_executor::journal::Phase;
-use hale_model::access::{Caller, scope_refusal};
-use hale_model::{ApprovalId, PlaybookName, ServiceName, StepStatus};
+use hale_model::access::{AccessEvent, Caller};
+use hale_model::{ApprovalId, PlaybookName, StepStatus};
+use ractor::RpcReplyPort;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -13,11 +16,13 @@ use tokio::sync::broadcast::error::RecvError;
 const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long the response waits for an approval request to reach the ledger.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The most bytes of parameters that fit into the audit entry of a dry run.
+const MAX_LOGGED_BYTES: usize = 32 << 10;
 
 /// Plans a playbook and returns the plan. Unless it is a dry run, starts it, or requests approval
 /// where a policy applies.
 pub(crate) async fn run(
-    n: &NodeState,
+    n: &Arc<NodeState>,
     caller: &Caller,
     name: PlaybookName,
     request: RunRequest,
@@ -26,65 +31,108 @@ pub(crate) async fn run(
     let unknown = || Problem::not_found("playbook", &name, "hale playbook ls");
     let playbook = library.get(&name).and_then(|loaded| loaded.playbook.get());
     let playbook = playbook.ok_or_else(unknown)?;
-    let declared = &playbook.services;
-    let manual = |start| Manual {
+    run_permission::check_host(n, caller, request.service.as_ref())?;
+    let manual = Box::new(Manual {
         playbook: name.clone(),
         incident: request.incident.clone(),
         service: request.service.clone(),
         params: request.params.clone(),
-        start,
         actor: caller.actor.clone(),
+    });
+    let draft = call_executor(n, |reply| Message::DraftManual(manual, reply)).await?;
+    run_permission::check_reach(n, caller, &draft)?;
+    let mut view = match request.dry_run {
+        true => dry_run(n, caller, &draft, &request).await?,
+        false => start(n, draft).await?,
     };
-    let check_scope = |service| match n
-        .consensus
-        .read_stale(|l| l.covers(&caller.scope, Some(&n.host), service))
-    {
-        true => Ok(()),
-        false => Err(Problem::forbidden(scope_refusal(
-            &caller.actor,
-            &caller.scope,
-            Some(&n.host),
-            service,
-        ))),
-    };
-    // Planning already runs the read-only checks.
-    check_scope(request.service.as_ref().or(caller.scope.services.first()))?;
-    let planned_run = match call_executor(n, manual(Start::DryRun)).await? {
-        ManualAnswer::DryRun(planned_run) => *planned_run,
-        _ => return Err(unexpected()),
-    };
-    let service = planned_run.plan.service.clone();
-    let is_host_wide = planned_run.plan.scope.service().is_none();
-    // Naming a service does not limit a playbook that is neither for it nor leased on it.
-    let is_declared = |service: &ServiceName| declared.iter().any(|s| s == service.as_str());
-    check_scope(service.as_ref().filter(|s| !is_host_wide || is_declared(s)))?;
-    let mut view = view(planned_run, &name);
     let given = request.params.keys();
     (view.warnings).extend(given.filter_map(|param| playbook.obsolete_warning(param)));
-    if request.dry_run {
-        return Ok(view);
-    }
-    for warning in &view.warnings {
+    for warning in view.warnings.iter().filter(|_| !request.dry_run) {
         tracing::warn!("{warning}");
     }
-    let (frozen, rule) = n
-        .consensus
-        .read(|l| {
-            (
-                l.frozen().cloned(),
-                l.approval_rule(&n.host, service.as_ref(), is_host_wide),
-            )
-        })
-        .await
-        .map_err(Problem::from)?;
-    if let Some(freeze) = frozen {
+    Ok(view)
+}
+
+/// Describes a run. Checks could execute a parameter that is code, so with one they run only where
+/// the run itself could start at once, and only after the audit log has the parameter.
+async fn dry_run(
+    n: &Arc<NodeState>,
+    caller: &Caller,
+    draft: &Draft,
+    request: &RunRequest,
+) -> Result<RunView, Problem> {
+    let is_logged = !request.params.is_empty() && log_dry_run(n, caller, draft, request).await?;
+    let Some(code) = draft.reach.code.first() else {
+        return describe(n, draft, Start::DryRun).await;
+    };
+    let obstacle = match is_logged {
+        true => Restrictions::read(n, draft).await?.obstacle(),
+        false => Some("the audit log has not accepted this dry run; check `hale status`"),
+    };
+    let mut view = describe(
+        n,
+        draft,
+        obstacle.map_or(Start::DryRun, |_| Start::Describe),
+    )
+    .await?;
+    view.warnings.extend(obstacle.map(|why| {
+        format!("no check ran, because parameter `{code}` is passed to a program and {why}")
+    }));
+    Ok(view)
+}
+
+async fn log_dry_run(
+    n: &Arc<NodeState>,
+    caller: &Caller,
+    draft: &Draft,
+    request: &RunRequest,
+) -> Result<bool, Problem> {
+    // During a rolling upgrade, older nodes could not read the entry.
+    if n.consensus
+        .read_stale(|l| l.rules() < hale_consensus::ledger::RULES_WITH_DRY_RUNS)
+    {
+        return Ok(false);
+    }
+    let mut plan = draft.plan().clone();
+    plan.params
+        .retain(|name, _| request.params.contains_key(name));
+    let params = serde_json::json!(plan.params);
+    let bytes = params.to_string().len();
+    if bytes > MAX_LOGGED_BYTES {
         let why = format!(
-            "cannot run the playbook: remediation was frozen by {}: {}",
-            freeze.by, freeze.reason
+            "the parameters have {bytes} bytes; the limit in a dry run is {MAX_LOGGED_BYTES}"
         );
+        return Err(Problem::refused(why, "shorten the parameters"));
+    }
+    let event = AccessEvent::DryRun {
+        playbook: plan.playbook,
+        host: plan.host,
+        service: plan.service,
+        params,
+    };
+    Ok(Arc::clone(n).log_access(caller.clone(), event).await)
+}
+
+async fn describe(n: &NodeState, draft: &Draft, start: Start) -> Result<RunView, Problem> {
+    let message = |reply| Message::RunManual(Box::new(draft.clone()), start, reply);
+    match call_executor(n, message).await? {
+        ManualAnswer::DryRun(described) => Ok(view(*described, &draft.plan().playbook)),
+        _ => Err(unexpected()),
+    }
+}
+
+/// Starts a run, or requests its approval where a policy applies.
+async fn start(n: &NodeState, draft: Box<Draft>) -> Result<RunView, Problem> {
+    let restrictions = Restrictions::read(n, &draft).await?;
+    if let Some((by, reason)) = restrictions.freeze {
+        let why = format!("cannot run the playbook: remediation was frozen by {by}: {reason}");
         return Err(Problem::refused(why, "hale thaw"));
     }
-    let start = rule.map_or(Start::Now, |_| Start::AfterApproval);
+    let start = if restrictions.has_policy {
+        Start::AfterApproval
+    } else {
+        Start::Now
+    };
     if start == Start::AfterApproval {
         let node = n.consensus.node();
         let room = n.consensus.read_stale(|l| l.check_room_to_ask(&node));
@@ -96,7 +144,14 @@ pub(crate) async fn run(
             )
         })?;
     }
-    match call_executor(n, manual(start)).await? {
+    // The caller's code runs only after its intent or its approval is in the audit log.
+    let preview = if draft.reach.code.is_empty() {
+        Start::DryRun
+    } else {
+        Start::Describe
+    };
+    let mut view = describe(n, &draft, preview).await?;
+    match call_executor(n, |reply| Message::RunManual(draft, start, reply)).await? {
         ManualAnswer::Requested { approval, plan } => {
             wait_for_request(n, &approval).await?;
             view.plan_digest = plan
@@ -145,8 +200,10 @@ async fn wait_for_request(n: &NodeState, id: &ApprovalId) -> Result<(), Problem>
         })
 }
 
-async fn call_executor(n: &NodeState, manual: Manual) -> Result<ManualAnswer, Problem> {
-    let message = |reply| Message::RunManual(Box::new(manual), reply);
+async fn call_executor<T: Send + 'static>(
+    n: &NodeState,
+    message: impl FnOnce(RpcReplyPort<Result<T, String>>) -> Message,
+) -> Result<T, Problem> {
     match n.slots.executor.call(DRY_RUN_TIMEOUT, message).await {
         Some(Ok(response)) => Ok(response),
         Some(Err(why)) => Err(Problem::refused(

@@ -26,6 +26,7 @@ mod operator_metrics;
 pub(crate) mod peer_baselines;
 mod playbooks;
 mod publish;
+mod run_permission;
 mod sources;
 mod status;
 mod tokens;

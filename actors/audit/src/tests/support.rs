@@ -131,6 +131,7 @@ pub(crate) fn report() -> ExecutionReport {
         playbook_digest: Digest::of(b"playbook"),
         params: [("idle_seconds".to_owned(), json!(3600))].into(),
         idempotent: true,
+        targets: None,
     };
     ExecutionReport {
         incident,

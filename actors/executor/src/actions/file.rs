@@ -7,12 +7,15 @@ mod listed;
 pub(super) mod sweep;
 mod walk;
 
+use super::attempt::blocking;
+use super::targets::{Allowance, Files, file_time, note_unapproved};
 use super::{Stop, Tried, process};
 use crate::run::ActionResult;
 use hale_host::path::Access;
-use hale_model::StepStatus;
+use hale_model::targets::StepTargets;
+use hale_model::{StepStatus, Timestamp};
 use hale_playbooks::language::FileOperation;
-use hale_playbooks::{Env, Template};
+use hale_playbooks::{Action, Env, Template};
 use rustix::fs::{
     AtFlags, Mode, OFlags, StatVfsMountFlags, fstat, fstatvfs, openat, statat, unlinkat,
 };
@@ -84,6 +87,31 @@ pub(super) struct Wanted {
     pub(super) older_than: Option<Duration>,
     pub(super) min_bytes: Option<u64>,
     pub(super) limit: u32,
+    /// The files to which an approval limits the step.
+    pub(super) approved: Option<StepTargets>,
+}
+
+impl Wanted {
+    pub(super) fn render(action: &Action, env: &Env) -> Result<Self, String> {
+        let Action::File {
+            path,
+            operation,
+            older_than,
+            min_bytes,
+            limit,
+        } = action
+        else {
+            return Err(format!("a `{}` step has no files", action.kind()));
+        };
+        Ok(Self {
+            path: Selection::render(path, env)?,
+            operation: operation.clone(),
+            older_than: *older_than,
+            min_bytes: *min_bytes,
+            limit: *limit,
+            approved: None,
+        })
+    }
 }
 
 /// What was done to the files.
@@ -100,7 +128,11 @@ pub(super) async fn run(wanted: Wanted, protected: &[PathBuf], stop: Stop) -> Tr
         let (done, skipped) = done.map_err(|e| format!("the file operation failed: {e}"))??;
         return Ok(tell(done, skipped, false));
     }
-    let walked = select(&wanted, protected, &stop).await?;
+    let mut walked = select(&wanted, protected, &stop).await?;
+    let mut allowance = Allowance::new(wanted.approved.as_ref());
+    walked
+        .files
+        .retain(|file| allowance.take(&file.path, changed_at(file)));
     if wanted.operation == FileOperation::Stat {
         return Ok(stat(&walked, super::now().as_millis() / 1000));
     }
@@ -125,7 +157,35 @@ pub(super) async fn run(wanted: Wanted, protected: &[PathBuf], stop: Stop) -> Tr
                 .map_err(|e| format!("the file operation failed: {e}"))?
         }
     };
-    Ok(tell(done, skipped, stop.is_requested()))
+    Ok(note_unapproved(
+        tell(done, skipped, stop.is_requested()),
+        allowance.refused,
+    ))
+}
+
+/// Returns the real paths of the files that a step would act on, for an approval request.
+pub(super) async fn targets(
+    wanted: Wanted,
+    protected: &[PathBuf],
+    stop: &Stop,
+) -> Result<Files, String> {
+    if wanted.operation == FileOperation::Release {
+        return blocking(move || listed::deleted_logs(&wanted)).await;
+    }
+    let walked = select(&wanted, protected, stop).await?;
+    let mut files = Files::from_iter(walked.files.iter().map(|f| (f.path.clone(), changed_at(f))));
+    // An earlier step may create the file that this one names.
+    if let Selection::Glob(name) = &wanted.path
+        && files.is_empty()
+        && !name.contains(['*', '?', '[', '{'])
+    {
+        files.push((walked.base.join(hale_host::files::name(name)), super::now()));
+    }
+    Ok(files)
+}
+
+fn changed_at(file: &Found) -> Timestamp {
+    file_time(file.stat.st_ctime, file.stat.st_ctime_nsec as i64)
 }
 
 /// Returns the files that a step would act on, without changing them.

@@ -28,6 +28,7 @@ mod sql_query;
 mod sysctl;
 mod systemd_unit;
 mod tag_check;
+pub(crate) mod targets;
 mod undo;
 
 pub use command::transient::helper::serve as serve_step;
@@ -35,13 +36,13 @@ pub use command::{Leftover, end_leftovers};
 pub use hale_host::stop::{Level, Stop};
 pub use log_check::Offsets;
 pub use metric_check::series_matches;
+pub use targets::Approved;
 pub use undo::{Previous, UndoLog};
 
 use crate::config::ExecutorConfig;
 use crate::env::Secrets;
 use crate::guards::{self, operator_activity, packages, settling};
-use crate::journal::Phase;
-use crate::run::{ActionResult, Perform, rollback};
+use crate::run::{ActionResult, Perform};
 use attempt::Attempt;
 use command::transient;
 use hale_host::Clients;
@@ -84,6 +85,7 @@ pub struct Tools {
     pub(crate) clients: Arc<Clients>,
     passwords: BTreeMap<ServiceName, String>,
     protected: Vec<PathBuf>,
+    database_urls: BTreeMap<String, String>,
     pub(crate) stalled: Arc<guards::Stalled>,
     commands: transient::Runner,
 }
@@ -103,6 +105,8 @@ pub struct Context {
     pub secrets: Arc<Mutex<Secrets>>,
     /// The states that its reversible steps have replaced.
     pub undo: Arc<UndoLog>,
+    /// The targets to which an approval limits it.
+    pub approved: Option<Arc<Approved>>,
 }
 
 impl ActionResult {
@@ -142,6 +146,9 @@ impl Tools {
         Self {
             passwords: config.passwords.clone(),
             protected: config.protected.clone(),
+            database_urls: (config.databases.iter())
+                .map(|(name, database)| (name.clone(), database.url.clone()))
+                .collect(),
             clients: Arc::new(Clients::new(config.clients(), lookups.secrets.clone())),
             stalled: Arc::default(),
             commands: transient::Runner::new(config.step_helper.clone()),
@@ -178,6 +185,9 @@ impl Tools {
                 bound = crate::facts::bind(&facts, names, &mut perform.env) => bound?,
                 () = stop.requested() => return Ok(ActionResult::interrupted()),
             }
+        }
+        if let Some(refusal) = Box::pin(self.refuse_unapproved(context, &perform, &stop)).await {
+            return Ok(refusal);
         }
         let env = self.reveal(context, &perform).await?;
         let mut done = self.act(context, &perform, &env, stop).await?;
@@ -285,20 +295,9 @@ impl Tools {
                 let name = databases.choose(name.as_deref(), context.service.as_ref())?;
                 sql_query::run(databases, name, &query, *expect_rows, stop).await
             }
-            Action::File {
-                path,
-                operation,
-                older_than,
-                min_bytes,
-                limit,
-            } => {
-                let wanted = file::Wanted {
-                    path: file::Selection::render(path, env)?,
-                    operation: operation.clone(),
-                    older_than: *older_than,
-                    min_bytes: *min_bytes,
-                    limit: *limit,
-                };
+            Action::File { .. } => {
+                let mut wanted = file::Wanted::render(&step.action, env)?;
+                wanted.approved = context.approved_matches(perform).cloned();
                 file::run(wanted, &self.protected, stop).await
             }
             Action::SystemdUnit {
@@ -359,7 +358,7 @@ impl Tools {
             Action::Process {
                 matching,
                 operation,
-            } => process::run(matching, operation, env).await,
+            } => process::run(matching, operation, env, context.approved_matches(perform)).await,
             Action::Wait { duration } => {
                 tokio::time::sleep(*duration).await;
                 let seconds = duration.as_secs_f64();
@@ -398,11 +397,6 @@ impl Tools {
             _ => Err("internal error: step type dispatched to the wrong handler".into()),
         }
     }
-}
-
-/// Returns whether a dry run may perform the action, because it changes nothing.
-pub fn only_looks(perform: &Perform) -> bool {
-    matches!(perform.phase, Phase::PreChecks) && !rollback::touches(&perform.step)
 }
 
 /// Returns every template that is rendered before the action runs.

@@ -1,10 +1,12 @@
 //! `process`: counts, signals or renices processes. A process is pinned by its pidfd before it is
 //! signalled, so that a reused PID is never hit.
 
+use super::targets::{identity, note_unapproved};
 use super::{Tried, text};
 use crate::run::ActionResult;
 use hale_host::belonging::{PidFile, PidFileError};
 pub(crate) use hale_host::proc::*;
+use hale_model::targets::StepTargets;
 use hale_playbooks::Env;
 use hale_playbooks::language::{ProcessMatch, ProcessOperation};
 use regex::{Regex, RegexBuilder};
@@ -38,8 +40,28 @@ struct Criteria {
     min_age: Option<Duration>,
 }
 
-pub(crate) async fn run(matching: &ProcessMatch, operation: &ProcessOperation, env: &Env) -> Tried {
-    let found = targets(matching, env).await?;
+pub(crate) async fn run(
+    matching: &ProcessMatch,
+    operation: &ProcessOperation,
+    env: &Env,
+    approved: Option<&StepTargets>,
+) -> Tried {
+    let is_approved = |p: &Process| approved.is_none_or(|a| a.processes.contains(&identity(p)));
+    let (found, others): (Vec<_>, Vec<_>) = targets(matching, env)
+        .await?
+        .into_iter()
+        .partition(is_approved);
+    Ok(note_unapproved(
+        apply(found, matching, operation).await?,
+        others.len(),
+    ))
+}
+
+async fn apply(
+    found: Vec<Process>,
+    matching: &ProcessMatch,
+    operation: &ProcessOperation,
+) -> Tried {
     let reported: Vec<Value> = found
         .iter()
         .take(MAX_REPORTED_PIDS)

@@ -1,13 +1,13 @@
 //! Approval requests: submission, response and withdrawal.
 
+use super::proposal::Proposal;
 use super::shared::{Shared, entropy, wall};
 use super::{Message, State};
 use crate::journal::{Asked, JournalRecord, JournalWrite, question_key, without_run};
-use crate::run::Setup;
-use crate::{plan, review};
+use crate::plan;
 use hale_model::execution::Mode;
 use hale_model::ledger::{Answer, Approval, ApprovalState, Command, EntryKind, Refusal};
-use hale_model::{ApprovalId, Decision, OutcomeStatus, Stage, redact};
+use hale_model::{ApprovalId, Decision, IncidentId, OutcomeStatus, Stage};
 use ractor::ActorRef;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -23,16 +23,21 @@ impl State {
     pub(super) fn request_approval(
         &mut self,
         myself: &ActorRef<Message>,
-        setup: Setup,
+        proposal: Proposal,
         decision: Decision,
     ) {
-        let incident = setup.intent.incident.clone();
-        let asked =
-            match build_request(&self.shared, setup, Some(decision.clone()), BTreeMap::new()) {
-                Ok(asked) => asked,
-                Err(e) => return self.escalate(incident, decision, e.to_string()),
-            };
-        self.submit_request(myself, asked);
+        let incident = proposal.setup.intent.incident.clone();
+        match build_request(&self.shared, proposal, BTreeMap::new(), None) {
+            Ok(asked) => self.submit_request(myself, *asked),
+            Err(e) => self.escalate(incident, decision, e.to_string()),
+        }
+    }
+
+    /// Returns the request that is open for an incident.
+    pub(super) fn request_of(&self, incident: &IncidentId) -> Option<&Asked> {
+        self.pending_approvals
+            .values()
+            .find(|asked| asked.plan.incident == *incident)
     }
 
     pub(super) fn submit_request(&mut self, myself: &ActorRef<Message>, asked: Asked) {
@@ -78,13 +83,19 @@ impl State {
             .unwrap_or_else(|| "an operator".into());
         match approval.state {
             ApprovalState::Waiting | ApprovalState::Used => {}
+            ApprovalState::Approved if asked.approval.state == ApprovalState::Approved => {}
             ApprovalState::Approved => {
-                self.pending_approvals.remove(&approval.id);
+                // It stays pending while its targets are checked, so that no decision repeats it.
+                let mut asked = asked;
+                asked.approval.state = ApprovalState::Approved;
+                asked.approval.answered_by = Some(by.clone());
+                self.pending_approvals
+                    .insert(approval.id.clone(), asked.clone());
                 let text = format!("{by} approved `{}`", asked.plan.playbook);
                 let detail = json!({"approval": approval.id, "by": by});
                 self.shared
                     .tell_of(&asked.incident, Stage::Answered, text, detail);
-                self.replan(myself, asked, by);
+                self.replan(myself, asked);
             }
             ApprovalState::Denied => {
                 self.pending_approvals.remove(&approval.id);
@@ -105,39 +116,10 @@ impl State {
         }
     }
 
-    /// Plans the run again: the approved plan must still match the incident's current state.
-    fn replan(&self, myself: &ActorRef<Message>, asked: Asked, by: String) {
-        let playbook = self.playbook(&asked.plan.playbook);
-        let (shared, myself) = (Arc::clone(&self.shared), myself.clone());
-        tokio::spawn(async move {
-            let setup = replanned_setup(&shared, &asked, playbook, by).await;
-            let _ = myself.cast(Message::Approved(Box::new(asked), setup.map(Box::new)));
-        });
-    }
-
-    pub(super) fn approved(
-        &mut self,
-        myself: &ActorRef<Message>,
-        asked: Asked,
-        setup: Result<Box<Setup>, String>,
-    ) {
-        match setup {
-            // Another decision has started a run first.
-            Ok(_) if self.is_underway(&asked.plan.incident) => {
-                self.withdraw(&asked, "another run is already handling the incident");
-            }
-            Ok(setup) => {
-                if let Err(waiting) = self.begin(myself, *setup) {
-                    let why = crate::Error::Busy(waiting).to_string();
-                    self.withdraw(&asked, &why);
-                    self.close(&asked, OutcomeStatus::Escalated, why, Mode::Autonomous);
-                }
-            }
-            Err(why) => {
-                self.withdraw(&asked, &why);
-                let why = format!("{why}; the approved plan was not run");
-                self.close(&asked, OutcomeStatus::Escalated, why, Mode::Autonomous);
-            }
+    /// Withdraws the requests for an incident that a run is now handling.
+    pub(super) fn withdraw_requests_of(&mut self, incident: &IncidentId) {
+        while let Some(asked) = self.request_of(incident).cloned() {
+            self.withdraw(&asked, "another run is handling the incident");
         }
     }
 
@@ -199,22 +181,26 @@ async fn forget(shared: &Shared, id: &ApprovalId) {
 }
 
 /// Builds a request for a plan that Hale proposes or, without a decision, that a person started.
+/// `renewal` explains why it replaces an approved request.
 pub(super) fn build_request(
     shared: &Shared,
-    setup: Setup,
-    decision: Option<Decision>,
+    Proposal { setup, review, .. }: Proposal,
     given: BTreeMap<String, Value>,
-) -> Result<Asked, crate::Error> {
+    renewal: Option<String>,
+) -> Result<Box<Asked>, crate::Error> {
     let at = wall();
     let id = ApprovalId::at(at, entropy());
-    let review = review::of(&setup);
-    let plan = setup.intent.plan;
+    let (plan, decision) = (setup.intent.plan, setup.intent.decision);
     let (rationale, confidence_ppm) = match &decision {
         Some(decision) => (plan::rationale(decision), plan::confidence_ppm(decision)),
         None => (
             "An approval policy applies to manual runs here.".to_owned(),
             0,
         ),
+    };
+    let rationale = match &renewal {
+        Some(why) => plan::cut(&format!("{why} {rationale}"), plan::MAX_RATIONALE_BYTES),
+        None => rationale,
     };
     let requester = setup.intent.actor.as_ref();
     let entry = plan::question(&id, &plan, (&rationale, confidence_ppm), requester, at)?;
@@ -235,13 +221,14 @@ pub(super) fn build_request(
         entry: shared.sign(EntryKind::Approval, entry),
         id,
     };
-    Ok(Asked {
+    Ok(Box::new(Asked {
         approval,
         incident: setup.intent.incident,
         decision,
         plan,
         given,
-    })
+        is_renewal: renewal.is_some(),
+    }))
 }
 
 /// Journals the request and submits it to the ledger, retrying until the request would expire.
@@ -273,40 +260,4 @@ pub(super) fn submit(shared: Arc<Shared>, myself: ActorRef<Message>, asked: Aske
         };
         let _ = myself.cast(Message::ApprovalSubmitted(id, response));
     });
-}
-
-async fn replanned_setup(
-    shared: &Shared,
-    asked: &Asked,
-    playbook: Option<Arc<hale_playbooks::Playbook>>,
-    by: String,
-) -> Result<Setup, String> {
-    let name = &asked.plan.playbook;
-    let playbook = playbook.ok_or_else(|| format!("playbook `{name}` no longer exists"))?;
-    if asked
-        .given
-        .values()
-        .any(|v| v.to_string().contains(redact::MASK))
-    {
-        return Err("a secret parameter was not kept across the node's restart".into());
-    }
-    let now = (shared.ports.incident)(asked.plan.incident.clone()).await;
-    let incident = now.unwrap_or_else(|| asked.incident.clone());
-    let approval = Some(asked.approval.id.clone());
-    let decision = asked.decision.clone();
-    let mode = Mode::Approved { by };
-    let mut setup = shared
-        .setup(incident, decision, &playbook, &asked.given, mode, approval)
-        .await
-        .map_err(|e| e.to_string())?;
-    let digest = plan::digest(&setup.intent.plan).map_err(|e| e.to_string())?;
-    if digest != asked.approval.plan_digest {
-        let (approved, now) = (asked.approval.plan_digest.short(), digest.short());
-        return Err(format!(
-            "the plan changed after approval was requested: approved {approved}, current {now}"
-        ));
-    }
-    // The run keeps the execution ID of the approved plan.
-    setup.intent.plan.execution = asked.plan.execution.clone();
-    Ok(setup)
 }

@@ -6,7 +6,7 @@ mod schedule;
 mod shared_lease;
 
 use super::State;
-use super::manual::look;
+use super::rehearsal::look;
 use super::shared::{Shared, entropy, wall};
 use crate::actions::requirements::Checker;
 use crate::actions::{Context, Level, Stop, templates};
@@ -84,6 +84,7 @@ async fn diagnose(
         offsets: Arc::default(),
         secrets: Arc::default(),
         undo: Arc::default(),
+        approved: None,
     };
     // What they see is gathered before the share is asked for: nobody waits for that.
     let envs = shared.envs_of(&incident, playbooks).await;

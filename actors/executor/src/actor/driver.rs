@@ -105,6 +105,7 @@ pub(super) fn start(
         offsets: Arc::default(),
         secrets: Arc::default(),
         undo: Arc::new(undo_log(&shared, &execution, previous)),
+        approved: crate::actions::Approved::of(plan),
     };
     let driver = Driver {
         executor: myself.clone(),
@@ -280,12 +281,15 @@ impl Driver {
         }
     }
 
-    /// Reports the first change of a run that has a rollback, so that its incident stays open.
+    /// Reports the first change of a run. With a rollback, that keeps its incident open.
     async fn announce(&mut self, perform: &Perform) {
         let is_change = perform.phase == journal::Phase::Steps && rollback::touches(&perform.step);
-        if is_change && !self.is_changing && !self.run.playbook().rollback.is_empty() {
-            self.is_changing = true;
-            (self.shared.ports.changing)(self.run.intent().plan.incident.clone()).await;
+        if is_change && !std::mem::replace(&mut self.is_changing, true) {
+            let incident = self.run.intent().plan.incident.clone();
+            let _ = self.executor.cast(Message::Acting(incident.clone()));
+            if !self.run.playbook().rollback.is_empty() {
+                (self.shared.ports.changing)(incident).await;
+            }
         }
     }
 

@@ -1,15 +1,21 @@
 //! What becomes of a decision: a run, a question to a human, or a report that hands it over.
 
+use super::proposal::{Depth, Proposal};
 use super::shared::{Shared, wall};
 use super::{Message, State};
 use crate::actions::Stop;
-use crate::guards::WITHDRAWAL;
+use crate::actions::targets::NewMatches;
+use crate::guards::{Permit, WITHDRAWAL};
 use crate::journal::{Intent, without_run};
 use crate::plan;
 use crate::run::{Event, Setup};
 use hale_model::execution::Mode;
-use hale_model::{Decision, Incident, IncidentId, IncidentState, NodeMode, OutcomeStatus, Route};
-use hale_playbooks::Playbook;
+use hale_model::ledger::ApprovalState;
+use hale_model::review::Review;
+use hale_model::{
+    Decision, Incident, IncidentId, IncidentState, NodeMode, OutcomeStatus, Plan, Route,
+};
+use hale_playbooks::{Env, Playbook};
 use ractor::ActorRef;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,6 +27,8 @@ pub struct Planned {
     pub(super) route: Route,
     pub(super) mode: NodeMode,
     pub(super) setup: Result<Setup, String>,
+    /// The plan with its targets, if it needs approval.
+    proposal: Option<Proposal>,
 }
 
 impl State {
@@ -64,8 +72,12 @@ impl State {
             return self.escalate(*incident, *decision, why);
         }
         let (shared, myself) = (Arc::clone(&self.shared), myself.clone());
+        let pending = self
+            .request_of(&incident.id)
+            .map(|asked| asked.plan.clone());
         tokio::spawn(async move {
-            if let Some(planned) = plan_for(&shared, *incident, *decision, &playbook, route).await {
+            let planning = plan_for(&shared, *incident, *decision, &playbook, route, pending);
+            if let Some(planned) = Box::pin(planning).await {
                 let _ = myself.cast(Message::Planned(Box::new(planned)));
             }
         });
@@ -78,6 +90,7 @@ impl State {
             route,
             mode,
             setup,
+            proposal,
         } = planned;
         if self.is_underway(&incident.id) {
             return;
@@ -89,12 +102,13 @@ impl State {
         if mode == NodeMode::Observe {
             return self.would_have_run(setup, decision, route);
         }
-        if self.is_asked_already(&setup, route) {
+        if let Some(proposal) = proposal {
+            if !self.is_asked_already(&proposal) {
+                self.request_approval(myself, proposal, decision);
+            }
             return;
         }
-        if route == Route::Ask {
-            return self.request_approval(myself, setup, decision);
-        }
+        // A pending request stays until this run acts, because a guard may require approval again.
         if let Err(waiting) = self.begin(myself, setup) {
             let why = crate::Error::Busy(waiting).to_string();
             self.escalate(incident, decision, why);
@@ -122,18 +136,25 @@ impl State {
         self.shared.report(finished, vec![]);
     }
 
-    /// Whether the same question waits. One that has become another is withdrawn.
-    fn is_asked_already(&mut self, setup: &Setup, route: Route) -> bool {
-        let plan = &setup.intent.plan;
-        let asked = self
-            .pending_approvals
-            .values()
-            .find(|q| q.plan.incident == plan.incident);
-        let Some(asked) = asked.cloned() else {
+    /// Returns whether a pending request covers a proposal, and withdraws one that does not.
+    fn is_asked_already(&mut self, proposal: &Proposal) -> bool {
+        let plan = &proposal.setup.intent.plan;
+        let Some(asked) = self.request_of(&plan.incident).cloned() else {
             return false;
         };
-        let is_same = plan::digest(plan).is_ok_and(|d| d == asked.approval.plan_digest);
-        if is_same && route == Route::Ask {
+        let is_current = (self.playbook(&asked.plan.playbook))
+            .is_some_and(|p| p.digest == asked.plan.playbook_digest);
+        let is_covered = match plan.playbook == asked.plan.playbook {
+            true => {
+                asked.plan.targets.is_none()
+                    || proposal.excess(&asked.plan, NewMatches::Skip).is_none()
+            }
+            false => {
+                proposal.has_the_changes_of(&asked.plan)
+                    && Review::of(&asked.approval).failing_check.is_none()
+            }
+        };
+        if is_current && is_covered || asked.approval.state == ApprovalState::Approved {
             return true;
         }
         self.withdraw(&asked, "superseded by a newer decision");
@@ -218,6 +239,7 @@ async fn plan_for(
     mut decision: Decision,
     playbook: &Playbook,
     mut route: Route,
+    pending: Option<Plan>,
 ) -> Option<Planned> {
     let asked = (playbook.name.clone(), incident.service.clone());
     let permit = (shared.ports.guards.permit)(asked).await;
@@ -231,28 +253,20 @@ async fn plan_for(
         None,
     );
     let mut setup = setup.await.map_err(|e| e.to_string());
-    // A run finds a withdrawal by itself. Without a run, the operator learns of it here.
-    let is_unguarded = route == Route::Ask || permit.mode == NodeMode::Observe;
-    if let (Ok(setup), true) = (&mut setup, is_unguarded) {
-        shared.preview_facts(setup).await;
-    }
-    let is_known = decision.gates.iter().any(|gate| gate.name == WITHDRAWAL);
-    if let (Ok(setup), true) = (&setup, is_unguarded && !is_known && !permit.may_reverse) {
-        let (_running, stop) = Stop::channel();
-        let guards = shared.guards(&setup.intent, playbook, &setup.env, stop);
-        if let Some(gate) = guards.foreseen_withdrawal().await {
-            decision.require_approval(gate);
-            route = Route::Ask;
+    let mut proposal = None;
+    match &mut setup {
+        Ok(setup) if permit.mode == NodeMode::Observe => {
+            shared.preview_facts(setup).await;
+            foresee_gates(shared, setup, &setup.env, permit, &mut decision).await;
+            route = route.min(decision.route);
         }
-    }
-    if let (Ok(setup), true) = (&setup, is_unguarded) {
-        let (_running, stop) = Stop::channel();
-        let guards = shared.guards(&setup.intent, playbook, &setup.env, stop);
-        if let Some(gate) = guards.foreseen_downstream().await {
-            decision.gates.retain(|known| known.name != gate.name);
-            decision.require_approval(gate);
-            route = Route::Ask;
+        Ok(setup) if route == Route::Ask => {
+            let made = Proposal::new(shared, setup.clone(), Depth::Request, pending.as_ref());
+            let made = proposal.insert(made.await);
+            foresee_gates(shared, setup, &made.env, permit, &mut decision).await;
+            made.setup.intent.decision = Some(decision.clone());
         }
+        _ => {}
     }
     if route == Route::Ask {
         let current = (shared.ports.incident)(incident.id.clone()).await;
@@ -266,7 +280,31 @@ async fn plan_for(
         route,
         mode: permit.mode,
         setup,
+        proposal,
     })
+}
+
+/// Adds the gates that a run's guards would find, so that the operator learns of them without a run.
+async fn foresee_gates(
+    shared: &Shared,
+    setup: &Setup,
+    env: &Env,
+    permit: Permit,
+    decision: &mut Decision,
+) {
+    let (_running, stop) = Stop::channel();
+    let guards = shared.guards(&setup.intent, &setup.playbook, env, stop);
+    let is_known = decision.gates.iter().any(|gate| gate.name == WITHDRAWAL);
+    if !is_known
+        && !permit.may_reverse
+        && let Some(gate) = guards.foreseen_withdrawal().await
+    {
+        decision.require_approval(gate);
+    }
+    if let Some(gate) = guards.foreseen_downstream().await {
+        decision.gates.retain(|known| known.name != gate.name);
+        decision.require_approval(gate);
+    }
 }
 
 fn self_resolved(

@@ -7,12 +7,13 @@ use crate::config::ExecutorConfig;
 use crate::error::Error;
 use crate::guards::Guards;
 use crate::journal::{Finished, Intent, JournalRecord, JournalWrite};
+use crate::reach::Survey;
 use crate::run::{Limits, Progress, Setup};
 use crate::{env, plan};
 use hale_model::execution::Mode;
 use hale_model::ledger::{Answer, Command, EntryKind, LedgerError, Signed};
 use hale_model::{
-    ApprovalId, Decision, ExecutionId, HostName, Incident, Keypair, NodeId, Stage, Timestamp,
+    ApprovalId, Decision, ExecutionId, HostName, Incident, Keypair, NodeId, Plan, Stage, Timestamp,
 };
 use hale_playbooks::{Playbook, SettleError, settle};
 use serde_json::{Value, json};
@@ -188,8 +189,25 @@ impl Shared {
         }
     }
 
-    /// Everything a run needs, with its parameters settled.
+    /// Returns everything that a run needs, if the host has the programs for it.
     pub(super) async fn setup(
+        &self,
+        incident: Incident,
+        decision: Option<Decision>,
+        playbook: &Playbook,
+        given: &BTreeMap<String, Value>,
+        mode: Mode,
+        approval: Option<ApprovalId>,
+    ) -> Result<Setup, Error> {
+        let setup = self
+            .draft(incident, decision, playbook, given, mode, approval)
+            .await?;
+        check_requirements(&setup).await?;
+        Ok(setup)
+    }
+
+    /// Settles the parameters and makes the plan, without reading the host.
+    pub(super) async fn draft(
         &self,
         incident: Incident,
         decision: Option<Decision>,
@@ -212,11 +230,8 @@ impl Shared {
         let execution = ExecutionId::at(wall(), entropy());
         let mut env = self.env(&incident, &plan::settled(params.clone())).await;
         self.bind_target(playbook, &mut env);
-        if let Some(why) = Checker::start().unmet(playbook, &env).await {
-            let playbook = playbook.name.clone();
-            return Err(Error::Requirements { playbook, why });
-        }
-        let plan = plan::of(&incident, playbook, params, execution);
+        let mut plan = plan::of(&incident, playbook, params, execution);
+        self.widen_lease(&mut plan, playbook, &env);
         plan::digest(&plan)?;
         let intent = Intent {
             plan,
@@ -233,6 +248,34 @@ impl Shared {
             env,
             limits: self.limits(),
         })
+    }
+
+    pub(super) fn survey<'a>(
+        &'a self,
+        plan: &'a Plan,
+        playbook: &'a Playbook,
+        env: &'a hale_playbooks::Env,
+    ) -> Survey<'a> {
+        Survey {
+            playbook,
+            env,
+            service: plan.service.as_ref(),
+            config: &self.config,
+            clients: &self.tools.clients,
+        }
+    }
+
+    /// Leases the whole host for a plan that changes another service, so that the policies and the
+    /// other runs of that service count.
+    pub(super) fn widen_lease(
+        &self,
+        plan: &mut Plan,
+        playbook: &Playbook,
+        env: &hale_playbooks::Env,
+    ) {
+        if self.survey(plan, playbook, env).changes_another_service() {
+            plan::lease_host(plan);
+        }
     }
 
     pub(super) async fn env(
@@ -257,7 +300,7 @@ impl Shared {
         });
     }
 
-    /// Reads the facts of a plan that is shown to a person. Its run reads them again.
+    /// Reads the facts of a plan that `observe` mode only records.
     pub(super) async fn preview_facts(&self, setup: &mut Setup) {
         let facts = crate::facts::about(&setup.env, &self.tools.clients);
         let snapshot = facts.snapshot(&setup.playbook.facts()).await;
@@ -350,6 +393,12 @@ impl Shared {
             tracing::warn!(incident = %what, "failed to remove a submitted report from the journal: {why}");
         }
     }
+}
+
+pub(super) async fn check_requirements(setup: &Setup) -> Result<(), Error> {
+    let playbook = setup.playbook.name.clone();
+    let unmet = Checker::start().unmet(&setup.playbook, &setup.env).await;
+    unmet.map_or(Ok(()), |why| Err(Error::Requirements { playbook, why }))
 }
 
 /// Tries until it works, slower each time.

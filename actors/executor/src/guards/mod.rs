@@ -19,6 +19,7 @@ mod withdrawals;
 
 pub(crate) use downstream::{DOWNSTREAM, EXPORT_TIMEOUT};
 pub(crate) use startup::Stalled;
+pub(crate) use units::stem;
 
 use crate::actions::{Stop, Tools, command, process};
 use crate::journal::{Intent, Phase};
@@ -307,7 +308,7 @@ impl<'a> Guards<'a> {
     }
 }
 
-fn target_of(effect: &Effect) -> Option<&Target> {
+pub(crate) fn target_of(effect: &Effect) -> Option<&Target> {
     match effect {
         Effect::Start(t) | Effect::Restart(t) | Effect::Stop(t) | Effect::Resume(t) => Some(t),
         _ => None,

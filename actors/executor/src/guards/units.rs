@@ -60,7 +60,7 @@ impl Unit {
 }
 
 /// Returns a unit's name without its type.
-pub(super) fn stem(unit: &str) -> &str {
+pub(crate) fn stem(unit: &str) -> &str {
     let kinds = [".service", ".timer", ".socket", ".path"];
     let mut stems = kinds.iter().filter_map(|kind| unit.strip_suffix(kind));
     stems.next().unwrap_or(unit)

@@ -42,6 +42,7 @@ pub(crate) fn context() -> Context {
         offsets: Default::default(),
         secrets: Default::default(),
         undo: Default::default(),
+        approved: None,
     }
 }
 

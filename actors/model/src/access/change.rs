@@ -86,4 +86,15 @@ pub enum AccessEvent {
         /// The method, path and query.
         request: String,
     },
+    /// A dry run set parameters.
+    DryRun {
+        /// The playbook.
+        playbook: crate::PlaybookName,
+        /// The host.
+        host: crate::HostName,
+        /// The service.
+        service: Option<crate::ServiceName>,
+        /// The parameters that the caller gave, redacted.
+        params: serde_json::Value,
+    },
 }

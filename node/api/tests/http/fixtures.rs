@@ -175,6 +175,7 @@ pub(crate) fn plan() -> Plan {
         playbook_digest: Digest::of(b"playbook"),
         params: BTreeMap::from([("idle_seconds".into(), json!(3600))]),
         idempotent: true,
+        targets: None,
     }
 }
 

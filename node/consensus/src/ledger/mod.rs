@@ -116,7 +116,7 @@ struct Recent {
 
 /// The rules that this binary follows when told to. The first are those of a ledger that was
 /// never told any.
-pub const RULES: u32 = RULES_WITH_SIGNALS;
+pub const RULES: u32 = RULES_WITH_DRY_RUNS;
 const FIRST_RULES: u32 = 1;
 /// From these on an execution whose scope is held waits in line.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -138,6 +138,8 @@ pub const RULES_WITH_CHECKPOINTS: u32 = 8;
 pub const RULES_WITH_USERS: u32 = 9;
 /// Adds signals from Alertmanager, Kubernetes and AWS, and the leases of their readers.
 pub const RULES_WITH_SIGNALS: u32 = 10;
+/// From this version, the audit log records dry runs that set parameters.
+pub const RULES_WITH_DRY_RUNS: u32 = 11;
 
 /// From which rules on a command means something: an older binary can't read a later one's.
 pub fn rules_for(command: &Command) -> u32 {

@@ -103,7 +103,11 @@ impl Ledger {
             );
         }
         match entry.kind {
-            EntryKind::Access => drop(self.read::<AccessEvent>(&entry, EntryKind::Access)?),
+            EntryKind::Access => {
+                if let AccessEvent::DryRun { .. } = self.read(&entry, EntryKind::Access)? {
+                    self.may_tell(&entry.signer, super::RULES_WITH_DRY_RUNS)?;
+                }
+            }
             _ => self.change_access(self.read(&entry, EntryKind::User)?)?,
         }
         let mut out = Applied::nothing();

@@ -61,6 +61,10 @@ pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
                     }
                 }
                 dt { "Will run" } dd { (steps(&review.steps)) }
+                @if !review.targets.is_empty() {
+                    dt { "Targets" } dd { @for line in &review.targets { p.log { (line) } } }
+                }
+                @if let Some(check) = &review.failing_check { dt { "Fails now" } dd { (check) } }
                 dt { "Impact" } dd { (impact_meaning(&review.impact)) }
                 dt { "Rollback" }
                 dd {

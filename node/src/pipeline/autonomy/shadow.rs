@@ -211,6 +211,7 @@ mod tests {
             playbook_digest: Digest::ZERO,
             params: BTreeMap::new(),
             idempotent: true,
+            targets: None,
         };
         let at = incident.opened_at;
         ExecutionReport {

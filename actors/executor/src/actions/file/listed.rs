@@ -3,7 +3,9 @@
 
 use super::walk::{self, Directory, Found, Walked};
 use super::{Done, Selection, Wanted};
+use crate::actions::targets::{Allowance, Files};
 use hale_host::files::open::{self, Handle};
+use hale_model::Timestamp;
 use hale_playbooks::language::FileOperation;
 use rustix::fs::{Mode, OFlags, fstat, ftruncate};
 use std::collections::btree_map::{BTreeMap, Entry};
@@ -55,10 +57,7 @@ pub(super) fn find(
 /// Empties the listed descriptors that still belong to deleted logs that may be emptied. Also
 /// returns how many were skipped.
 pub(super) fn release(wanted: &Wanted) -> Result<(Done, usize), String> {
-    let links = match &wanted.path {
-        Selection::List(links) => &links[..],
-        Selection::Glob(link) => std::slice::from_ref(link),
-    };
+    let links = links(wanted);
     if links.len() > wanted.limit as usize {
         let (count, limit) = (links.len(), wanted.limit);
         return Err(format!(
@@ -71,13 +70,34 @@ pub(super) fn release(wanted: &Wanted) -> Result<(Done, usize), String> {
         .filter(|h| links.contains(&h.link) && h.is_deleted && h.writes());
     let large = listed.filter(|h| wanted.min_bytes.is_none_or(|min| h.bytes >= min));
     let mut done = Done::default();
+    let mut allowance = Allowance::new(wanted.approved.as_ref());
     for handle in large.filter(|handle| handle.hold(&all).is_none()) {
-        done.note(handle.path.clone().into(), empty(handle));
+        if allowance.take(Path::new(&handle.path), Timestamp::from_secs(0)) {
+            done.note(handle.path.clone().into(), empty(handle));
+        }
     }
     let skipped = links
         .len()
         .saturating_sub(done.touched.len() + done.failed.len());
     Ok((done, skipped))
+}
+
+/// Returns the former paths of the deleted files behind the listed descriptors.
+pub(super) fn deleted_logs(wanted: &Wanted) -> Result<Files, String> {
+    let all = open::all()?;
+    let listed = all
+        .iter()
+        .filter(|h| links(wanted).contains(&h.link) && h.is_deleted);
+    Ok(listed
+        .map(|h| (h.path.clone().into(), Timestamp::from_secs(0)))
+        .collect())
+}
+
+fn links(wanted: &Wanted) -> &[String] {
+    match &wanted.path {
+        Selection::List(links) => links,
+        Selection::Glob(link) => std::slice::from_ref(link),
+    }
 }
 
 fn empty(handle: &Handle) -> io::Result<u64> {

@@ -3,11 +3,13 @@
 
 use super::{MAX_REPORTED_PATHS, walk};
 use crate::actions::attempt::blocking;
-use crate::actions::{Attempt, Stop, Tried, inspect, now};
+use crate::actions::targets::{Allowance, Files, file_time, note_unapproved};
+use crate::actions::{Attempt, Stop, Tools, Tried, inspect, now, text};
 use crate::run::ActionResult;
 use hale_host::path::{Access, Resolved};
-use hale_model::StepStatus;
-use hale_playbooks::{Expr, Prepared, Template};
+use hale_model::targets::{FileSet, path_label};
+use hale_model::{StepStatus, Timestamp};
+use hale_playbooks::{Env, Expr, Prepared, Template};
 use rustix::fs::{AtFlags, unlinkat};
 use serde_json::json;
 use std::ffi::OsStr;
@@ -22,31 +24,104 @@ pub(in crate::actions) async fn run(
     filter: &Expr,
     depth: Option<u32>,
 ) -> Tried {
-    let (path, filter, env) = (attempt.text(path)?, filter.clone(), attempt.env.clone());
-    let (protected, stop) = (attempt.tools.protected.clone(), attempt.stop.clone());
-    walk::split(&path)?;
+    let job = Job::new(
+        attempt.tools,
+        path,
+        filter,
+        depth,
+        attempt.env,
+        &attempt.stop,
+    )?;
+    let approved = attempt.context.approved_matches(attempt.perform).cloned();
     blocking(move || {
+        let mut allowance = Allowance::new(approved.as_ref());
+        let done = job.sweep(&mut |path, changed_at| allowance.take(path, changed_at))?;
+        Ok(note_unapproved(done, allowance.refused))
+    })
+    .await
+}
+
+/// Decides whether to delete a matching entry, given the time of its last change.
+type Confirm<'a> = &'a mut dyn FnMut(&Path, Timestamp) -> bool;
+
+/// A sweep with its directory rendered.
+pub(in crate::actions) struct Job {
+    path: PathBuf,
+    filter: Expr,
+    levels: usize,
+    env: Env,
+    protected: Vec<PathBuf>,
+    stop: Stop,
+}
+
+impl Job {
+    pub(in crate::actions) fn new(
+        tools: &Tools,
+        path: &Template,
+        filter: &Expr,
+        depth: Option<u32>,
+        env: &Env,
+        stop: &Stop,
+    ) -> Result<Self, String> {
+        let path = text(path, env)?;
+        walk::split(&path)?;
+        Ok(Self {
+            path: path.into(),
+            filter: filter.clone(),
+            levels: depth.map_or(walk::MAX_DEPTH, |depth| depth as usize),
+            env: env.clone(),
+            protected: tools.protected.clone(),
+            stop: stop.clone(),
+        })
+    }
+
+    /// Deletes nothing, and returns the oldest match and the bounds of all matches.
+    pub(in crate::actions) async fn survey(self) -> Result<(Files, Option<FileSet>), String> {
+        blocking(move || {
+            let (mut oldest, mut newest, mut count) = (Files::new(), None, 0_u32);
+            let surveyed = self.sweep(&mut |path, changed_at| {
+                if oldest.iter().all(|(_, at)| changed_at < *at) {
+                    oldest = vec![(path.to_owned(), changed_at)];
+                }
+                (newest, count) = (newest.max(Some(changed_at)), count.saturating_add(1));
+                false
+            })?;
+            if count == 0 && surveyed.status != StepStatus::Success {
+                return Err(surveyed.message);
+            }
+            let top = walk::start(&self.path, Access::Replace, &self.protected)?;
+            let set = top.zip(newest).map(|(top, changed_until)| FileSet {
+                directory: path_label(&top.path()),
+                count,
+                changed_until,
+            });
+            Ok((oldest, set))
+        })
+        .await
+    }
+
+    fn sweep(&self, confirm: Confirm<'_>) -> Tried {
         let mut sweep = Sweep {
-            filter: filter.prepare(&env).map_err(|e| e.to_string())?,
-            protected: &protected,
-            stop,
+            confirm,
+            filter: self.filter.prepare(&self.env).map_err(|e| e.to_string())?,
+            protected: &self.protected,
+            stop: self.stop.clone(),
             count: 0,
             freed_bytes: 0,
             paths: vec![],
             failed: vec![],
         };
-        if let Some(top) = walk::start(Path::new(&path), Access::Replace, &protected)? {
-            let levels = depth.map_or(walk::MAX_DEPTH, |depth| depth as usize);
-            if let Err(why) = sweep.visit(&top, levels) {
-                sweep.failed.insert(0, why);
-            }
+        if let Some(top) = walk::start(&self.path, Access::Replace, &self.protected)?
+            && let Err(why) = sweep.visit(&top, self.levels)
+        {
+            sweep.failed.insert(0, why);
         }
         Ok(sweep.result())
-    })
-    .await
+    }
 }
 
 struct Sweep<'a> {
+    confirm: Confirm<'a>,
     filter: Prepared<'a>,
     protected: &'a [PathBuf],
     stop: Stop,
@@ -83,7 +158,10 @@ impl Sweep<'_> {
                     Err(error) => self.note_failure(&path, &error),
                 }
             }
-            if !self.protected.contains(&path) && self.matches(&path, &metadata)? {
+            if !self.protected.contains(&path)
+                && self.matches(&path, &metadata)?
+                && (self.confirm)(&path, file_time(metadata.ctime(), metadata.ctime_nsec()))
+            {
                 match remove(directory, &name, &metadata) {
                     Ok(()) => self.note_removal(&path, &metadata),
                     Err(error) => self.note_failure(&path, &error),

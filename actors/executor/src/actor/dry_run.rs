@@ -1,0 +1,120 @@
+//! Describes what a playbook would do, without changing anything.
+
+use super::rehearsal::Rehearsal;
+use super::shared::Shared;
+use crate::actions::templates;
+use crate::error::Error;
+use crate::journal::Phase;
+use crate::run::Setup;
+use crate::run::rollback::touches;
+use hale_model::{Digest, LogLine, Plan};
+use hale_playbooks::language::{Action, Step};
+use serde::Serialize;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// A dry run reports a longer `wait` check without waiting, because the caller is blocked.
+const MAX_DRY_RUN_WAIT: Duration = Duration::from_secs(5);
+
+/// What a playbook would do.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct DryRun {
+    /// The plan with its parameters.
+    pub plan: Plan,
+    /// Its digest.
+    pub plan_digest: Digest,
+    /// The pre-checks that only look, done.
+    pub checks: Vec<LogLine>,
+    /// What would be done, in order.
+    pub steps: Vec<DryStep>,
+}
+
+/// A check or step that was not run.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct DryStep {
+    /// In which part.
+    pub phase: Phase,
+    /// Its name.
+    pub name: String,
+    /// Its type.
+    pub kind: String,
+    /// Its texts, rendered as far as they can be now; secrets masked.
+    pub texts: Vec<String>,
+    /// The query, where it is one.
+    pub query: Option<String>,
+    /// The condition under which it runs.
+    pub when: Option<String>,
+}
+
+/// Performs the read-only checks that `may_run` allows, and describes the rest of the plan.
+pub(super) async fn describe(
+    shared: &Shared,
+    setup: &Setup,
+    may_run: impl Fn(&Step) -> bool,
+) -> Result<DryRun, Error> {
+    let (playbook, plan) = (&setup.playbook, setup.intent.plan.clone());
+    let mut rehearsal = Rehearsal::new(shared, setup);
+    let (mut checks, mut steps) = (vec![], vec![]);
+    for check in &playbook.pre_execution_checks {
+        let is_long =
+            matches!(check.action, Action::Wait { duration } if duration > MAX_DRY_RUN_WAIT);
+        match is_long || touches(check) || !may_run(check) {
+            true => steps.push(would(Phase::PreChecks, check, &rehearsal.env)),
+            false => checks.push(rehearsal.perform(check, check.timeout, false).await),
+        }
+    }
+    let parts = [
+        (Phase::Steps, &playbook.steps),
+        (Phase::Verification, &playbook.verification),
+        (Phase::Rollback, &playbook.rollback),
+    ];
+    for (phase, part) in parts {
+        steps.extend(part.iter().map(|step| would(phase, step, &rehearsal.env)));
+    }
+    Ok(DryRun {
+        plan_digest: crate::plan::digest(&plan)?,
+        plan,
+        checks,
+        steps,
+    })
+}
+
+fn would(phase: Phase, step: &Step, env: &hale_playbooks::Env) -> DryStep {
+    let env = crate::review::with_masked_secrets(step, env);
+    let rendered = |t: &hale_playbooks::Template| match t.render(&env) {
+        Ok(Value::String(text)) => text,
+        Ok(other) => other.to_string(),
+        // It needs the result of a step that has not run.
+        Err(_) => t.as_str().to_owned(),
+    };
+    DryStep {
+        phase,
+        name: step.name.clone(),
+        kind: step.action.kind().into(),
+        texts: match &step.action {
+            Action::Condition { condition } => vec![format!("`{}` must hold", condition.as_str())],
+            // Their templates alone would not show the operation.
+            Action::Service(_)
+            | Action::Path(_)
+            | Action::Inspect(_)
+            | Action::Value(_)
+            | Action::Script(_)
+            | Action::Link(_)
+            | Action::Mount(_) => {
+                vec![crate::review::resolve(step, &env).does]
+            }
+            _ => redacted(templates(&step.action).into_iter().map(rendered).collect()),
+        },
+        query: match &step.action {
+            Action::SqlQuery { query, .. } => Some(query.clone()),
+            Action::MysqlQuery(step) => Some(step.query.clone()),
+            _ => None,
+        },
+        when: step.when.as_ref().map(|w| w.as_str().to_owned()),
+    }
+}
+
+/// Redacts the texts as one argument list, in which an option identifies the secret after it.
+fn redacted(texts: Vec<String>) -> Vec<String> {
+    serde_json::from_value(hale_model::redact::value(json!(texts))).unwrap_or_default()
+}

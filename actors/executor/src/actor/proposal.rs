@@ -1,0 +1,276 @@
+//! Resolves the targets of a plan for an approver, and compares them with an earlier request.
+
+use super::rehearsal::Rehearsal;
+use super::shared::Shared;
+use crate::actions::targets::{ANY_MATCH, NewMatches, Resolved, Rules, item_count, selects};
+use crate::actions::{Stop, templates};
+use crate::run::Setup;
+use crate::{flow, review};
+use hale_model::Plan;
+use hale_model::ledger::Scope;
+use hale_model::review::Review;
+use hale_model::targets::{RuleKind, TargetRule, Targets};
+use hale_playbooks::effects::Effect;
+use hale_playbooks::{Action, Env, Playbook, Step, Template};
+use serde_json::Value;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// How long the checks that find the targets may delay a request.
+const VALUES_TIMEOUT: Duration = Duration::from_secs(16);
+/// How long the other checks may delay it.
+const OTHER_CHECKS_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long listing the files and processes may delay it.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time between the two samples that show which values change by the second.
+const RESAMPLE_DELAY: Duration = Duration::from_secs(1);
+/// The lowest limit of a list that changes by the second. It may otherwise double.
+const MIN_RULE_ITEMS: u32 = 10;
+/// The limit of a list that an earlier change produces.
+const MAX_DEFERRED_ITEMS: u32 = 100;
+
+/// How much of the host a proposal reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Depth {
+    /// No check runs, because it could run code that has not been approved.
+    Unchecked,
+    /// The checks run, but must not delay the request for long.
+    Request,
+    /// The checks take as long as in a run.
+    Approved,
+}
+
+/// A plan with what its steps would act on now.
+pub(super) struct Proposal {
+    /// Its plan has the targets. Its environment has no results, so it is ready to run.
+    pub(super) setup: Setup,
+    pub(super) review: Review,
+    /// The environment with the results of the checks.
+    pub(super) env: Env,
+    /// The resolved steps, except those whose `when` is known to be false.
+    due: Vec<(String, Resolved)>,
+}
+
+impl Proposal {
+    /// Runs the read-only checks and resolves the steps. `earlier` is the plan of a request that
+    /// this one will be compared with; what was a rule there stays one.
+    pub(super) async fn new(
+        shared: &Shared,
+        mut setup: Setup,
+        depth: Depth,
+        earlier: Option<&Plan>,
+    ) -> Self {
+        let playbook = &setup.playbook;
+        let (rehearsal, later) = Box::pin(sample(shared, &setup, depth)).await;
+        let Rehearsal {
+            context,
+            env,
+            failure,
+            ..
+        } = rehearsal;
+        let earlier = earlier.filter(|plan| plan.playbook_digest == playbook.digest);
+        let (mut targets, mut due) = (Targets::new(), vec![]);
+        let (_running, stop) = Stop::channel();
+        let deadline = Instant::now() + depth.limit(playbook, LISTING_TIMEOUT);
+        for step in flow::changes(playbook) {
+            let known = earlier.and_then(|plan| plan.targets.as_ref()?.get(&step.name));
+            let rules = rules(
+                playbook,
+                step,
+                &env,
+                later.as_ref(),
+                known.map(|k| &k.rules),
+            );
+            let resolving = Box::pin(shared.tools.resolve(&context, step, &env, &rules, &stop));
+            let Ok(Ok(resolved)) = timeout_at(deadline, resolving).await else {
+                continue;
+            };
+            let mut bound = resolved.targets.clone();
+            bound.rules = rules;
+            targets.insert(step.name.clone(), bound);
+            if !review::is_skipped(playbook, step, &env) {
+                due.push((step.name.clone(), resolved));
+            }
+        }
+        shared.widen_lease(&mut setup.intent.plan, playbook, &env);
+        setup.intent.plan.targets = Some(targets);
+        let review = review::of(&setup, &env, failure);
+        Self {
+            setup,
+            review,
+            env,
+            due,
+        }
+    }
+
+    /// Describes the first thing that this proposal does beyond an earlier plan of its playbook.
+    pub(super) fn excess(&self, earlier: &Plan, new: NewMatches) -> Option<String> {
+        let of_step = |(name, resolved): &(String, Resolved)| {
+            let excess = match earlier.targets.as_ref().and_then(|all| all.get(name)) {
+                Some(approved) => resolved.excess(approved, new)?,
+                None => "has targets that the request did not show".to_owned(),
+            };
+            Some(format!("step `{name}` {excess}"))
+        };
+        let scope = &self.setup.intent.plan.scope;
+        let is_wider = *scope != earlier.scope && !matches!(earlier.scope, Scope::Host(_));
+        let lease = || is_wider.then(|| format!("the run would need a lease on {scope}"));
+        self.due.iter().find_map(of_step).or_else(lease)
+    }
+
+    /// Returns whether a pending request for another playbook asks for the same changes.
+    pub(super) fn has_the_changes_of(&self, pending: &Plan) -> bool {
+        let theirs = || pending.targets.iter().flat_map(Targets::values);
+        let is_requested = |(_, step): &(String, Resolved)| {
+            theirs().any(|requested| step.excess(requested, NewMatches::Skip).is_none())
+        };
+        !self.due.is_empty() && self.due.iter().all(is_requested)
+    }
+
+    /// Returns whether the text of a request from release 0.10 or earlier, which has no targets,
+    /// showed all that this proposal does.
+    pub(super) fn was_shown_in(&self, shown: &Review) -> bool {
+        let is_literal = |step: &Step| {
+            !selects(step)
+                && !flow::of_result(step, None)
+                    .iter()
+                    .any(|read| flow::is_measured(read))
+        };
+        shown.steps == self.review.steps && flow::changes(&self.setup.playbook).all(is_literal)
+    }
+}
+
+impl Depth {
+    fn limit(self, playbook: &Playbook, for_request: Duration) -> Duration {
+        match self {
+            Self::Approved => playbook.max_duration,
+            Self::Request | Self::Unchecked => for_request,
+        }
+    }
+}
+
+/// Runs the checks. If a step takes a value other than its targets from them, this also returns
+/// their results a second later.
+async fn sample<'a>(
+    shared: &'a Shared,
+    setup: &'a Setup,
+    depth: Depth,
+) -> (Rehearsal<'a>, Option<Env>) {
+    let mut first = Rehearsal::new(shared, setup);
+    if depth == Depth::Unchecked {
+        return (first, None);
+    }
+    let (begun, limit) = (Instant::now(), depth.limit(&setup.playbook, VALUES_TIMEOUT));
+    let performed = first.find_values(limit).await;
+    let mut later = None;
+    let has_values = flow::changes(&setup.playbook).any(|step| !measured_values(step).is_empty());
+    if has_values && begun.elapsed() < VALUES_TIMEOUT / 3 {
+        sleep(RESAMPLE_DELAY).await;
+        let mut second = Rehearsal::new(shared, setup);
+        second.find_values(VALUES_TIMEOUT / 2).await;
+        later = Some(second.env);
+    }
+    if depth == Depth::Request {
+        first.try_checks_from(performed, OTHER_CHECKS_TIMEOUT).await;
+    }
+    (first, later)
+}
+
+/// Returns the templates that take from checks or facts something other than a typed target.
+fn measured_values(step: &Step) -> Vec<&Template> {
+    let mut values = match &step.action {
+        Action::Command { .. }
+        | Action::Script(_)
+        | Action::MysqlQuery(_)
+        | Action::RedisCommand(_)
+        | Action::HttpCheck { .. } => templates(&step.action),
+        Action::SqlQuery { bind, .. } => bind.iter().collect(),
+        Action::Path(change) => change.templates().split_off(1),
+        Action::Sysctl(change) => change.value.iter().collect(),
+        _ => vec![],
+    };
+    values.retain(|value| {
+        flow::of_template(value)
+            .iter()
+            .any(|read| flow::is_measured(read))
+    });
+    values
+}
+
+/// Returns the values of a step that an approver cannot be shown in advance, with their limits.
+fn rules(
+    playbook: &Playbook,
+    step: &Step,
+    env: &Env,
+    later: Option<&Env>,
+    known: Option<&Rules>,
+) -> Rules {
+    let mut rules = Rules::new();
+    for template in measured_values(step) {
+        let Ok(value) = template.render(env) else {
+            continue;
+        };
+        let next = later.and_then(|env| template.render(env).ok());
+        let kind = match known.and_then(|known| known.get(template.as_str())) {
+            Some(rule) => rule.kind,
+            None if lists_sessions(step, &value) => RuleKind::Sessions,
+            None if next.is_some_and(|next| only_numbers_differ(&value, &next)) => {
+                RuleKind::Numbers
+            }
+            None => continue,
+        };
+        let doubled = (item_count(template, env) * 2).max(MIN_RULE_ITEMS);
+        let limit = if value.is_array() { doubled } else { 1 };
+        rules.insert(template.as_str().into(), TargetRule { kind, limit });
+    }
+    let deferred = |limit| TargetRule {
+        kind: RuleKind::Deferred,
+        limit,
+    };
+    let match_limit = match &step.action {
+        Action::File { limit, .. } => Some(*limit),
+        Action::Process { matching, .. } => Some(matching.limit),
+        _ => None,
+    };
+    for template in templates(&step.action) {
+        if flow::awaits_a_change(playbook, flow::of_template(template)) {
+            let items = if template.is_single() {
+                MAX_DEFERRED_ITEMS
+            } else {
+                1
+            };
+            rules.insert(
+                template.as_str().into(),
+                deferred(match_limit.unwrap_or(items)),
+            );
+        }
+    }
+    if let Some(limit) =
+        match_limit.filter(|_| !rules.is_empty() || signals_after_a_start(playbook, step, env))
+    {
+        rules.insert(ANY_MATCH.into(), deferred(limit));
+    }
+    rules
+}
+
+/// Returns whether a statement gets a list of IDs or rows, as opposed to names.
+fn lists_sessions(step: &Step, value: &Value) -> bool {
+    let is_id = |item: &Value| item.is_number() || item.is_object();
+    matches!(step.action, Action::SqlQuery { .. } | Action::MysqlQuery(_))
+        && value
+            .as_array()
+            .is_some_and(|items| !items.is_empty() && items.iter().all(is_id))
+}
+
+/// Returns whether a value moves as a time, a counter or a list of IDs does.
+fn only_numbers_differ(first: &Value, second: &Value) -> bool {
+    first != second && review::without_numbers(first) == review::without_numbers(second)
+}
+
+/// Returns whether a step signals processes that an earlier step may start.
+fn signals_after_a_start(playbook: &Playbook, step: &Step, env: &Env) -> bool {
+    let earlier = flow::changes(playbook).take_while(|other| other.name != step.name);
+    let mut effects = earlier.flat_map(|other| other.effects(env));
+    matches!(step.action, Action::Process { .. })
+        && effects.any(|effect| matches!(effect, Effect::Start(_) | Effect::Restart(_)))
+}

@@ -1,0 +1,226 @@
+//! Performs the read-only part of a plan without a lease, for dry runs and approval requests.
+
+use super::shared::{Shared, entropy, wall};
+use crate::actions::{Context, Stop};
+use crate::journal::Phase;
+use crate::run::rollback::touches;
+use crate::run::{ActionResult, Perform, Setup};
+use crate::{env, flow};
+use hale_model::{ExecutionId, LogLine, StepStatus};
+use hale_playbooks::{Action, Env, FailAction, Playbook, Step};
+use serde_json::Value;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// The checks that have been performed for a plan, and what they found.
+pub(super) struct Rehearsal<'a> {
+    shared: &'a Shared,
+    playbook: &'a Playbook,
+    pub(super) context: Context,
+    pub(super) env: Env,
+    /// The first check that would end a run, with its reason.
+    pub(super) failure: Option<String>,
+    tickets: u64,
+}
+
+impl<'a> Rehearsal<'a> {
+    pub(super) fn new(shared: &'a Shared, setup: &'a Setup) -> Self {
+        let plan = &setup.intent.plan;
+        let context = Context {
+            execution: ExecutionId::at(wall(), entropy()),
+            host: plan.host.clone(),
+            service: plan.service.clone(),
+            offsets: Arc::default(),
+            secrets: Arc::default(),
+            undo: Arc::default(),
+            approved: None,
+        };
+        let (playbook, env) = (&setup.playbook, setup.env.clone());
+        Self {
+            shared,
+            playbook,
+            context,
+            env,
+            failure: None,
+            tickets: 0,
+        }
+    }
+
+    /// Performs the checks and read-only steps from which the changes get their values, and all
+    /// checks before those. Returns the number of checks that this covers.
+    pub(super) async fn find_values(&mut self, limit: Duration) -> usize {
+        let (playbook, deadline) = (self.playbook, Instant::now() + limit);
+        let reads = |step: &Step| {
+            let mut reads = flow::of_result(step, None);
+            reads.extend(step.when.iter().flat_map(|when| when.paths()));
+            reads
+        };
+        let sources = flow::sources(playbook, flow::changes(playbook).flat_map(reads).collect());
+        let is_needed = |step: &Step| sources.iter().any(|path| flow::is_result_of(path, step));
+        let checks = &playbook.pre_execution_checks;
+        let count = match playbook.steps.iter().any(|s| !touches(s) && is_needed(s)) {
+            true => checks.len(),
+            false => checks
+                .iter()
+                .rposition(is_needed)
+                .map_or(0, |last| last + 1),
+        };
+        for check in &checks[..count] {
+            // A command may rely on the checks before it, and some playbooks change the host in one.
+            let is_safe = self.failure.is_none() && check.effects(&self.env).is_empty();
+            let may_run = match check.action {
+                Action::ConcurrencyCheck { .. } => false,
+                Action::Command { .. } | Action::Wait { .. } => is_safe,
+                _ => !touches(check),
+            };
+            if may_run {
+                self.persist(check, deadline).await;
+            }
+        }
+        for step in playbook
+            .steps
+            .iter()
+            .filter(|s| !touches(s) && is_needed(s))
+        {
+            if let Some(left) = deadline.checked_duration_since(Instant::now()) {
+                // Its condition may depend on a change, so it is taken to hold.
+                let step = Step {
+                    when: None,
+                    ..step.clone()
+                };
+                self.perform(&step, left, false).await;
+            }
+        }
+        count
+    }
+
+    /// Tries the remaining checks once, for the approver's information, as far as time allows.
+    pub(super) async fn try_checks_from(&mut self, first: usize, limit: Duration) {
+        let deadline = Instant::now() + limit;
+        for check in &self.playbook.pre_execution_checks[first..] {
+            let left = deadline.saturating_duration_since(Instant::now());
+            let is_long = matches!(check.action, Action::Wait { duration } if duration > left);
+            // Later checks may need the result of this one.
+            if touches(check) || is_long || self.failure.is_some() {
+                return;
+            }
+            if !matches!(check.action, Action::ConcurrencyCheck { .. }) {
+                match self.perform(check, left, false).await {
+                    line if line.status == StepStatus::TimedOut => return,
+                    line => self.note(check, &line),
+                }
+            }
+        }
+    }
+
+    /// Performs a check with its retries.
+    async fn persist(&mut self, check: &Step, deadline: Instant) {
+        for attempt in 0..=check.retries {
+            let left = deadline.saturating_duration_since(Instant::now());
+            let line = self.perform(check, left, attempt > 0).await;
+            let has_time = Instant::now() + check.retry_delay < deadline;
+            if has_passed(&line) || !has_time || attempt == check.retries || self.failure.is_some()
+            {
+                return self.note(check, &line);
+            }
+            sleep(check.retry_delay).await;
+        }
+    }
+
+    /// Keeps the first failure, since those after it usually follow from it.
+    fn note(&mut self, check: &Step, line: &LogLine) {
+        if !has_passed(line) && check.fail_action != FailAction::Warn && self.failure.is_none() {
+            let is_expression =
+                check.expect.is_some() || matches!(check.action, Action::Condition { .. });
+            let why = match (&check.reason, line.status) {
+                (Some(reason), StepStatus::Failed) => reason.trim(),
+                (None, StepStatus::Failed) if is_expression => "its condition does not hold",
+                _ => &line.message,
+            };
+            self.failure = Some(format!("{}: {why}", check.name));
+        }
+    }
+
+    /// Performs a check once, and keeps its result for those that follow.
+    pub(super) async fn perform(
+        &mut self,
+        step: &Step,
+        limit: Duration,
+        is_retry: bool,
+    ) -> LogLine {
+        let unperformed = match step.when.as_ref().map(|when| when.holds(&self.env)) {
+            Some(Ok(false)) => Some((StepStatus::Skipped, "its `when` condition is false".into())),
+            Some(Err(error)) => Some((StepStatus::Failed, error.to_string())),
+            _ if limit.is_zero() => Some((StepStatus::TimedOut, "no time was left for it".into())),
+            _ => None,
+        };
+        if let Some((status, message)) = unperformed {
+            let done = ActionResult::new(status, Value::Null, message);
+            return LogLine {
+                attempts: 0,
+                ..line_of(step, done)
+            }
+            .redacted();
+        }
+        self.tickets += 1;
+        let perform = Perform {
+            ticket: self.tickets,
+            phase: Phase::PreChecks,
+            step: step.clone(),
+            env: self.env.clone(),
+            facts: self.playbook.facts_to_read(step, is_retry),
+            timeout: step.timeout.min(limit),
+        };
+        let (_running, stop) = Stop::channel();
+        let line = Box::pin(look(self.shared, &self.context, perform, stop)).await;
+        env::remember(&mut self.env, &step.name, true, &line.result);
+        env::remember_facts(&mut self.env, Phase::PreChecks, &line);
+        line.redacted()
+    }
+}
+
+fn has_passed(line: &LogLine) -> bool {
+    matches!(line.status, StepStatus::Success | StepStatus::Skipped)
+}
+
+/// Performs a read-only action and evaluates its `expect`.
+pub(super) async fn look(
+    shared: &Shared,
+    context: &Context,
+    perform: Perform,
+    stop: Stop,
+) -> LogLine {
+    let (step, env, limit) = (perform.step.clone(), perform.env.clone(), perform.timeout);
+    let (at, begun) = (wall(), Instant::now());
+    let done = timeout(limit, shared.tools.perform(context, perform, stop)).await;
+    let mut done = done.unwrap_or_else(|_| {
+        let message = format!("timed out after {} s", limit.as_millis() as f64 / 1000.0);
+        ActionResult::new(StepStatus::TimedOut, Value::Null, message)
+    });
+    if let (Some(expect), StepStatus::Success) = (&step.expect, done.status)
+        && expect.holds(&env::with_result(&env, &done.result)) != Ok(true)
+    {
+        done.status = StepStatus::Failed;
+        done.message = format!("expectation not met: `{}`", expect.as_str());
+    }
+    let duration_ms = begun.elapsed().as_millis() as u64;
+    LogLine {
+        at,
+        duration_ms,
+        ..line_of(&step, done)
+    }
+}
+
+fn line_of(step: &Step, done: ActionResult) -> LogLine {
+    LogLine {
+        step: step.name.clone(),
+        kind: step.action.kind().into(),
+        at: wall(),
+        duration_ms: 0,
+        status: done.status,
+        result: done.result,
+        message: done.message,
+        attempts: 1,
+    }
+}

@@ -1,0 +1,240 @@
+//! An approval binds the targets that its request showed.
+
+use crate::support::until;
+use crate::world::*;
+use hale_executor::actor::Message;
+use hale_model::ledger::{Approval, ApprovalState};
+use hale_model::review::Review;
+use hale_model::{ExecutionReport, OutcomeStatus, Route};
+use hale_playbooks::Playbook;
+use std::path::PathBuf;
+use std::process::{Child, Command};
+
+/// A directory, which playbooks name as `DIR`.
+struct Scratch(tempfile::TempDir);
+
+impl Scratch {
+    fn with(files: &[&str]) -> Self {
+        let scratch = Self(tempfile::tempdir().unwrap());
+        files.iter().for_each(|name| scratch.write(name, "first"));
+        scratch
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.path(name), text).unwrap();
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.path(name).exists()
+    }
+
+    fn playbook(&self, name: &str, checks: &str, steps: &str) -> Playbook {
+        let text = format!(
+            "metadata: {{name: {name}, version: \"1.0.0\", idempotent: true, scope: service,\n  \
+             description: Repairs the shop when its health check fails and its clients get errors \
+             or timeouts instead of the pages that they have requested.}}\n\
+             pre_execution_checks: [{checks}]\nsteps: [{steps}]\nno_rollback_reason: There is none.\n\
+             verification: [{{name: done, type: condition, condition: \"true\"}}]\n"
+        );
+        let text = text.replace("DIR", self.0.path().to_str().unwrap());
+        hale_playbooks::parse("fix.yaml", &text).unwrap()
+    }
+
+    async fn ask(&self, checks: &str, steps: &str) -> (World, Approval) {
+        let world = World::start(vec![self.playbook("fix", checks, steps)]).await;
+        world.decide(&incident(1), Route::Ask, "fix").await;
+        let request = world.question().await;
+        (world, request)
+    }
+}
+
+/// Approves a request that is out of date, and returns the one that replaces it.
+async fn renew(world: &World, request: &Approval, change: &str) -> Approval {
+    world.answer(request, ApprovalState::Approved);
+    let renewed = world.question().await;
+    assert!(renewed.rationale.contains(change), "{}", renewed.rationale);
+    assert_ne!(renewed.plan_digest, request.plan_digest);
+    assert_eq!(world.outside.lock().unwrap().intents, 0);
+    renewed
+}
+
+async fn run(world: &World, request: &Approval, expected: OutcomeStatus) -> ExecutionReport {
+    world.answer(request, ApprovalState::Approved);
+    let report = world.finished(1).await.remove(0).report;
+    assert_eq!(report.outcome.status, expected, "{}", report.outcome.reason);
+    report
+}
+
+const DELETE_LOGS: &str = "{name: clean, type: file, operation: delete, path: DIR/*.log}";
+const READ_NAME: &str = "{name: find, type: command, argv: [cat, DIR/name]}";
+const TOUCH_NAME: &str =
+    "{name: mark, type: command, argv: [touch, \"DIR/${checks.find.stdout}\"]}";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_file_renews_the_request_once_and_is_left_alone_after_that() {
+    let dir = Scratch::with(&["a.log"]);
+    let (world, request) = dir.ask("", DELETE_LOGS).await;
+    assert_eq!(
+        Review::of(&request).targets,
+        [dir.path("a.log").display().to_string()]
+    );
+    dir.write("b.log", "");
+    let renewed = renew(&world, &request, "b.log").await;
+    dir.write("c.log", "");
+    let report = run(&world, &renewed, OutcomeStatus::Success).await;
+    assert_eq!(
+        ["a.log", "b.log", "c.log"].map(|f| dir.has(f)),
+        [false, false, true]
+    );
+    assert_eq!(report.execution_log[0].result["unapproved"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_files_are_bound_by_directory_number_and_time() {
+    let dir = Scratch::with(&[]);
+    (0..150).for_each(|n| dir.write(&format!("{n}.log"), ""));
+    let (world, request) = dir.ask("", DELETE_LOGS).await;
+    assert!(Review::of(&request).targets[0].starts_with("at most 150 files in"));
+    let written = |name| dir.path(name).metadata().unwrap().modified().unwrap();
+    until("the file system's clock has advanced", || {
+        dir.write("00.log", "");
+        written("00.log") > written("149.log") + std::time::Duration::from_millis(1)
+    })
+    .await;
+    run(&world, &request, OutcomeStatus::Success).await;
+    assert!(dir.has("00.log") && dir.0.path().read_dir().unwrap().count() == 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_value_from_a_check_is_shown_and_stays_bound_across_a_restart() {
+    let dir = Scratch::with(&["name"]);
+    let (world, request) = dir.ask(READ_NAME, TOUCH_NAME).await;
+    assert!(Review::of(&request).steps[0].does.ends_with("/first"));
+    let world = world.restart().await;
+    dir.write("name", "second");
+    let renewed = renew(&world, &request, "other values").await;
+    run(&world, &renewed, OutcomeStatus::Success).await;
+    assert!(dir.has("second") && !dir.has("first"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_step_whose_check_fails_is_requested_again_with_its_targets() {
+    let dir = Scratch::with(&["name"]);
+    let ready =
+        "{name: ready, type: command, argv: [test, -e, DIR/ready], reason: It is not ready.}";
+    let (world, request) = dir.ask(&format!("{ready}, {READ_NAME}"), TOUCH_NAME).await;
+    assert_eq!(
+        Review::of(&request).failing_check.unwrap(),
+        "ready: It is not ready."
+    );
+    dir.write("ready", "");
+    renew(&world, &request, "did not show").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_link_that_is_redirected_during_the_run_stops_the_step() {
+    let dir = Scratch::with(&[]);
+    for release in ["one", "two"] {
+        std::fs::create_dir(dir.path(release)).unwrap();
+    }
+    std::os::unix::fs::symlink("one", dir.path("current")).unwrap();
+    let redirect = "{name: redirect, type: command, argv: [ln, -sfn, two, DIR/current]}";
+    let write = "{name: write, type: file, operation: write, path: DIR/current/conf, content: x}";
+    let (world, request) = dir.ask(redirect, write).await;
+    let report = run(&world, &request, OutcomeStatus::Escalated).await;
+    assert!(report.outcome.reason.contains("two/conf") && !dir.has("two/conf"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn values_that_no_request_can_fix_do_not_prevent_the_run() {
+    let dir = Scratch::with(&[]);
+    let now = "{name: find, type: command, argv: [date, +%s%N]}";
+    let steps = format!(
+        "{TOUCH_NAME}, {{name: make, type: command, argv: [mktemp, DIR/XXXX]}}, \
+         {{name: remove, type: file, operation: delete, path: \"${{steps.make.stdout}}\"}}"
+    );
+    let (world, request) = dir.ask(now, &steps).await;
+    assert_eq!(Review::of(&request).targets.len(), 2);
+    run(&world, &request, OutcomeStatus::Success).await;
+    assert_eq!(dir.0.path().read_dir().unwrap().count(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_process_that_was_not_shown_gets_no_signal() {
+    struct Job(Child);
+    impl Drop for Job {
+        fn drop(&mut self) {
+            let _ = self.0.kill().and_then(|()| self.0.wait());
+        }
+    }
+    let dir = Scratch::with(&["job"]);
+    let start = async || {
+        let job = Job(Command::new("tail")
+            .arg("-fn0")
+            .arg(dir.path("job"))
+            .spawn()
+            .unwrap());
+        let has_started = || hale_host::proc::cmdline(job.0.id() as i32).starts_with("tail");
+        until("the job has its command line", has_started).await;
+        job
+    };
+    let mut first = start().await;
+    let end =
+        "{name: end, type: process, operation: signal, match: {cmdline: \"^tail .*DIR/job\"}}";
+    let (world, request) = dir.ask("", end).await;
+    let second = start().await;
+    let renewed = renew(&world, &request, &format!("process {}", second.0.id())).await;
+    let mut third = start().await;
+    run(&world, &renewed, OutcomeStatus::Success).await;
+    assert!(first.0.try_wait().unwrap().is_some() && third.0.try_wait().unwrap().is_none());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_configuration_reload_cannot_redirect_an_approved_step() {
+    let dir = Scratch::with(&[]);
+    let reload = "{name: reload, type: service, operation: reload}";
+    let world = World::start(vec![dir.playbook("fix", "", reload)]).await;
+    let configure = |unit: &str| {
+        let config = serde_json::json!({"services": {"shop": {"unit": unit}}});
+        let message = Message::Reconfigure(serde_json::from_value(config).unwrap());
+        world.actor.cast(message).unwrap();
+    };
+    configure("hale-test-blog.service");
+    world.decide(&incident(1), Route::Ask, "fix").await;
+    let request = world.question().await;
+    configure("hale-test-other.service");
+    renew(&world, &request, "hale-test-other.service").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_outlasts_decisions_that_change_nothing() {
+    let dir = Scratch::with(&["a.log"]);
+    let never = "{name: never, type: condition, condition: \"false\"}";
+    let library = [("fix", ""), ("same", ""), ("unfit", never)];
+    let world = World::start(
+        library
+            .map(|(name, checks)| dir.playbook(name, checks, DELETE_LOGS))
+            .into(),
+    )
+    .await;
+    world.decide(&incident(1), Route::Ask, "fix").await;
+    let request = world.question().await;
+    world.decide(&incident(1), Route::Execute, "unfit").await;
+    let is_over = || !world.outside.lock().unwrap().finished.is_empty();
+    until("the unattended run has declined", is_over).await;
+    for name in ["fix", "same"] {
+        world.decide(&incident(1), Route::Ask, name).await;
+    }
+    // A later request shows that the executor has worked through the decisions.
+    world.decide(&incident(2), Route::Ask, "fix").await;
+    let requests = || Vec::from_iter(world.outside.lock().unwrap().approvals.values().cloned());
+    until("the other incident has a request", || requests().len() > 1).await;
+    let own = requests()
+        .into_iter()
+        .filter(|a| a.incident == request.incident);
+    assert_eq!(Vec::from_iter(own), [request]);
+}
