@@ -26,6 +26,19 @@ fn write(site: &Site, name: &str, owner: u32, text: &str) {
     std::io::Write::write_all(&mut file, text.as_bytes()).unwrap();
 }
 
+async fn run(site: &Site, step: &str) -> ActionResult {
+    let text = format!(
+        "metadata:\n  name: revive\n  version: \"1.0.0\"\n  idempotent: true\n  description: The shop \
+         does not respond and its health check fails again and again. Repairs its files.\n\
+         steps: [{{ name: it, {} }}, {{ name: last, type: command, argv: [shopctl] }}]\n\
+         verification: [{{ name: works, type: condition, condition: \"true\" }}]\n\
+         no_rollback_reason: None is needed.\n",
+        step.replace("DIR", site.dir.path().to_str().unwrap())
+    );
+    let playbook = hale_playbooks::parse("revive.yaml", &text).unwrap();
+    site.perform(&playbook.steps[0]).await
+}
+
 #[tokio::test]
 async fn no_form_of_nginx_test_creates_a_file_that_its_author_could_not() {
     let nginx = "[nginx, -t, -e, stderr, -c, DIR/nginx.conf]";
@@ -49,7 +62,7 @@ async fn no_form_of_nginx_test_creates_a_file_that_its_author_could_not() {
             "pid DIR/home/pid; events {} include *.part;",
         );
         write(&site, "log.part", ACCOUNT, "error_log DIR/private/marker;");
-        let refused = site.step(&step).await;
+        let refused = run(&site, &step).await;
         assert_eq!(refused.status, StepStatus::Failed, "{step}");
         assert!(
             format!("{refused:?}").contains("Permission denied"),
@@ -58,11 +71,19 @@ async fn no_form_of_nginx_test_creates_a_file_that_its_author_could_not() {
         assert!(!site.path("private/marker").exists(), "{step}");
 
         write(&site, "log.part", ACCOUNT, "error_log DIR/home/log;");
-        assert_eq!(site.step(&step).await.status, StepStatus::Success, "{step}");
+        assert_eq!(
+            run(&site, &step).await.status,
+            StepStatus::Success,
+            "{step}"
+        );
         assert_eq!(site.attributes("home/log").0, ACCOUNT);
 
         write(&site, "log.part", 0, "error_log DIR/private/marker;");
-        assert_eq!(site.step(&step).await.status, StepStatus::Success, "{step}");
+        assert_eq!(
+            run(&site, &step).await.status,
+            StepStatus::Success,
+            "{step}"
+        );
         assert!(site.path("private/marker").exists(), "{step}");
     }
 }
@@ -77,7 +98,7 @@ async fn whoever_can_add_an_include_controls_a_configuration_and_two_accounts_ar
         0,
         "include main.conf\ninclude home/*.conf",
     );
-    let message = site.step(step).await.message;
+    let message = run(&site, step).await.message;
     assert!(message.ends_with("(tested as 61001)"), "{message}");
     write(&site, "other.conf", OTHER_ACCOUNT, "");
     write(
@@ -86,7 +107,7 @@ async fn whoever_can_add_an_include_controls_a_configuration_and_two_accounts_ar
         0,
         "include other.conf\ninclude home/*.conf",
     );
-    let refused = site.step(step).await;
+    let refused = run(&site, step).await;
     assert_eq!(refused.status, StepStatus::Failed);
     assert!(
         refused.message.contains("user 61001 and user 61002"),
@@ -97,7 +118,13 @@ async fn whoever_can_add_an_include_controls_a_configuration_and_two_accounts_ar
 #[tokio::test]
 async fn an_accounts_pid_file_leads_only_to_its_own_processes() {
     let Some(site) = site() else { return };
-    let start = |uid| Command::new("sleep").arg("600").uid(uid).spawn().unwrap();
+    let start = |uid| {
+        let mut cat = Command::new("cat");
+        cat.stdin(std::process::Stdio::piped())
+            .uid(uid)
+            .spawn()
+            .unwrap()
+    };
     let (mut of_root, mut own) = (start(0), start(ACCOUNT));
     write(&site, "root.pid", 0, &of_root.id().to_string());
     write(&site, "home/master.pid", 0, &of_root.id().to_string());
@@ -117,7 +144,7 @@ async fn an_accounts_pid_file_leads_only_to_its_own_processes() {
         let step = format!(
             "type: process, operation: signal, signal: CONT, match: {{ pid_file: DIR/{file} }}"
         );
-        let message = site.step(&step).await.message;
+        let message = run(&site, &step).await.message;
         wrong.extend((!message.contains(expected)).then_some((file, message)));
     }
     for child in [&mut of_root, &mut own] {
