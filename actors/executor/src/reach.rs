@@ -270,7 +270,8 @@ impl Boundary<'_> {
         match (self.owner.has_unit(unit) || is_namesake, is_shared) {
             (true, false) => Ok(()),
             (true, true) => Err(format!("{unit}, which another service has too")),
-            (false, _) => Err(format!(
+            (false, false) => Err(format!("{unit}, which no service in the configuration has")),
+            (false, true) => Err(format!(
                 "{unit}, which is not the unit of {}",
                 self.owner.name
             )),

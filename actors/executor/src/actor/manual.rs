@@ -129,7 +129,7 @@ impl State {
                     let depth = if has_code {
                         Depth::Unchecked
                     } else {
-                        Depth::Request
+                        Depth::Manual
                     };
                     let proposal = Proposal::new(&shared, draft.setup, depth, None).await;
                     build_request(&shared, proposal, draft.given, None).map(Next::Ask)

@@ -16,12 +16,14 @@ use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// How long the checks that find the targets may delay a request.
-const VALUES_TIMEOUT: Duration = Duration::from_secs(16);
-/// How long the other checks may delay it.
+/// How long resolving a plan may delay its request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
+/// The same while a caller waits for the response.
+const MANUAL_TIMEOUT: Duration = Duration::from_secs(22);
+/// The part of that time for the checks from which no step takes a value.
 const OTHER_CHECKS_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long listing the files and processes may delay it.
-const LISTING_TIMEOUT: Duration = Duration::from_secs(5);
+/// The part that is reserved for listing the files and processes.
+const MIN_LISTING_TIME: Duration = Duration::from_secs(5);
 /// The time between the two samples that show which values change by the second.
 const RESAMPLE_DELAY: Duration = Duration::from_secs(1);
 /// The lowest limit of a list that changes by the second. It may otherwise double.
@@ -36,6 +38,8 @@ pub(super) enum Depth {
     Unchecked,
     /// The checks run, but must not delay the request for long.
     Request,
+    /// The same for a manual run.
+    Manual,
     /// The checks take as long as in a run.
     Approved,
 }
@@ -61,26 +65,22 @@ impl Proposal {
         earlier: Option<&Plan>,
     ) -> Self {
         let playbook = &setup.playbook;
+        let deadline = Instant::now() + depth.limit(playbook);
         let (rehearsal, later) = Box::pin(sample(shared, &setup, depth)).await;
         let Rehearsal {
             context,
             env,
             failure,
+            premature,
             ..
         } = rehearsal;
         let earlier = earlier.filter(|plan| plan.playbook_digest == playbook.digest);
         let (mut targets, mut due) = (Targets::new(), vec![]);
         let (_running, stop) = Stop::channel();
-        let deadline = Instant::now() + depth.limit(playbook, LISTING_TIMEOUT);
         for step in flow::changes(playbook) {
             let known = earlier.and_then(|plan| plan.targets.as_ref()?.get(&step.name));
-            let rules = rules(
-                playbook,
-                step,
-                &env,
-                later.as_ref(),
-                known.map(|k| &k.rules),
-            );
+            let mut rules = moving_values(step, &env, later.as_ref(), known.map(|k| &k.rules));
+            rules.extend(deferred_values(playbook, step, &env, &premature));
             let resolving = Box::pin(shared.tools.resolve(&context, step, &env, &rules, &stop));
             let Ok(Ok(resolved)) = timeout_at(deadline, resolving).await else {
                 continue;
@@ -141,10 +141,11 @@ impl Proposal {
 }
 
 impl Depth {
-    fn limit(self, playbook: &Playbook, for_request: Duration) -> Duration {
+    fn limit(self, playbook: &Playbook) -> Duration {
         match self {
-            Self::Approved => playbook.max_duration,
-            Self::Request | Self::Unchecked => for_request,
+            Self::Approved => playbook.max_duration.max(REQUEST_TIMEOUT),
+            Self::Request => REQUEST_TIMEOUT,
+            Self::Manual | Self::Unchecked => MANUAL_TIMEOUT,
         }
     }
 }
@@ -160,17 +161,22 @@ async fn sample<'a>(
     if depth == Depth::Unchecked {
         return (first, None);
     }
-    let (begun, limit) = (Instant::now(), depth.limit(&setup.playbook, VALUES_TIMEOUT));
+    let (begun, limit) = (
+        Instant::now(),
+        depth
+            .limit(&setup.playbook)
+            .saturating_sub(MIN_LISTING_TIME),
+    );
     let performed = first.find_values(limit).await;
     let mut later = None;
     let has_values = flow::changes(&setup.playbook).any(|step| !measured_values(step).is_empty());
-    if has_values && begun.elapsed() < VALUES_TIMEOUT / 3 {
+    if has_values && begun.elapsed() < limit.min(REQUEST_TIMEOUT) / 3 {
         sleep(RESAMPLE_DELAY).await;
         let mut second = Rehearsal::new(shared, setup);
-        second.find_values(VALUES_TIMEOUT / 2).await;
+        second.find_values(limit / 2).await;
         later = Some(second.env);
     }
-    if depth == Depth::Request {
+    if depth != Depth::Approved {
         first.try_checks_from(performed, OTHER_CHECKS_TIMEOUT).await;
     }
     (first, later)
@@ -197,15 +203,13 @@ fn measured_values(step: &Step) -> Vec<&Template> {
     values
 }
 
-/// Returns the values of a step that an approver cannot be shown in advance, with their limits.
-fn rules(
-    playbook: &Playbook,
-    step: &Step,
-    env: &Env,
-    later: Option<&Env>,
-    known: Option<&Rules>,
-) -> Rules {
+/// Returns the rules for the values of a step that change by the second.
+fn moving_values(step: &Step, env: &Env, later: Option<&Env>, known: Option<&Rules>) -> Rules {
     let mut rules = Rules::new();
+    let mut values = measured_values(step)
+        .into_iter()
+        .flat_map(|template| template.render(env));
+    let has_sessions = values.any(|value| lists_sessions(step, &value));
     for template in measured_values(step) {
         let Ok(value) = template.render(env) else {
             continue;
@@ -214,6 +218,8 @@ fn rules(
         let kind = match known.and_then(|known| known.get(template.as_str())) {
             Some(rule) => rule.kind,
             None if lists_sessions(step, &value) => RuleKind::Sessions,
+            // Thresholds and times only narrow the list of sessions.
+            None if has_sessions => RuleKind::Numbers,
             None if next.is_some_and(|next| only_numbers_differ(&value, &next)) => {
                 RuleKind::Numbers
             }
@@ -223,6 +229,12 @@ fn rules(
         let limit = if value.is_array() { doubled } else { 1 };
         rules.insert(template.as_str().into(), TargetRule { kind, limit });
     }
+    rules
+}
+
+/// Returns the rules for the values of a step that exist only after an earlier change.
+fn deferred_values(playbook: &Playbook, step: &Step, env: &Env, premature: &[&Step]) -> Rules {
+    let mut rules = Rules::new();
     let deferred = |limit| TargetRule {
         kind: RuleKind::Deferred,
         limit,
@@ -233,7 +245,9 @@ fn rules(
         _ => None,
     };
     for template in templates(&step.action) {
-        if flow::awaits_a_change(playbook, flow::of_template(template)) {
+        let sources = flow::sources(playbook, flow::of_template(template));
+        let is_source = |step: &&Step| sources.iter().any(|path| flow::is_result_of(path, step));
+        if premature.iter().any(is_source) || flow::awaits_a_change(playbook, sources) {
             let items = if template.is_single() {
                 MAX_DEFERRED_ITEMS
             } else {

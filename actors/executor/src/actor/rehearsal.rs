@@ -13,6 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
+
 /// The checks that have been performed for a plan, and what they found.
 pub(super) struct Rehearsal<'a> {
     shared: &'a Shared,
@@ -21,6 +23,8 @@ pub(super) struct Rehearsal<'a> {
     pub(super) env: Env,
     /// The first check that would end a run, with its reason.
     pub(super) failure: Option<String>,
+    /// The read-only steps that fail until an earlier step has made its change.
+    pub(super) premature: Vec<&'a Step>,
     tickets: u64,
 }
 
@@ -43,6 +47,7 @@ impl<'a> Rehearsal<'a> {
             context,
             env,
             failure: None,
+            premature: vec![],
             tickets: 0,
         }
     }
@@ -78,18 +83,24 @@ impl<'a> Rehearsal<'a> {
                 self.persist(check, deadline).await;
             }
         }
-        for step in playbook
-            .steps
-            .iter()
-            .filter(|s| !touches(s) && is_needed(s))
-        {
-            if let Some(left) = deadline.checked_duration_since(Instant::now()) {
-                // Its condition may depend on a change, so it is taken to hold.
-                let step = Step {
-                    when: None,
-                    ..step.clone()
-                };
-                self.perform(&step, left, false).await;
+        for (at, step) in playbook.steps.iter().enumerate() {
+            if touches(step) || !is_needed(step) {
+                continue;
+            }
+            // Its condition may depend on a change, so it is taken to hold.
+            let unconditional = Step {
+                when: None,
+                ..step.clone()
+            };
+            let (before, left) = (
+                self.env.clone(),
+                deadline.saturating_duration_since(Instant::now()),
+            );
+            let has_failed =
+                self.perform(&unconditional, left, false).await.status == StepStatus::Failed;
+            if has_failed && self.failure.is_none() && playbook.steps[..at].iter().any(touches) {
+                self.env = before;
+                self.premature.push(step);
             }
         }
         count
@@ -114,17 +125,21 @@ impl<'a> Rehearsal<'a> {
         }
     }
 
-    /// Performs a check with its retries.
+    /// Performs a check until it passes or a run would give up on it.
     async fn persist(&mut self, check: &Step, deadline: Instant) {
-        for attempt in 0..=check.retries {
+        let (begun, delay) = (Instant::now(), check.retry_delay.max(MIN_RETRY_DELAY));
+        for attempt in 0.. {
             let left = deadline.saturating_duration_since(Instant::now());
             let line = self.perform(check, left, attempt > 0).await;
-            let has_time = Instant::now() + check.retry_delay < deadline;
-            if has_passed(&line) || !has_time || attempt == check.retries || self.failure.is_some()
-            {
+            let may_retry = match check.fail_action {
+                FailAction::Wait => begun.elapsed() + delay < check.max_wait,
+                _ => attempt < check.retries,
+            };
+            let has_time = Instant::now() + delay < deadline;
+            if has_passed(&line) || !may_retry || !has_time || self.failure.is_some() {
                 return self.note(check, &line);
             }
-            sleep(check.retry_delay).await;
+            sleep(delay).await;
         }
     }
 

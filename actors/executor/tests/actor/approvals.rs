@@ -164,6 +164,22 @@ async fn values_that_no_request_can_fix_do_not_prevent_the_run() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_request_waits_for_a_check_and_defers_what_a_step_creates() {
+    let dir = Scratch::with(&["name"]);
+    dir.write("second-try", "test -e $0.seen || ! touch $0.seen");
+    let slow =
+        "{name: slow, type: command, argv: [sh, DIR/second-try], fail_action: wait, max_wait: 20s}";
+    let steps = format!(
+        "{TOUCH_NAME}, {{name: made, type: inspect, source: files, path: DIR/fir*, select: item.path, \
+         expect: result.count > 0}}, {{name: remove, type: file, operation: delete, path: \"${{steps.made.items}}\"}}"
+    );
+    let (world, request) = dir.ask(&format!("{slow}, {READ_NAME}"), &steps).await;
+    assert_eq!(Review::of(&request).failing_check, None);
+    let report = run(&world, &request, OutcomeStatus::Success).await;
+    assert_eq!(report.execution_log[2].result["count"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_process_that_was_not_shown_gets_no_signal() {
     struct Job(Child);
     impl Drop for Job {
