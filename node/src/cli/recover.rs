@@ -30,8 +30,8 @@ that regains its quorum needs no recovery. Stop `hale node` on every voter and l
   3. On every other surviving voter and learner, delete the data directory and join again with
      `hale token create` and `hale join`. Nodes without a Raft role reconnect automatically.
 
-A recovery also lets this node's confined local token administer the cluster, so that you can replace
-a lost admin token with `hale user rotate NAME`.
+A recovery also lets this node's confined local token administer the cluster, so that you can
+replace a lost admin token with `hale user rotate NAME`.
 
 In the output, SEAT is the node's Raft role.
 
