@@ -351,16 +351,29 @@ async fn real_paths(change: &PathStep, env: &Env) -> Result<Files, String> {
     blocking(move || {
         let mut files = BTreeMap::new();
         for name in names {
-            let own = path::resolve(&name, Last::Keep).map_err(|e| format!("{name}: {e}"))?;
-            let behind = path::resolve(&name, Last::Follow).ok().filter(|_| follows);
-            for found in behind.into_iter().chain([own]) {
-                let written = found.metadata().map_or(0, MetadataExt::mtime);
-                files.insert(found.path(), Timestamp::from_secs(written));
-            }
+            let name = Path::new(&name);
+            files.extend(real_path(name, Last::Keep));
+            files.extend(real_path(name, Last::Follow).filter(|_| follows));
         }
         Ok(Vec::from_iter(files))
     })
     .await
+}
+
+/// Resolves as much of a path as leads somewhere now, since an earlier step may replace the rest.
+/// Also returns when the file was written.
+fn real_path(name: &Path, last: Last) -> Option<(PathBuf, Timestamp)> {
+    if let Ok(found) = path::resolve(name, last) {
+        let written = found.metadata().map_or(0, MetadataExt::mtime);
+        return Some((found.path(), Timestamp::from_secs(written)));
+    }
+    name.ancestors().skip(1).find_map(|above| {
+        let base = path::resolve(above, Last::Follow).ok()?.path();
+        Some((
+            base.join(name.strip_prefix(above).ok()?),
+            Timestamp::from_secs(0),
+        ))
+    })
 }
 
 fn list(files: &Files, targets: &mut StepTargets) {
