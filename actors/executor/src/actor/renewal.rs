@@ -109,7 +109,13 @@ async fn examine(
         setup.intent.actor = Actor::deserialize(&shown["requester"]).ok();
         apply_reach(shared, &mut setup, &asked.given);
     }
-    let proposal = Proposal::new(shared, setup, Depth::Approved, Some(&asked.plan)).await;
+    // Checks may run the requester's code, which a freeze forbids. Each step is still compared
+    // with the approval before it acts.
+    let depth = match (shared.ports.frozen)(()).await {
+        Ok(false) => Depth::Approved,
+        _ => Depth::Unchecked,
+    };
+    let proposal = Proposal::new(shared, setup, depth, Some(&asked.plan)).await;
     if let Some(change) = change_since(asked, &proposal) {
         let why = format!("{id} was approved but not run, because {change}.");
         let renewed = build_request(shared, proposal, asked.given.clone(), Some(why));

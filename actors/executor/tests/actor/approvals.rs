@@ -180,6 +180,22 @@ async fn a_request_waits_for_a_check_and_defers_what_a_step_creates() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_approval_during_a_freeze_runs_no_check() {
+    let dir = Scratch::with(&[]);
+    dir.write("find", "touch $0.ran; echo first");
+    let (world, request) = dir
+        .ask(
+            "{name: find, type: command, argv: [sh, DIR/find]}",
+            TOUCH_NAME,
+        )
+        .await;
+    std::fs::remove_file(dir.path("find.ran")).unwrap();
+    world.outside.lock().unwrap().frozen = true;
+    run(&world, &request, OutcomeStatus::Escalated).await;
+    assert!(!dir.has("find.ran"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_process_that_was_not_shown_gets_no_signal() {
     struct Job(Child);
     impl Drop for Job {
