@@ -94,12 +94,17 @@ pre_execution_checks:
     items: ${checks.index_entries.items}
     where: item.basename() in checks.log_files.items
     select: item + '\n'
+  - name: placeholder
+    type: value
+    verified: The index only chooses an unused, numbered name in the directory that the server's options name.
+    values:
+      path: checks.directories.logs + '/' + checks.index.newest.basename()
 
 steps:
   - name: create_placeholder
     type: file
     operation: write
-    path: ${checks.directories.logs}/${checks.index.newest.basename()}
+    path: ${checks.placeholder.path}
     content: ""
     owner: "${params.owner}:"
     mode: "0660"
@@ -113,7 +118,7 @@ steps:
   - name: empty_placeholder
     type: inspect
     source: files
-    path: ${checks.directories.logs}/${checks.index.newest.basename()}
+    path: ${checks.placeholder.path}
     where: item.type == 'file' && item.size_bytes == 0
     select: item.path
     fail_action: escalate
@@ -122,7 +127,7 @@ steps:
     type: file
     when: steps.empty_placeholder.count == 1
     operation: delete
-    path: ${checks.directories.logs}/${checks.index.newest.basename()}
+    path: ${checks.placeholder.path}
     fail_action: warn
 
 verification:
