@@ -420,7 +420,10 @@ pub enum FileOperation {
     /// Deletes any number of entries below a directory.
     Sweep {
         /// The condition on `item` that selects an entry.
+        #[serde(rename = "where")]
         filter: Expr,
+        /// The condition that spares an entry and everything below it.
+        skip: Option<Expr>,
         /// The number of levels to descend.
         depth: Option<u32>,
     },

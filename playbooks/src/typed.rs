@@ -327,6 +327,7 @@ pub(crate) fn action(node: &Node) -> Result<Action, String> {
                 Some("delete") => FileOperation::Delete,
                 Some("sweep") => FileOperation::Sweep {
                     filter: needed(expr(node, "where"), "where")?,
+                    skip: expr(node, "skip"),
                     depth: whole(node, "depth"),
                 },
                 Some("compress") => FileOperation::Compress,

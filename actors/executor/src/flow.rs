@@ -56,9 +56,9 @@ pub(crate) fn of_result(step: &Step, field: Option<&String>) -> Reads {
             }
         }
         Action::File {
-            operation: FileOperation::Sweep { filter, .. },
+            operation: FileOperation::Sweep { filter, skip, .. },
             ..
-        } => reads.extend(filter.paths()),
+        } => reads.extend(skip.iter().chain([filter]).flat_map(Expr::paths)),
         Action::Facts => reads.extend([vec![FACTS.to_owned()]]),
         _ => {}
     }

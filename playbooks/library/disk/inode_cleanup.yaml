@@ -114,8 +114,9 @@ steps:
     where: >-
       item.type == 'file' && item.size_bytes <= 63 * 1024 && item.age_seconds > checks.stale.minutes * 60
       && item.accessed_seconds > min([checks.stale.minutes, 60]) * 60
-      && (checks.stale.host_is_new || item.age_seconds <= 90000 || item.changed_seconds >= 86400)
-      && !item.name.matches('(?i)[.](txt|md|rst|org|rtf)$')
+    skip: >-
+      item.type == 'file' && (item.name.matches('(?i)[.](txt|md|rst|org|rtf)$')
+      || !checks.stale.host_is_new && item.age_seconds > 90000 && item.changed_seconds < 86400)
     timeout: 10m
     reason: Text files are kept, because they may be someone's notes.
 

@@ -30,8 +30,7 @@ metadata:
   scope: service
   max_duration: 15m
   proof: linted
-  references:
-    - https://prometheus.io/docs/prometheus/latest/storage/
+  references: ["https://prometheus.io/docs/prometheus/latest/storage/"]
 
 parameters:
   unit:

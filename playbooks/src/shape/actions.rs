@@ -334,6 +334,11 @@ pub(crate) const ACTIONS: &[ActionShape] = &[
                 "With `sweep`: a condition on `item` that selects the entries to delete.",
             ),
             may(
+                "skip",
+                Want::Condition(&["item"]),
+                "With `sweep`: a condition on `item` that spares an entry and all below it.",
+            ),
+            may(
                 "depth",
                 Want::Whole(1, 24),
                 "With `sweep`: the number of levels to descend. Default 24.",

@@ -34,10 +34,9 @@ impl Attempt<'_> {
             Action::Script(step) => script::run(self, step).await,
             Action::Path(step) => path::run(self, step).await,
             Action::File {
-                path,
-                operation: FileOperation::Sweep { filter, depth },
+                operation: FileOperation::Sweep { .. },
                 ..
-            } => super::file::sweep::run(self, path, filter, *depth).await,
+            } => super::file::sweep::run(self).await,
             Action::Sysctl(step) => sysctl::run(self, step).await,
             Action::Link(step) => link::run(self, step).await,
             Action::Mount(step) => mount::run(self, step).await,

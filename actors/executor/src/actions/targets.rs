@@ -214,11 +214,10 @@ impl Tools {
         match &step.action {
             _ if rules.contains_key(ANY_MATCH) => {}
             Action::File {
-                path,
-                operation: FileOperation::Sweep { filter, depth },
+                operation: FileOperation::Sweep { .. },
                 ..
             } => {
-                let job = file::sweep::Job::new(self, path, filter, *depth, env, stop)?;
+                let job = file::sweep::Job::new(self, &step.action, env, stop)?;
                 (resolved.files, resolved.targets.file_set) = job.survey().await?;
                 return Ok(resolved);
             }

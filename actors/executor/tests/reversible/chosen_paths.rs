@@ -185,19 +185,20 @@ async fn a_path_from_a_file_leads_only_where_its_author_could_go() {
 #[tokio::test]
 async fn a_sweep_keeps_to_its_depth_its_condition_and_its_tree() {
     let (site, outside) = (Site::new(), Site::new());
-    for name in ["a/b/deep", "empty/soon", "node/key"] {
+    for name in ["a/b/deep", "empty/soon", "node/key", "spared/file"] {
         fs::create_dir_all(site.path(name).parent().unwrap()).unwrap();
         fs::write(site.path(name), "").unwrap();
     }
     symlink(outside.path(""), site.path("link")).unwrap();
-    let step = "type: file, operation: sweep, path: DIR, depth: 2, where: item.name != 'shop.conf'";
+    let step = "type: file, operation: sweep, path: DIR, depth: 2, where: item.name != 'shop.conf', \
+                skip: item.name == 'spared'";
     let done = run(&site, &[step], "").await;
     assert_eq!(
         (done.status, &done.result["count"]),
         (StepStatus::Success, &json!(4))
     );
     assert!(
-        ["a/b/deep", "node/key", "shop.conf"]
+        ["a/b/deep", "node/key", "shop.conf", "spared/file"]
             .iter()
             .all(|name| site.path(name).exists())
     );

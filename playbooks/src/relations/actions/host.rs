@@ -28,6 +28,7 @@ const FILE_KEYS: &[Key] = &[
     ("to", "move_aside", ""),
     ("validate", "edit replace write copy", ""),
     ("where", "sweep", "sweep"),
+    ("skip", "sweep", ""),
     ("depth", "sweep", ""),
     ("older_than", "stat truncate delete compress", ""),
     ("min_bytes", "stat truncate delete compress", ""),
@@ -235,7 +236,7 @@ fn item_fields(node: &Node, expression: Option<&Expr>, known: &str, findings: &m
 
 fn file(node: &Node, root: &Node, findings: &mut Findings) {
     keys(node, "operation", "stat", FILE_KEYS, findings);
-    if let Some(filter) = node.get("where") {
+    for filter in [node.get("where"), node.get("skip")].into_iter().flatten() {
         let expression = filter.text().and_then(|text| Expr::parse(text).ok());
         item_fields(filter, expression.as_ref(), SWEEP_FIELDS, findings);
     }

@@ -9,7 +9,8 @@ use crate::run::ActionResult;
 use hale_host::path::{Access, Resolved};
 use hale_model::targets::{FileSet, path_label};
 use hale_model::{StepStatus, Timestamp};
-use hale_playbooks::{Env, Expr, Prepared, Template};
+use hale_playbooks::language::FileOperation;
+use hale_playbooks::{Action, Env, Expr, Prepared};
 use rustix::fs::{AtFlags, unlinkat};
 use serde_json::json;
 use std::ffi::OsStr;
@@ -18,17 +19,10 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-pub(in crate::actions) async fn run(
-    attempt: &Attempt<'_>,
-    path: &Template,
-    filter: &Expr,
-    depth: Option<u32>,
-) -> Tried {
+pub(in crate::actions) async fn run(attempt: &Attempt<'_>) -> Tried {
     let job = Job::new(
         attempt.tools,
-        path,
-        filter,
-        depth,
+        &attempt.perform.step.action,
         attempt.env,
         &attempt.stop,
     )?;
@@ -48,6 +42,7 @@ type Confirm<'a> = &'a mut dyn FnMut(&Path, Timestamp) -> bool;
 pub(in crate::actions) struct Job {
     path: PathBuf,
     filter: Expr,
+    skip: Option<Expr>,
     levels: usize,
     env: Env,
     protected: Vec<PathBuf>,
@@ -57,17 +52,29 @@ pub(in crate::actions) struct Job {
 impl Job {
     pub(in crate::actions) fn new(
         tools: &Tools,
-        path: &Template,
-        filter: &Expr,
-        depth: Option<u32>,
+        action: &Action,
         env: &Env,
         stop: &Stop,
     ) -> Result<Self, String> {
+        let Action::File {
+            path,
+            operation:
+                FileOperation::Sweep {
+                    filter,
+                    skip,
+                    depth,
+                },
+            ..
+        } = action
+        else {
+            return Err("the step is not a sweep".into());
+        };
         let path = text(path, env)?;
         walk::split(&path)?;
         Ok(Self {
             path: path.into(),
             filter: filter.clone(),
+            skip: skip.clone(),
             levels: depth.map_or(walk::MAX_DEPTH, |depth| depth as usize),
             env: env.clone(),
             protected: tools.protected.clone(),
@@ -101,7 +108,9 @@ impl Job {
     }
 
     fn sweep(&self, confirm: Confirm<'_>) -> Tried {
+        let skip = self.skip.as_ref().map(|skip| skip.prepare(&self.env));
         let mut sweep = Sweep {
+            skip: skip.transpose().map_err(|e| e.to_string())?,
             confirm,
             filter: self.filter.prepare(&self.env).map_err(|e| e.to_string())?,
             protected: &self.protected,
@@ -123,6 +132,7 @@ impl Job {
 struct Sweep<'a> {
     confirm: Confirm<'a>,
     filter: Prepared<'a>,
+    skip: Option<Prepared<'a>>,
     protected: &'a [PathBuf],
     stop: Stop,
     count: u64,
@@ -148,6 +158,11 @@ impl Sweep<'_> {
                 continue;
             };
             let path = base.join(&name);
+            if let Some(skip) = &self.skip
+                && Self::matches(skip, &path, &metadata)?
+            {
+                continue;
+            }
             if metadata.is_dir() {
                 if Some(metadata.dev()) != device || walk::check(&path, self.protected).is_err() {
                     continue;
@@ -159,7 +174,7 @@ impl Sweep<'_> {
                 }
             }
             if !self.protected.contains(&path)
-                && self.matches(&path, &metadata)?
+                && Self::matches(&self.filter, &path, &metadata)?
                 && (self.confirm)(&path, file_time(metadata.ctime(), metadata.ctime_nsec()))
             {
                 match remove(directory, &name, &metadata) {
@@ -171,7 +186,7 @@ impl Sweep<'_> {
         Ok(())
     }
 
-    fn matches(&self, path: &Path, metadata: &Metadata) -> Result<bool, String> {
+    fn matches(condition: &Prepared<'_>, path: &Path, metadata: &Metadata) -> Result<bool, String> {
         let since = |seconds: i64| (now().as_millis() / 1000).saturating_sub(seconds).max(0);
         let item = json!({
             "path": path.to_string_lossy(),
@@ -182,7 +197,7 @@ impl Sweep<'_> {
             "changed_seconds": since(metadata.ctime()),
             "accessed_seconds": since(metadata.atime()),
         });
-        inspect::holds(&self.filter, &item)
+        inspect::holds(condition, &item)
     }
 
     fn note_removal(&mut self, path: &Path, metadata: &Metadata) {
