@@ -89,6 +89,8 @@ steps:
     source: files
     path: /var/{spool,lib}/rsyslog/imfile-state:*
     pattern: 'state:${checks.truncated.items[0]}(:\w+)?$'
+    # rsyslog chooses the final name when it stops, so no approval request can list the file.
+    where: steps.stop.exit == 0
     select: item.path
     expect: result.count > 0
   - { name: move_state_aside, type: file, operation: move_aside, path: "${steps.state_files.items}" }
