@@ -198,7 +198,7 @@ fn config_files_named_after(unit: &str) -> Vec<PathBuf> {
 }
 
 fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    crate::path::list(directory.to_owned())
+    crate::path::list(PathBuf::from(directory))
         .into_iter()
         .flatten()
 }

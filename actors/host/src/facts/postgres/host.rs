@@ -38,7 +38,7 @@ pub(super) fn has_interactive_client() -> bool {
 }
 
 fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    crate::path::list(directory.to_owned())
+    crate::path::list(PathBuf::from(directory))
         .into_iter()
         .flatten()
 }
