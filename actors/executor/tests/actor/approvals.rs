@@ -1,11 +1,13 @@
-//! An approval binds the targets that its request showed.
+//! Approval requests: their outcomes, and the targets that they bind.
 
+use crate::scratch;
 use crate::support::until;
 use crate::world::*;
 use hale_executor::actor::Message;
+use hale_model::execution::Mode;
 use hale_model::ledger::{Approval, ApprovalState};
 use hale_model::review::Review;
-use hale_model::{ExecutionReport, OutcomeStatus, Route};
+use hale_model::{Digest, ExecutionReport, OutcomeStatus, Route};
 use hale_playbooks::Playbook;
 use std::path::PathBuf;
 use std::process::{Child, Command};
@@ -269,4 +271,104 @@ async fn a_request_outlasts_decisions_that_change_nothing() {
         .into_iter()
         .filter(|a| a.incident == request.incident);
     assert_eq!(Vec::from_iter(own), [request]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_agreed_to_is_run_in_the_name_of_who_agreed() {
+    let (_dir, file) = scratch();
+    let world = World::start(vec![playbook("revive", &file)]).await;
+    world.decide(&incident(1), Route::Ask, "revive").await;
+    let question = world.question().await;
+    assert!(noted(&file).is_empty());
+    assert_eq!(
+        (question.confidence_ppm, question.ttl_ms),
+        (930_000, 1_800_000)
+    );
+    world.answer(&question, ApprovalState::Approved);
+    let finished = world.finished(1).await;
+    assert_eq!(finished[0].report.outcome.status, OutcomeStatus::Success);
+    assert_eq!(finished[0].report.mode, Mode::Approved { by: "ana".into() });
+    let outside = world.outside.lock().unwrap();
+    assert_eq!(outside.approvals[&question.id].state, ApprovalState::Used);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_must_not_be_repeated_always_asks() {
+    let (_dir, file) = scratch();
+    let world = World::start(vec![hale_playbooks::Playbook {
+        idempotent: false,
+        ..playbook("revive", &file)
+    }])
+    .await;
+    world.decide(&incident(1), Route::Execute, "revive").await;
+    world.question().await;
+    assert!(noted(&file).is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_no_or_no_answer_is_recorded_and_nothing_runs() {
+    let cases = [
+        (ApprovalState::Denied, OutcomeStatus::Denied),
+        (ApprovalState::Expired, OutcomeStatus::Expired),
+    ];
+    for (state, status) in cases {
+        let (_dir, file) = scratch();
+        let world = World::start(vec![playbook("revive", &file)]).await;
+        world.decide(&incident(1), Route::Ask, "revive").await;
+        let question = world.question().await;
+        world.answer(&question, state);
+        let finished = world.finished(1).await;
+        assert_eq!(finished[0].report.outcome.status, status);
+        assert!(finished[0].report.plan.is_some());
+        assert!(noted(&file).is_empty());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plan_that_changed_since_it_was_shown_is_not_run() {
+    let (_dir, file) = scratch();
+    let world = World::start(vec![playbook("revive", &file)]).await;
+    world.decide(&incident(1), Route::Ask, "revive").await;
+    let question = world.question().await;
+    let mut edited = playbook("revive", &file);
+    edited.digest = Digest::of(b"edited");
+    world
+        .actor
+        .cast(Message::Reload(vec![edited.into()]))
+        .unwrap();
+    world.answer(&question, ApprovalState::Approved);
+    let finished = world.finished(1).await;
+    let outcome = &finished[0].report.outcome;
+    assert_eq!(outcome.status, OutcomeStatus::Escalated);
+    assert!(
+        outcome.reason.contains("plan changed"),
+        "{}",
+        outcome.reason
+    );
+    assert!(noted(&file).is_empty());
+    let state = || world.outside.lock().unwrap().approvals[&question.id].state;
+    until("the approval can't be used any more", || {
+        state() == ApprovalState::Superseded
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_incident_that_ends_by_itself_withdraws_its_question() {
+    let (_dir, file) = scratch();
+    let world = World::start(vec![playbook("revive", &file)]).await;
+    let it = incident(1);
+    world.decide(&it, Route::Ask, "revive").await;
+    let question = world.question().await;
+    world.actor.cast(Message::IncidentResolved(it.id)).unwrap();
+    let finished = world.finished(1).await;
+    assert_eq!(
+        finished[0].report.outcome.status,
+        OutcomeStatus::SelfResolved
+    );
+    let state = || world.outside.lock().unwrap().approvals[&question.id].state;
+    until("the question is withdrawn", || {
+        state() == ApprovalState::Superseded
+    })
+    .await;
 }
