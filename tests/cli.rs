@@ -172,6 +172,9 @@ fn every_answer_is_json_where_json_is_wanted() {
     let scratch = Scratch::new();
     let node = Node::new(&scratch, QUICK).start();
     let incident = one_incident();
+    // The dry run must not depend on how many files this machine has in /tmp.
+    std::fs::create_dir(scratch.path("tmp")).unwrap();
+    let directory = format!("--param=directory={}", scratch.text_path("tmp"));
     for args in [
         &["status"][..],
         &["ui"],
@@ -182,7 +185,7 @@ fn every_answer_is_json_where_json_is_wanted() {
         &["playbook", "ls"],
         &["playbook", "show", "tmp_cleanup"],
         &["playbook", "schema"],
-        &["playbook", "run", "tmp_cleanup", "--dry-run"],
+        &["playbook", "run", "tmp_cleanup", "--dry-run", &directory],
         &["audit", "verify"],
         &["metrics"],
         &["metrics", "--hosts"],
