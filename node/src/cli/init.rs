@@ -50,7 +50,7 @@ pub(super) async fn run(
 }
 
 /// Uses the API of a standalone node, which has its ledger locked. The local tokens are confined
-/// last, so that an earlier failure locks nobody out.
+/// last, so that an earlier failure locks no user out.
 async fn through_running_node(
     config: &Config,
     data_dir: PathBuf,

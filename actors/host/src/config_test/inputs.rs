@@ -126,7 +126,7 @@ impl Search {
         }
     }
 
-    /// Queues the files that match a glob. Whoever can add a match controls the configuration too.
+    /// Queues the files that match a glob. A user who can add a match controls the configuration.
     fn add(&mut self, glob: &Path, base: Option<&Path>) {
         let mut matches = vec![self.directory.clone()];
         for component in glob {

@@ -1,6 +1,6 @@
 //! Chooses the account that runs a configuration test.
 //!
-//! A test loads modules and creates the files that the configuration names, so whoever can write the
+//! A test loads modules and creates the files that the configuration names, so a user who can write the
 //! configuration gets the privileges of the test. It runs as root only if root alone controls it.
 
 mod includes;

@@ -236,7 +236,7 @@ impl Ingester {
             service: service.as_ref(),
             kind,
         };
-        // Whoever declared the type decides how the values are read.
+        // The sender that declared the type decides how the values are read.
         let authors = self.sender.and(self.families.sender(member.family));
         let stream = self.store.sent_by(authors).insert(id, &descriptor);
         self.store.sent_by(self.sender);
