@@ -28,7 +28,7 @@ pub const MODEL_NAME: &str = "all-MiniLM-L6-v2 int8 (embedded)";
 /// The longest text that is looked at, in bytes: more than the tokens that are read can need.
 const MAX_TEXT_BYTES: usize = 4096;
 
-static MODEL: &[u8] = include_bytes!("../../model/minilm.bin");
+static MODEL: &[u8] = include_bytes!("../model/minilm.bin");
 
 /// A unit vector of [`DIMENSIONS`]: the dot product of two is their cosine.
 #[derive(Debug, Clone, PartialEq)]
@@ -159,7 +159,7 @@ mod tests {
     }
 
     fn goldens() -> Vec<Golden> {
-        serde_json::from_str(include_str!("../../model/golden.json")).unwrap()
+        serde_json::from_str(include_str!("../model/golden.json")).unwrap()
     }
 
     #[test]
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn the_weights_are_those_that_the_script_wrote() {
-        let line = include_str!("../../model/minilm.bin.sha256");
+        let line = include_str!("../model/minilm.bin.sha256");
         let found = hale_model::Digest::of(MODEL).to_string();
         let found = found.rsplit(':').next().unwrap().to_owned();
         assert_eq!(line.split(' ').next().unwrap(), found);
