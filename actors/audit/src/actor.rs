@@ -335,5 +335,4 @@ fn disposition(report: &ExecutionReport) -> Disposition {
 }
 
 #[cfg(test)]
-#[path = "actor/tests.rs"]
 mod tests;

@@ -205,5 +205,4 @@ fn finite(x: f64) -> f64 {
 }
 
 #[cfg(test)]
-#[path = "record/tests.rs"]
 mod tests;

@@ -7,8 +7,12 @@
     reason = "an example prints what it found and ends where something is wrong"
 )]
 
-#[path = "../tests/support/mod.rs"]
-mod support;
+#[path = "../tests/integration"]
+mod integration {
+    pub(crate) mod support;
+}
+
+use integration::support;
 
 use hale_audit::log::Options;
 use hale_consensus::{Consensus, NoPeers, SegmentChain};

@@ -289,5 +289,4 @@ impl<W: AsyncWrite + Unpin> AsyncWrite for Writer<W> {
 }
 
 #[cfg(test)]
-#[path = "halves_tests.rs"]
 mod tests;

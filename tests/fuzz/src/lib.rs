@@ -5,11 +5,11 @@ use hale_hostile::Parser;
 use std::path::Path;
 use std::sync::Once;
 
-#[path = "../../../node/api/tests/http/fake.rs"]
+#[path = "../../../node/api/tests/integration/fake.rs"]
 mod fake;
-#[path = "../../../node/api/tests/http/hostile.rs"]
+#[path = "../../../node/api/tests/integration/hostile.rs"]
 mod hostile;
-#[path = "../../../node/api/tests/http/fixtures.rs"]
+#[path = "../../../node/api/tests/integration/fixtures.rs"]
 mod fixtures;
 
 /// All of them.

@@ -379,5 +379,4 @@ fn batch_len(entries: &[Entry]) -> usize {
 }
 
 #[cfg(test)]
-#[path = "segments_tests.rs"]
 mod tests;

@@ -1,0 +1,7 @@
+//! The crate's integration tests, built as one program.
+
+#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
+
+mod actor;
+mod all_stories;
+mod stories;

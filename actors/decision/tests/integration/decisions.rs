@@ -1,0 +1,669 @@
+//! From a host's signals to a decision, with the embedded model and a small library.
+
+mod events;
+mod probes;
+mod reported;
+
+use crate::common::{
+    anomaly, cpu_spike, event, exhausted_pool, library, round, runaway_log, unhealthy_service,
+};
+use hale_decision::catalogue::Entry;
+use hale_decision::confidence::{self, GateInput, Looked, Policy};
+use hale_decision::describe;
+use hale_decision::early_stop;
+use hale_decision::embed::Embedder;
+use hale_decision::incident::{Change, Correlator, Settings};
+use hale_decision::rank::{Ranker, Ranking, Stage};
+use hale_model::ledger::History;
+use hale_model::{
+    Anomaly, Consumer, Decision, Direction, Event, EventSource, Fence, Finding, Incident,
+    IncidentState, Level, PlaybookName, Route, ServiceName, Severity, Share,
+};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::OnceLock;
+
+fn ranker() -> &'static Ranker {
+    static RANKER: OnceLock<Ranker> = OnceLock::new();
+    RANKER.get_or_init(|| Ranker::build(Embedder::embedded().unwrap(), library()))
+}
+
+/// Of the library that comes with the program.
+fn shipped() -> &'static Ranker {
+    static RANKER: OnceLock<Ranker> = OnceLock::new();
+    RANKER.get_or_init(|| {
+        let library = hale_playbooks::load_all(hale_playbooks::library()).unwrap();
+        let entries = library.iter().map(Entry::from).collect();
+        Ranker::build(Embedder::embedded().unwrap(), entries)
+    })
+}
+
+fn incident_of(anomalies: Vec<Anomaly>, events: Vec<Event>, consumers: Vec<Consumer>) -> Incident {
+    let mut correlator = Correlator::new(Settings::default());
+    for second in 0..3 {
+        let observed = round(second, anomalies.clone(), events.clone());
+        for change in correlator.on(observed.at, &observed) {
+            if let Change::Opened(incident) = change {
+                correlator.enrich(&incident.id, consumers.clone());
+            }
+        }
+    }
+    correlator.open().next().unwrap().clone()
+}
+
+fn decide_with(incident: &Incident, policy: &Policy) -> Decision {
+    decide_among(ranker(), incident, policy)
+}
+
+fn decide_among(ranker: &Ranker, incident: &Incident, policy: &Policy) -> Decision {
+    decide_after(ranker, incident, policy, &[])
+}
+
+/// What is decided once the probes of some playbooks, by name, found what they look for, or did not.
+fn decide_after(
+    ranker: &Ranker,
+    incident: &Incident,
+    policy: &Policy,
+    probes: &[(&str, bool)],
+) -> Decision {
+    let ranking = ranking_after(ranker, incident, probes);
+    decide_on(ranker, incident, policy, &ranking, &Looked::Nothing)
+}
+
+fn finding(found: bool) -> Finding {
+    Finding {
+        probe: "look".into(),
+        found: Some(found),
+        is_strong: true,
+        rules_out: false,
+        timed_out: false,
+        saw: "it was looked at".into(),
+        facts: Default::default(),
+        took_ms: 1,
+    }
+}
+
+fn ranking_after(ranker: &Ranker, incident: &Incident, probes: &[(&str, bool)]) -> Ranking {
+    let query = describe::query(incident);
+    let ranking = ranker.rank(&query, &ranker.embedding(&query));
+    let entry = |name: &str| {
+        let mut entries = ranker.entries().iter();
+        entries.position(|e| e.name.as_str() == name).unwrap()
+    };
+    let found = probes
+        .iter()
+        .map(|(n, found)| (entry(n), vec![finding(*found)]));
+    ranker.diagnosed(&query, ranking, found.collect())
+}
+
+fn decide_on(
+    ranker: &Ranker,
+    incident: &Incident,
+    policy: &Policy,
+    ranking: &Ranking,
+    looked: &Looked,
+) -> Decision {
+    confidence::route(&GateInput {
+        incident,
+        text: &describe::query(incident).text,
+        ranking,
+        looked,
+        entries: ranker.entries(),
+        history: History::default(),
+        policy,
+    })
+}
+
+fn decide(incident: &Incident) -> Decision {
+    let decision = decide_with(incident, &Policy::default());
+    eprintln!("{}\n  {}", decision.text, decision.rationale);
+    for m in &decision.matches {
+        eprintln!("    {} {:.3} {:?}", m.playbook, m.similarity, m.features);
+    }
+    decision
+}
+
+fn runs(decision: &Decision, playbook: &str) {
+    assert_eq!(decision.chosen().unwrap().playbook.as_str(), playbook);
+    assert_eq!(
+        decision.route,
+        Route::Execute,
+        "{} {:#?}",
+        decision.rationale,
+        decision.gates
+    );
+    assert!(decision.confidence.total >= 0.90);
+}
+
+#[test]
+fn an_exhausted_connection_pool_is_reset_unattended() {
+    let (anomalies, events) = exhausted_pool();
+    runs(
+        &decide(&incident_of(anomalies, events, vec![])),
+        "postgres_connection_pool_reset",
+    );
+}
+
+#[test]
+fn a_service_of_another_name_is_what_software_it_runs() {
+    let (anomalies, events) = exhausted_pool();
+    let mut incident = incident_of(anomalies, events, vec![]);
+    let named = |name: &str| ServiceName::new(name).unwrap();
+    let usual = describe::query(&incident);
+    incident.service = Some(named("orders-db"));
+    for anomaly in &mut incident.anomalies {
+        anomaly.reading.service = Some(named("orders-db"));
+    }
+    let software = [(named("orders-db"), "postgresql".to_owned())].into();
+    let known = describe::query(&describe::by_software(&incident, &software));
+    assert_eq!(known, usual);
+    let unknown = describe::by_software(&incident, &BTreeMap::new());
+    assert!(matches!(unknown, Cow::Borrowed(_)));
+}
+
+#[test]
+fn what_is_found_on_the_host_tells_two_that_are_alike_apart() {
+    let (anomalies, events) = exhausted_pool();
+    let incident = incident_of(anomalies, events, vec![]);
+    let (reset, scale) = (
+        "postgres_connection_pool_reset",
+        "postgres_connection_pool_scale",
+    );
+    let after = |probes: &[_]| decide_after(ranker(), &incident, &Policy::default(), probes);
+    let before = after(&[]);
+    let found = after(&[(reset, true), (scale, false)]);
+    runs(&found, reset);
+    assert!(found.matches[0].similarity >= before.matches[0].similarity);
+    assert_eq!(found.matches[0].findings.len(), 1);
+    // The same words, and all sessions at work: what ends sessions does not run alone.
+    let refuted = after(&[(reset, false), (scale, true)]);
+    let runs_alone = refuted.route == Route::Execute;
+    let is_reset = refuted.chosen().unwrap().playbook.as_str() == reset;
+    assert!(!(runs_alone && is_reset), "{}", refuted.rationale);
+    assert!(refuted.matches.iter().any(|m| m.playbook.as_str() == scale));
+}
+
+#[test]
+fn nobody_waits_for_probes_that_can_change_nothing() {
+    let (anomalies, events) = exhausted_pool();
+    let incident = incident_of(anomalies, events, vec![]);
+    let query = describe::query(&incident);
+    let unlooked = ranking_after(ranker(), &incident, &[]);
+    let reset = "postgres_connection_pool_reset";
+    let named = |name: &str| PlaybookName::new(name).unwrap();
+    let look = |name: &str, found: bool| (named(name), vec![finding(found)]);
+    let all: Vec<usize> = unlooked.playbooks.iter().map(|k| k.entry).collect();
+    let enough = early_stop::rule(ranker(), &query, &unlooked, &all);
+    assert!(
+        !enough.is_enough(&[look(reset, true)], &[named(reset)]),
+        "its own are open"
+    );
+    assert!(
+        !enough.is_enough(&[look(reset, false)], &[named("service_restart")]),
+        "refuted"
+    );
+    assert!(
+        !enough.is_enough(&[], &[named("service_restart")]),
+        "nothing was found"
+    );
+    let mut sure = 0;
+    for other in ranker().entries().iter().map(|e| e.name.as_str()) {
+        if other == reset || !enough.is_enough(&[look(reset, true)], &[named(other)]) {
+            continue;
+        }
+        sure += 1;
+        for found in [true, false] {
+            let probes = [(reset, true), (other, found)];
+            let decision = decide_after(ranker(), &incident, &Policy::default(), &probes);
+            runs(&decision, reset);
+        }
+    }
+    assert!(sure > 0);
+}
+
+#[test]
+fn a_probe_that_speaks_against_the_chosen_one_makes_it_ask() {
+    let (anomalies, events) = unhealthy_service();
+    let incident = incident_of(anomalies, events, vec![]);
+    let policy = Policy::default();
+    let decision = decide_after(ranker(), &incident, &policy, &[("service_restart", false)]);
+    assert_ne!(decision.route, Route::Execute, "{}", decision.rationale);
+    let gate = decision
+        .gates
+        .iter()
+        .find(|g| g.name == "diagnosis")
+        .unwrap();
+    let chosen = decision.chosen().unwrap().playbook.as_str();
+    assert!(!gate.passed || chosen != "service_restart", "{gate:?}");
+}
+
+#[test]
+fn a_word_of_danger_is_no_bar_to_the_playbook_that_it_is_for() {
+    let line = "Index for table './shop/visits.MYI' is corrupt; try to repair it";
+    let events = vec![event(EventSource::Log, Some("mariadb"), Level::Error, line)];
+    let incident = incident_of(vec![], events, vec![]);
+    let is_bar = |probes: &[(&str, bool)]| {
+        let decision = decide_after(shipped(), &incident, &Policy::default(), probes);
+        assert_eq!(
+            decision.chosen().unwrap().playbook.as_str(),
+            "mysql_table_repair"
+        );
+        let mut gates = decision.gates.iter();
+        gates.any(|gate| gate.name == "danger" && !gate.passed)
+    };
+    assert!(is_bar(&[]), "nothing on the host speaks for it yet");
+    assert!(!is_bar(&[("mysql_table_repair", true)]));
+}
+
+#[test]
+fn how_the_host_was_looked_at_is_told_and_without_an_answer_a_human_is_asked() {
+    let (anomalies, events) = exhausted_pool();
+    let incident = incident_of(anomalies, events, vec![]);
+    let ranking = ranking_after(ranker(), &incident, &[]);
+    let after = |looked| decide_on(ranker(), &incident, &Policy::default(), &ranking, &looked);
+    let gate = |d: &Decision| {
+        let mut gates = d.gates.iter();
+        gates.find(|g| g.name == "diagnosis").unwrap().clone()
+    };
+    let held = after(Looked::Under(Share::Held(Fence(7))));
+    assert_eq!(held.route, Route::Execute);
+    assert!(gate(&held).value.contains("under shared lease 7"));
+    let without = after(Looked::Under(Share::Without("no leader".into())));
+    assert_eq!(
+        without.route,
+        Route::Execute,
+        "the run has a lease of its own"
+    );
+    assert!(gate(&without).value.contains("without a lease: no leader"));
+    let unanswered = after(Looked::Unanswered);
+    assert_eq!(unanswered.route, Route::Ask);
+    assert!(!gate(&unanswered).passed);
+}
+
+#[test]
+fn of_several_looks_the_one_that_tells_least_counts() {
+    let held = || Looked::Under(Share::Held(Fence(7)));
+    let without = || Looked::Under(Share::Without("no leader".into()));
+    assert_eq!(held().max(without()), without());
+    assert_eq!(Looked::Nothing.max(held()), held());
+    assert_eq!(Looked::Unanswered.max(without()), Looked::Unanswered);
+}
+
+#[test]
+fn text_alone_runs_nothing_while_another_says_it_more_nearly() {
+    let (anomalies, events) = exhausted_pool();
+    let incident = incident_of(anomalies, events, vec![]);
+    let mut ranking = ranking_after(ranker(), &incident, &[]);
+    let sure = confidence::similarity_of_first(&ranking, true);
+    assert!(sure > 0.90, "{sure}");
+    ranking.is_nearest_by_sentence = false;
+    let with_a_log_line = confidence::similarity_of_first(&ranking, true);
+    assert_eq!(with_a_log_line, sure);
+    // As much speaks for it, but for the log line.
+    let evidence = &mut ranking.playbooks[0].evidence;
+    (
+        evidence.logs,
+        evidence.series,
+        evidence.service,
+        evidence.consumer,
+    ) = (0, 1, true, true);
+    assert!(confidence::similarity_of_first(&ranking, true) < 0.90);
+    ranking.is_nearest_by_sentence = true;
+    assert_eq!(confidence::similarity_of_first(&ranking, true), sure);
+}
+
+#[test]
+fn a_glance_is_enough_only_where_it_is_sure() {
+    let query = |text: &str, metric: &str| hale_decision::query::Query {
+        text: format!("{text} {}", hale_decision::words::humanise(metric)),
+        service: Some("host".into()),
+        moved: vec![hale_decision::query::Moved {
+            metric: metric.into(),
+            direction: Some(Direction::Above),
+            severity: Severity::Critical,
+        }],
+        ..Default::default()
+    };
+    let names = |ranking: &Ranking| {
+        let entry = ranking.playbooks[0].entry;
+        shipped().entries()[entry].name.as_str().to_owned()
+    };
+    let plain = "too many zombie processes pile up because their parent does not reap them";
+    let plain = query(plain, "process.zombies");
+    let glance = shipped().glance(&plain).unwrap();
+    let read = shipped().rank(&plain, &shipped().embedding(&plain));
+    assert_eq!(names(&glance), names(&read));
+    assert_eq!((glance.stage, read.stage), (Stage::Fast, Stage::Embedding));
+    let vague = query("something is odd since this morning", "custom.oddness");
+    assert!(shipped().glance(&vague).is_none());
+    assert_eq!(shipped().search(&vague).stage, Stage::Embedding);
+    // On a host nothing has borne it out before its probes have looked.
+    assert!(!glance.is_confirmed());
+}
+
+#[test]
+fn one_that_probes_have_refuted_is_no_nearer() {
+    let (anomalies, events) = unhealthy_service();
+    let incident = incident_of(anomalies, events, vec![]);
+    let place = hale_decision::features::place("dense_sentence");
+    let ranking = ranking_after(shipped(), &incident, &[]);
+    let own = ranking.playbooks[0].features[place];
+    let others = ranking.playbooks.iter().skip(1);
+    let nearer: Vec<_> = others
+        .filter(|k| k.features[place] > own)
+        .map(|k| shipped().entries()[k.entry].name.clone())
+        .collect();
+    assert!(!nearer.is_empty() && !ranking.is_nearest_by_sentence);
+    let refuted: Vec<_> = nearer.iter().map(|name| (name.as_str(), false)).collect();
+    let after = ranking_after(shipped(), &incident, &refuted);
+    assert_eq!(after.playbooks[0].entry, ranking.playbooks[0].entry);
+    assert!(after.is_nearest_by_sentence);
+    let all_but_one = ranking_after(shipped(), &incident, &refuted[1..]);
+    assert!(!all_but_one.is_nearest_by_sentence);
+}
+
+#[test]
+fn what_is_mended_again_and_again_asks_for_its_cause() {
+    let (anomalies, events) = unhealthy_service();
+    let mut incident = incident_of(anomalies, events, vec![]);
+    let policy = Policy::default();
+    incident.recurrence_30d = policy.root_cause_after - 1;
+    runs(&decide_with(&incident, &policy), "service_restart");
+    incident.recurrence_30d = policy.root_cause_after;
+    let decision = decide_with(&incident, &policy);
+    assert_eq!(decision.route, Route::Ask, "{}", decision.rationale);
+    assert!(
+        decision.rationale.contains("root_cause"),
+        "{}",
+        decision.rationale
+    );
+}
+
+#[test]
+fn a_product_that_speaks_anothers_language_is_found_and_asks() {
+    let asked = |text: &str| {
+        let query = hale_decision::query::Query {
+            text: text.into(),
+            ..Default::default()
+        };
+        ranker().rank(&query, &ranker().embedding(&query))
+    };
+    let first = |ranking: &hale_decision::rank::Ranking| {
+        let entry = ranking.playbooks[0].entry;
+        ranker().entries()[entry].name.as_str().to_owned()
+    };
+    let own = asked("PostgreSQL connection pool exhausted by idle sessions");
+    let kin = asked("CockroachDB connection pool exhausted by idle sessions");
+    assert_eq!(first(&own), "postgres_connection_pool_reset");
+    assert_eq!(first(&kin), first(&own));
+    assert!(kin.is_other_product && !own.is_other_product);
+    // Of all that come with the program, and not what is for a pooler beside PostgreSQL.
+    let bare = hale_decision::query::Query {
+        text: "CockroachDB connection pool".into(),
+        ..Default::default()
+    };
+    let found = shipped().search(&bare);
+    let name = &shipped().entries()[found.playbooks[0].entry].name;
+    assert_eq!(name.as_str(), first(&own));
+    let sure = confidence::similarity_of_first(&found, false);
+    assert!((0.70..0.90).contains(&sure), "{sure}");
+}
+
+#[test]
+fn an_unhealthy_service_is_restarted_unattended() {
+    let (anomalies, events) = unhealthy_service();
+    runs(
+        &decide(&incident_of(anomalies, events, vec![])),
+        "service_restart",
+    );
+}
+
+#[test]
+fn a_runaway_log_is_cut_unattended() {
+    let (anomalies, consumers) = runaway_log();
+    runs(
+        &decide(&incident_of(anomalies, vec![], consumers)),
+        "disk_log_cleanup",
+    );
+}
+
+#[test]
+fn a_deviation_from_what_was_learned_for_seconds_alone_asks() {
+    let (anomalies, consumers) = runaway_log();
+    let mut incident = incident_of(anomalies, vec![], consumers);
+    for anomaly in &mut incident.anomalies {
+        anomaly.reading.baseline.age_seconds = 14;
+    }
+    let decision = decide(&incident);
+    assert_eq!(decision.route, Route::Ask, "{}", decision.rationale);
+    let gate = decision
+        .gates
+        .iter()
+        .find(|g| g.name == "known_long_enough");
+    assert!(gate.is_some_and(|g| !g.passed));
+}
+
+#[test]
+fn wal_that_fills_a_disk_is_archived_and_not_cleaned_up_as_logs() {
+    let of = Some("postgresql");
+    let anomalies = vec![
+        crate::common::anomaly(
+            "system.disk_usage_percent{mount=\"/var/lib/postgresql\"}",
+            None,
+            94.8,
+            72.3,
+            9.7,
+        ),
+        crate::common::anomaly("database.wal_size_bytes", of, 8.3e9, 2e8, 12.0),
+    ];
+    let events = vec![event(
+        EventSource::Log,
+        of,
+        Level::Error,
+        "LOG:  archive command failed with exit code 1",
+    )];
+    let consumers = vec![crate::common::consumer(
+        "disk",
+        "WAL files 8.3 GB under pg_wal",
+    )];
+    runs(
+        &decide(&incident_of(anomalies, events, consumers)),
+        "postgres_wal_archival_recovery",
+    );
+}
+
+#[test]
+fn a_busy_cpu_alone_runs_nothing_unattended() {
+    for consumers in [
+        vec![],
+        vec![crate::common::consumer("cpu", "process stress 98 % cpu")],
+    ] {
+        let decision = decide(&incident_of(cpu_spike(), vec![], consumers));
+        assert!(decision.confidence.total < 0.90 && decision.route < Route::Execute);
+    }
+}
+
+#[test]
+fn a_full_disk_of_nobody_knows_what_asks() {
+    let (anomalies, _) = runaway_log();
+    let decision = decide(&incident_of(
+        anomalies,
+        vec![],
+        vec![crate::common::consumer(
+            "disk",
+            "customer-archive 412 GB under /srv",
+        )],
+    ));
+    assert!(decision.route < Route::Execute);
+}
+
+#[test]
+fn what_belongs_to_a_person_is_handed_to_one() {
+    let of = Some("postgresql");
+    let events = vec![event(
+        EventSource::Log,
+        of,
+        Level::Error,
+        "ERROR:  duplicate key value violates unique constraint \"orders_pkey\"",
+    )];
+    assert_eq!(
+        decide(&incident_of(vec![], events, vec![])).route,
+        Route::Escalate
+    );
+}
+
+#[test]
+fn what_would_run_asks_when_the_cluster_is_frozen_and_nothing_runs_once_resolved() {
+    let (anomalies, events) = exhausted_pool();
+    let mut incident = incident_of(anomalies, events, vec![]);
+    let frozen = Policy {
+        frozen: Some("change night".into()),
+        ..Policy::default()
+    };
+    assert_eq!(decide_with(&incident, &frozen).route, Route::Ask);
+    let bounded = Policy {
+        max_route: Route::Escalate,
+        ..Policy::default()
+    };
+    assert_eq!(decide_with(&incident, &bounded).route, Route::Escalate);
+    incident.state = IncidentState::Resolved;
+    assert_eq!(
+        decide_with(&incident, &Policy::default()).route,
+        Route::Escalate
+    );
+}
+
+#[test]
+fn a_product_that_speaks_the_same_language_finds_the_playbook_and_asks() {
+    let of = Some("cockroachdb");
+    let anomalies = vec![crate::common::anomaly(
+        "database.connections_utilization",
+        of,
+        0.98,
+        0.4,
+        7.0,
+    )];
+    let events = vec![event(
+        EventSource::Log,
+        of,
+        Level::Critical,
+        "FATAL: sorry, too many clients already",
+    )];
+    let decision = decide(&incident_of(anomalies, events, vec![]));
+    assert_eq!(
+        decision.chosen().unwrap().playbook.as_str(),
+        "postgres_connection_pool_reset"
+    );
+    assert_eq!(decision.route, Route::Ask, "{:#?}", decision.gates);
+}
+
+/// The same with the playbooks that come with the binary, as far as they are there.
+#[test]
+fn the_library_s_own_playbooks_run_where_they_fit() {
+    let ranker = shipped();
+    let (pool, pool_events) = exhausted_pool();
+    let (unhealthy, unhealthy_events) = unhealthy_service();
+    let path = "disk.directory_bytes{path=\"/srv/reports\"}";
+    let grown = vec![crate::common::anomaly(
+        path,
+        Some("reports"),
+        5e7,
+        4096.0,
+        12.0,
+    )];
+    let stories = [
+        (
+            "postgres_connection_pool_reset",
+            incident_of(pool, pool_events, vec![]),
+        ),
+        (
+            "service_restart",
+            incident_of(unhealthy, unhealthy_events, vec![]),
+        ),
+        (
+            "disk_log_cleanup",
+            incident_of(
+                grown,
+                vec![],
+                vec![crate::common::consumer(
+                    "disk",
+                    "reports.log 48.2 MB under /srv/reports",
+                )],
+            ),
+        ),
+    ];
+    for (playbook, incident) in stories {
+        let decision = decide_among(ranker, &incident, &Policy::default());
+        eprintln!("{playbook}: {}", decision.rationale);
+        for m in &decision.matches {
+            eprintln!("    {} {:.3} {:?}", m.playbook, m.similarity, m.features);
+        }
+        runs(&decision, playbook);
+    }
+    // A full disk of a host has several remedies: the right one is proposed.
+    let (log, consumers) = runaway_log();
+    let full = decide_among(
+        ranker,
+        &incident_of(log, vec![], consumers),
+        &Policy::default(),
+    );
+    assert_eq!(full.chosen().unwrap().playbook.as_str(), "disk_log_cleanup");
+    assert!(full.route >= Route::Ask, "{}", full.rationale);
+    let spike = decide_among(
+        ranker,
+        &incident_of(cpu_spike(), vec![], vec![]),
+        &Policy::default(),
+    );
+    assert!(
+        spike.confidence.total < 0.90 && spike.route < Route::Execute,
+        "{}",
+        spike.rationale
+    );
+}
+
+#[test]
+fn a_service_s_own_restart_and_the_general_one_are_no_rivals() {
+    let of = Some("nats");
+    let down = anomaly("health.up{check=\"nats-http\"}", of, 0.0, 1.0, -20.0);
+    let told = crate::common::health_timeout("nats", "nats-http");
+    let incident = incident_of(vec![down], vec![told], vec![]);
+    let shares = |probes: &[(&str, bool)]| {
+        let ranking = ranking_after(shipped(), &incident, probes);
+        let share = |name: &str| {
+            let mut all = ranking.playbooks.iter();
+            let found = all.find(|k| shipped().entries()[k.entry].name.as_str() == name);
+            found.unwrap().probability
+        };
+        (share("nats_server_restart"), share("service_restart"))
+    };
+    let (own, general) = shares(&[("service_restart", true)]);
+    assert!(general > 0.0, "the host says nothing of its own restart");
+    let (joined, nothing) = shares(&[("nats_server_restart", true), ("service_restart", true)]);
+    assert!(joined > own && nothing == 0.0, "{joined} {nothing}");
+}
+
+#[test]
+fn where_the_general_restart_leads_narrowly_a_service_s_own_goes_first() {
+    let of = Some("nats");
+    let down = anomaly("health.up{check=\"nats-http\"}", of, 0.0, 1.0, -20.0);
+    let incident = incident_of(vec![down], vec![], vec![]);
+    let query = describe::query(&incident);
+    let both = [("nats_server_restart", true), ("service_restart", true)];
+    let name = |entry: usize| shipped().entries()[entry].name.as_str();
+    let first = |lead: f64| {
+        let mut ranking = ranking_after(shipped(), &incident, &both);
+        let is_one = |entry| both.iter().any(|(known, _)| *known == name(entry));
+        ranking.playbooks.retain(|k| is_one(k.entry));
+        let evidence = ranking.playbooks[0].evidence;
+        for candidate in &mut ranking.playbooks {
+            (candidate.features, candidate.evidence) = (Default::default(), evidence);
+            if name(candidate.entry) == "service_restart" {
+                candidate.evidence.probes += lead;
+            }
+        }
+        let weighed = shipped().diagnosed(&query, ranking, Default::default());
+        name(weighed.playbooks[0].entry)
+    };
+    assert_eq!(first(0.5), "nats_server_restart");
+    assert_eq!(first(3.0), "service_restart");
+}

@@ -1,0 +1,6 @@
+//! The crate's integration tests, built as one program.
+
+#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
+
+mod shut_door;
+mod two_processes;

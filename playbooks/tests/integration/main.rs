@@ -1,0 +1,17 @@
+//! The crate's integration tests, built as one program.
+
+#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
+
+mod actions;
+mod aliases;
+mod catalog;
+mod databases;
+mod events;
+mod library;
+mod lint;
+mod requirements;
+mod review;
+mod safety;
+mod scripts;
+mod settle;
+mod testing;
