@@ -1,6 +1,6 @@
 //! Loads console pages as a logged-in browser does, on a new connection each time.
 
-use hale_tests::{Client, Member};
+use hale_harness::{Client, Member};
 use serde_json::json;
 use std::time::{Duration, Instant};
 

@@ -3,7 +3,7 @@
 use crate::history::History;
 use crate::host::{Host, Invitation};
 use crate::{audit_log, gossip};
-use hale_tests::{Fleet, Member, SETTLED, wait_until};
+use hale_harness::{Fleet, Member, SETTLED, wait_until};
 use hale_transport::Peer;
 use serde_json::Value;
 use std::collections::{BTreeSet, VecDeque};

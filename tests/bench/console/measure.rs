@@ -3,7 +3,7 @@
 use crate::browser::{Browser, Load};
 use crate::cluster::{Cluster, REAL_HOSTS};
 use crate::scenarios::SEARCH_WORD;
-use hale_tests::pause;
+use hale_harness::pause;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 

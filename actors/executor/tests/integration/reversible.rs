@@ -372,7 +372,7 @@ fn is_in_own_namespaces(test: &str) -> bool {
             .args(["--map-root-user", "--net", "--mount"])
             .arg(program);
         command
-            .args(["--exact", test])
+            .args(["--exact", &format!("reversible::{test}")])
             .env(MARK, "1")
             .output()
             .unwrap()

@@ -1,6 +1,6 @@
 //! Approval requests: their outcomes, and the targets that they bind.
 
-use crate::scratch;
+use super::scratch;
 use crate::support::until;
 use crate::world::*;
 use hale_executor::actor::Message;

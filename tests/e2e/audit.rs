@@ -1,0 +1,4 @@
+//! The audit log as an auditor receives it, and its archives.
+
+mod archive;
+mod evidence;

@@ -1,0 +1,7 @@
+//! The command line and the manual.
+
+mod backtest;
+mod commands;
+mod docs;
+mod doctor;
+mod reload;

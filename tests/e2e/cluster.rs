@@ -1,0 +1,11 @@
+//! Forming a cluster, and its behavior when nodes or links fail.
+
+mod failover;
+mod fleet_views;
+mod join;
+mod leave;
+mod non_members;
+mod partition;
+mod publish;
+mod recover;
+mod restarts;

@@ -1,0 +1,4 @@
+//! What the person on call receives.
+
+mod delivery;
+mod paging;

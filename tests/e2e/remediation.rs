@@ -1,0 +1,14 @@
+//! Incidents from detection to their end, on real nodes.
+
+mod autonomy;
+mod connection_pool;
+mod embeddings;
+mod failures;
+mod killed_node;
+mod library;
+mod lost_lease;
+mod maintenance;
+mod mysql;
+mod requirements;
+mod safety;
+mod transient_units;

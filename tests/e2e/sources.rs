@@ -1,0 +1,9 @@
+//! Telemetry sources of real nodes, fed by the real senders and servers.
+
+mod alertmanager;
+mod cloud;
+mod discovery;
+mod otlp;
+mod prometheus;
+mod syslog;
+mod traces;

@@ -1,0 +1,208 @@
+//! The gallery: faults of real software in containers, which a real node must either resolve or
+//! leave alone. `tests/gallery/README.md` describes the cases.
+//!
+//! As a test it checks the runner and validates the cases; `tests/gallery/run` runs them.
+
+#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
+
+mod approval;
+mod case;
+mod config;
+mod course;
+mod host;
+mod layout;
+mod mode;
+#[cfg(test)]
+mod negation;
+mod node;
+mod options;
+mod plan;
+mod report;
+mod rollback;
+mod stop;
+mod story;
+#[cfg(test)]
+mod tests;
+#[cfg(test)]
+mod validate;
+mod verdict;
+
+use case::Case;
+use host::{Host, Parts};
+use options::Options;
+use plan::Run;
+use report::{Report, Results, say};
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode, Stdio};
+use std::sync::Mutex;
+
+/// How often a case is started at most. On a busy machine a healthy host can appear unhealthy.
+const MAX_ATTEMPTS: usize = 3;
+
+fn main() -> ExitCode {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    if args.iter().any(|arg| arg == "--help") {
+        say(options::USAGE);
+        return ExitCode::SUCCESS;
+    }
+    match Options::parse(&args).and_then(|options| run(&options)) {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
+        Err(why) => {
+            say(&why);
+            ExitCode::from(2)
+        }
+    }
+}
+
+/// Runs the selected cases. Returns whether all of them passed.
+fn run(options: &Options) -> Result<bool, String> {
+    let names = layout::select(&layout::case_names(&options.cases)?, &options.names)?;
+    let read = |name: &String| Case::read(&options.cases, name).map_err(|e| format!("{name}: {e}"));
+    let mut cases = names.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+    cases.retain(|c| !options.smoke || c.spec.smoke);
+    if options.rollback {
+        rollback::select(&mut cases);
+        if cases.is_empty() {
+            return Err("none of the selected cases has `rollback` in its case.toml".into());
+        }
+    }
+    if options.approve {
+        cases.iter_mut().for_each(Case::approve_by_default);
+    }
+    if let Some(sample) = options.sample {
+        plan::sample(&mut cases, sample);
+        say(&format!(
+            "Random sample; repeat it with --sample {} --seed {}",
+            sample.size, sample.seed
+        ));
+    }
+    stop::listen();
+    host::sweep();
+    let results = Results::new(options);
+    match parts(options) {
+        Ok(parts) => {
+            let has_modes = mode::is_supported_by(&parts.hale)?;
+            if !has_modes {
+                let hale = parts.hale.display();
+                say(&format!("{hale} has no modes; each case runs once"));
+            }
+            let runs = plan::runs(&cases, &options.modes, has_modes)?;
+            run_all(&runs, &parts, options, &results);
+        }
+        Err(why) if stop::is_interrupted() => return Err(why),
+        Err(why) => skip_all(&cases, &why, options, &results),
+    }
+    Ok(results.finish(!stop::is_interrupted()))
+}
+
+/// Returns the inputs of a host, or the reason why this machine cannot boot one.
+fn parts(options: &Options) -> Result<Parts, String> {
+    if !rustix::process::geteuid().is_root() {
+        return Err("containers need root".into());
+    }
+    let hale = hale_harness::binary();
+    let hale = hale
+        .canonicalize()
+        .map_err(|e| format!("cannot open the binary {}: {e}", hale.display()))?;
+    let parts = Parts {
+        image: image()?,
+        hale,
+        library: options.library.clone(),
+    };
+    match Host::boot(&parts, &layout::default_cases(), "64m") {
+        Ok(_) => Ok(parts),
+        Err(why) => {
+            if !stop::is_interrupted() {
+                say(&why);
+            }
+            Err("cannot boot a container on this machine".into())
+        }
+    }
+}
+
+/// Returns the hosts' root file system, and builds it if it is missing.
+fn image() -> Result<PathBuf, String> {
+    let here = hale_harness::repository().join("tests/gallery/image");
+    let mut command = Command::new(here);
+    let output = command
+        .stdin(Stdio::null())
+        .output()
+        .map_err(|e| format!("cannot run tests/gallery/image: {e}"))?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    if !stderr.is_empty() {
+        say(stderr.trim());
+    }
+    if !output.status.success() {
+        return Err(stderr
+            .lines()
+            .next()
+            .unwrap_or("cannot build the image")
+            .to_owned());
+    }
+    Ok(PathBuf::from(
+        String::from_utf8_lossy(&output.stdout).trim(),
+    ))
+}
+
+fn skip_all(cases: &[Case], why: &str, options: &Options, results: &Results<'_>) {
+    for case in cases {
+        let mut report = Report::of(Run { case, mode: None });
+        report.skip(why.to_owned(), options.ci);
+        report.print();
+        results.add(report);
+    }
+}
+
+/// Runs the cases in parallel. Each attempt has its own thread, because the thread joins its host's
+/// network namespace permanently and the host is killed when the thread exits.
+fn run_all(runs: &[Run<'_>], parts: &Parts, options: &Options, results: &Results<'_>) {
+    let waiting = Mutex::new(runs.iter());
+    std::thread::scope(|all| {
+        for _ in 0..options.jobs {
+            all.spawn(|| {
+                while let Some(run) = next(&waiting) {
+                    let report = run_with_retries(run, parts, options);
+                    // With `--keep` the report was printed before the interrupt. Otherwise a case
+                    // that fails during an interrupt was cut short and has no result.
+                    if !options.keep {
+                        if stop::is_interrupted() && report.is_failed() {
+                            break;
+                        }
+                        report.print();
+                    }
+                    results.add(report);
+                }
+            });
+        }
+    });
+}
+
+fn next<'a>(waiting: &Mutex<std::slice::Iter<'_, Run<'a>>>) -> Option<Run<'a>> {
+    if stop::is_interrupted() {
+        return None;
+    }
+    waiting.lock().unwrap().next().copied()
+}
+
+/// Runs one case, and retries it if the node notified an operator before the fault.
+fn run_with_retries(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
+    for _ in 1..MAX_ATTEMPTS {
+        let report = attempt(run, parts, options);
+        if !report.disturbed || stop::is_interrupted() {
+            return report;
+        }
+        let why = report.why.unwrap_or_default();
+        say(&format!("retry  {:<48} {why}", run.case.name));
+    }
+    attempt(run, parts, options)
+}
+
+fn attempt(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
+    let ended = std::thread::scope(|one| one.spawn(|| course::run(run, parts, options)).join());
+    ended.unwrap_or_else(|_| {
+        let mut report = Report::of(run);
+        report.fail("the runner panicked".into());
+        report
+    })
+}

@@ -1,0 +1,128 @@
+//! A host's node: `hale` under the shipped unit, and a client for its API.
+
+use super::case::Expect;
+use super::config;
+use super::host::{Ended, Host};
+use super::plan::Run;
+use super::rollback;
+use super::stop;
+use hale_harness::Client;
+use serde_json::Value;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+/// Allows for a busy machine.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+const CLI_TIMEOUT: Duration = Duration::from_secs(40);
+/// The path of the node's log in the host.
+pub(crate) const LOG: &str = "/gallery/node.log";
+
+/// A node. It is reachable only from a thread that has joined its host's network.
+#[derive(Debug)]
+pub(crate) struct Node<'a> {
+    host: &'a Host,
+    client: Client,
+}
+
+impl<'a> Node<'a> {
+    /// Starts the node and waits until it is ready.
+    pub(crate) fn start(host: &'a Host, run: Run<'_>, with_library: bool) -> Result<Self, String> {
+        let write = |path: &str, text: &str| {
+            let path = host.path(path);
+            fs::create_dir_all(path.parent().unwrap_or(&path))
+                .and_then(|()| fs::write(&path, text))
+                .map_err(|e| format!("cannot write {}: {e}", path.display()))
+        };
+        let unit = hale_harness::repository().join("deploy/systemd/hale.service");
+        let unit = fs::read_to_string(&unit)
+            .map_err(|e| format!("cannot read {}: {e}", unit.display()))?;
+        write("/etc/hale/hale.toml", &config::of(run, with_library)?)?;
+        if run.case.spec.expect == Expect::RolledBack {
+            let (name, text) = rollback::playbook(run.case)?;
+            write(&format!("{}/{name}", rollback::PLAYBOOKS), &text)?;
+        }
+        write("/etc/systemd/system/hale.service", &unit)?;
+        write(
+            "/etc/systemd/system/hale.service.d/gallery.conf",
+            &drop_in(),
+        )?;
+        for argv in [
+            &["systemctl", "daemon-reload"][..],
+            &["systemctl", "start", "hale"],
+        ] {
+            let ended = host.run(argv, READY_TIMEOUT)?;
+            if !ended.success() {
+                return Err(format!("cannot start the node: {}", ended.said));
+            }
+        }
+        let addr = ([127, 0, 0, 1], 7117).into();
+        let mut node = Self {
+            host,
+            client: Client { addr, token: None },
+        };
+        stop::wait_for("the node is ready", READY_TIMEOUT, || {
+            let response = node.client.send("GET", "/readyz", &[], b"").ok()?;
+            (response.status == 200).then_some(())
+        })?;
+        let known = fs::read(host.path("/var/lib/hale/api.json")).map_err(|e| e.to_string())?;
+        let known: Value = serde_json::from_slice(&known).map_err(|e| e.to_string())?;
+        node.client.token = known["token"].as_str().map(str::to_owned);
+        Ok(node)
+    }
+
+    /// Sends a GET request and parses the JSON response.
+    pub(crate) fn get(&self, path: &str) -> Result<Value, String> {
+        // Retries, because some faults drop connections and a busy node responds with 503.
+        let response = stop::wait_for(
+            &format!("the node responds to GET {path}"),
+            RESPONSE_TIMEOUT,
+            || {
+                self.client
+                    .send("GET", path, &[], b"")
+                    .ok()
+                    .filter(|r| r.status != 503)
+            },
+        )?;
+        match response.status {
+            200 => serde_json::from_slice(&response.body)
+                .map_err(|e| format!("GET {path} returned invalid JSON: {e}")),
+            status => Err(format!("GET {path} returned {status}: {}", response.text())),
+        }
+    }
+
+    /// Returns the array `name` of a response.
+    pub(crate) fn list(&self, path: &str, name: &str) -> Result<Vec<Value>, String> {
+        Ok(self.get(path)?[name]
+            .as_array()
+            .cloned()
+            .unwrap_or_default())
+    }
+
+    /// Returns the records of the audit log, in order.
+    pub(crate) fn records(&self) -> Result<Vec<Value>, String> {
+        let (mut records, mut from) = (vec![], Some(0));
+        while let Some(start) = from {
+            let page = self.get(&format!("/v1/audit/entries?from={start}&limit=500"))?;
+            let entries = page["entries"].as_array().cloned().unwrap_or_default();
+            let of_records = entries.into_iter().filter(|e| e["kind"] == "record");
+            records.extend(of_records.map(|mut e| e["body"].take()));
+            from = page["next"].as_u64();
+        }
+        Ok(records)
+    }
+
+    /// Runs `hale` in the host, as an operator would.
+    pub(crate) fn cli(&self, args: &[&str]) -> Result<Ended, String> {
+        self.host.run(&[&["hale"], args].concat(), CLI_TIMEOUT)
+    }
+}
+
+/// Returns a drop-in that overrides the paths of the binary and the log in the shipped unit.
+fn drop_in() -> String {
+    format!(
+        "[Service]\nExecStart=\nExecStart=/usr/local/bin/hale node --config /etc/hale/hale.toml\n\
+         StandardOutput=append:{LOG}\nStandardError=append:{LOG}\nEnvironment=NO_COLOR=1\n"
+    )
+}

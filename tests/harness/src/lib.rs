@@ -1,0 +1,55 @@
+//! What the end-to-end tests share: a real `hale` program, real servers beside it, and ways to
+//! wait for what must happen. The tests themselves are the files beside this one.
+//!
+//! Whatever is started here ends when its value is dropped, also when a test panics.
+
+#![allow(
+    clippy::unwrap_used,
+    reason = "only tests use it: a failed unwrap is a failed test"
+)]
+
+mod auditor;
+mod chain;
+mod cluster;
+mod disk;
+mod events;
+mod http;
+mod member;
+mod minio;
+mod mysql;
+mod network;
+mod node;
+mod playbook;
+mod postgres;
+mod process;
+mod program;
+mod proxy;
+mod scene;
+mod scratch;
+mod servers;
+mod service;
+mod wait;
+mod writers;
+
+pub use auditor::Auditor;
+pub use chain::Chain;
+pub use cluster::{Fleet, SETTLED};
+pub use disk::Disk;
+pub use events::Events;
+pub use http::{Answer, Client};
+pub use member::{Member, Start};
+pub use minio::Minio;
+pub use mysql::{Mysql, MysqlSession};
+pub use network::Network;
+pub use node::Node;
+pub use playbook::{Playbook, check, command};
+pub use postgres::{Cluster, PgError, Session};
+pub use process::{Ended, Guarded, run};
+pub use program::{binary, hale, hale_command, repository};
+pub use proxy::{Proxy, ProxyMode};
+pub use scene::{SOON, Scene, library_names};
+pub use scratch::{Scratch, free_port};
+pub use servers::{Nginx, Redis};
+pub use service::Service;
+pub use wait::{alone, pause, skipped, wait_for, wait_until};
+pub use writers::{Writers, assert_written};

@@ -1,0 +1,46 @@
+//! The program under test.
+
+use super::process::{Ended, run};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+/// Returns the root directory of the repository.
+pub fn repository() -> &'static Path {
+    let harness = Path::new(env!("CARGO_MANIFEST_DIR"));
+    harness.ancestors().nth(2).unwrap()
+}
+
+/// Returns the binary under test: `HALE_BIN`, or else the one that Cargo built for this test.
+///
+/// # Panics
+/// If there is none.
+pub fn binary() -> PathBuf {
+    let mut variables = ["HALE_BIN", "CARGO_BIN_EXE_hale"].into_iter();
+    let path = variables.find_map(std::env::var_os);
+    let path = PathBuf::from(path.expect("set HALE_BIN to the hale binary"));
+    assert!(path.is_file(), "{} is not a file", path.display());
+    path
+}
+
+/// The program with arguments, and nothing of the caller's settings.
+pub fn hale_command(args: &[&str]) -> Command {
+    let mut command = Command::new(binary());
+    command.args(args);
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("HALE_") || text == "RUST_LOG" || text.ends_with("_proxy") {
+            command.env_remove(&name);
+        }
+    }
+    command.env("NO_COLOR", "1");
+    // The servers of other tests run on the same machine.
+    command.env("HALE_DISCOVER", "false");
+    command
+}
+
+/// Runs the program to its end, within half a minute.
+#[track_caller]
+pub fn hale(args: &[&str]) -> Ended {
+    run(&mut hale_command(args), Duration::from_secs(30))
+}

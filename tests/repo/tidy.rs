@@ -1,0 +1,630 @@
+//! Structural rules of the repository. Each failure says how to comply.
+
+#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
+
+use regex::Regex;
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The workspace crates that each crate may import. Dependencies only point down:
+/// node → {transport, membership, consensus, api, gateway} → actors → {playbooks, host, aws} →
+/// model.
+const MAY_IMPORT: &[(&str, &[&str])] = &[
+    ("actors/model", &[]),
+    ("actors/host", &["model"]),
+    ("actors/aws", &[]),
+    ("playbooks", &["model"]),
+    ("actors/telemetry", &["model", "host", "aws", "playbooks"]),
+    ("actors/baseline", &["model", "playbooks"]),
+    ("actors/decision", &["model", "playbooks"]),
+    ("actors/executor", &["model", "host", "playbooks"]),
+    ("actors/audit", &["model", "aws", "playbooks"]),
+    ("node/transport", &["model"]),
+    ("node/membership", &["model"]),
+    ("node/consensus", &["model", "audit", "transport"]),
+    ("node/api", &["model", "playbooks", "audit"]),
+    ("node/console", &["model", "api"]),
+    ("node/gateway", &["model", "transport"]),
+    ("node/notify", &["model", "consensus"]),
+];
+
+/// The files or folders that may use each third-party crate. Tests are exempt.
+const HOMES: &[(&str, &[&str])] = &[
+    ("bincode", &["actors/model/src/wire.rs"]),
+    (
+        "serde_json_canonicalizer",
+        &["actors/model/src/canonical.rs"],
+    ),
+    ("reqsign_aws_v4", &["actors/aws/"]),
+    ("reqsign_core", &["actors/aws/"]),
+    ("quick_xml", &["actors/audit/src/archive/s3/"]),
+    (
+        "maud",
+        &["actors/audit/src/reports/html.rs", "node/console/"],
+    ),
+    ("form_urlencoded", &["node/console/src/params.rs"]),
+    ("ed25519_dalek", &["actors/model/src/crypto.rs"]),
+    (
+        "curve25519_dalek",
+        &["actors/model/src/crypto/batch_verify.rs"],
+    ),
+    (
+        "sha2",
+        &["actors/model/src/crypto.rs", "actors/model/src/crypto/"],
+    ),
+    ("cel", &["playbooks/src/expr.rs", "playbooks/src/expr/"]),
+    ("serde_saphyr", &["playbooks/src/"]),
+    ("procfs", &["actors/telemetry/src/sensors/", "actors/host/"]),
+    ("tonic", &["actors/telemetry/src/receivers/http/"]),
+    ("syslog_loose", &["actors/telemetry/src/syslog/"]),
+    ("instant_distance", &["actors/decision/src/index.rs"]),
+    ("regex_syntax", &["actors/decision/src/log_pattern.rs"]),
+    ("pulp", &["actors/decision/src/embed/avx2.rs"]),
+    ("wide", &["actors/decision/src/embed/"]),
+    ("rustc_hash", &["actors/decision/src/"]),
+    ("quinn", &["node/transport/"]),
+    ("rcgen", &["node/transport/"]),
+    (
+        "rustls",
+        &[
+            "node/transport/",
+            "actors/host/",
+            "actors/telemetry/src/receivers/access.rs",
+            "node/api/src/tls.rs",
+            "node/gateway/src/listener.rs",
+            "node/src/support/tls.rs",
+            "chaos/src/commands/real.rs",
+        ],
+    ),
+    ("jsonwebtoken", &["node/src/service/oidc/"]),
+    ("foca", &["node/membership/"]),
+    ("ractor_cluster", &["node/gateway/"]),
+    ("openraft", &["node/consensus/"]),
+    ("crc32fast", &["node/consensus/src/store/wal/frame.rs"]),
+    (
+        "sled",
+        &[
+            "node/consensus/src/store.rs",
+            "node/consensus/src/store/",
+            "node/src/storage/",
+        ],
+    ),
+    ("tokio_tungstenite", &["node/notify/src/notifiers/slack/"]),
+    ("axum", &["node/api/", "node/console/"]),
+    ("clap_complete", &["node/src/cli/"]),
+    ("clap_mangen", &["node/src/cli/"]),
+    ("schemars", &["actors/model/", "actors/host/", "node/api/"]),
+    ("clap", &["node/src/", "chaos/"]),
+    ("indicatif", &["node/src/", "chaos/src/commands/"]),
+    ("tappers", &["chaos/src/real/line.rs"]),
+    ("todc_utils", &["chaos/src/linear.rs"]),
+    ("libc", &["node/src/daemon/memory.rs"]),
+    ("toml", &["node/src/config/"]),
+    ("tracing_subscriber", &["node/src/support/logging.rs"]),
+];
+
+/// The only paths in an actor crate that may do I/O, spawn tasks, read a clock or use randomness.
+const IMPURE: &[&str] = &[
+    "actors/host/",
+    "actors/aws/",
+    "src/actor.rs",
+    "src/actor/",
+    "src/sensors/",
+    "src/receivers/",
+    "src/discovery/",
+    "src/actions/",
+    "src/guards/",
+    "src/archive/",
+    "src/log/",
+];
+const IMPURE_NAMES: &str = r"\b(tokio|ractor|reqwest)::|std::(fs|net|process|thread|env)\b|Instant::now|SystemTime|getrandom|rand::|Timestamp::now";
+
+/// A longer file probably has two jobs.
+const MAX_LINES: usize = 700;
+/// The most top-level modules that `node/src` may have.
+const MAX_NODE_MODULES: usize = 14;
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .nth(2)
+        .unwrap()
+        .to_path_buf()
+}
+
+fn files(under: &Path, ending: &str, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(under).unwrap().flatten() {
+        let (path, name) = (entry.path(), entry.file_name());
+        let name = name.to_string_lossy();
+        if path.is_dir() {
+            if !["target", ".git", "node_modules"].contains(&&*name) {
+                files(&path, ending, found);
+            }
+        } else if name.ends_with(ending) {
+            found.push(path);
+        }
+    }
+}
+
+/// Returns the path (relative to the root) and text of every Rust file.
+fn sources() -> Vec<(String, String)> {
+    let mut found = vec![];
+    files(&root(), ".rs", &mut found);
+    found.sort();
+    found
+        .into_iter()
+        .map(|p| {
+            let short = p
+                .strip_prefix(root())
+                .unwrap()
+                .to_string_lossy()
+                .into_owned();
+            (short, read(&p))
+        })
+        .collect()
+}
+
+/// Reads a file that may not be valid UTF-8.
+fn read(path: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(path).unwrap()).into_owned()
+}
+
+/// Returns whether the path is that of a test. [`test_modules`] finds the modules that are declared
+/// under `#[cfg(test)]`.
+fn is_test_file(path: &str) -> bool {
+    path.starts_with("tests/")
+        || path.contains("/tests/")
+        || path.contains("/benches/")
+        || path.contains("/examples/")
+        || path.ends_with("/tests.rs")
+        || path.ends_with("_tests.rs")
+}
+
+/// Returns the modules declared under `#[cfg(test)]`, as paths without `.rs` or `/mod.rs`.
+fn test_modules(sources: &[(String, String)]) -> BTreeSet<String> {
+    let declared =
+        Regex::new(r"#\[cfg\((?:test|any\(test, fuzzing\))\)\]\s*(?:#\[[^\]]*\]\s*)*(?:pub(?:\([^)]*\))? )?mod (\w+);")
+            .unwrap();
+    let mut found = BTreeSet::new();
+    for (path, text) in sources {
+        let is_root = ["mod.rs", "lib.rs", "main.rs"]
+            .iter()
+            .any(|n| path.ends_with(&format!("/{n}")));
+        let dir = if is_root {
+            path.rsplit_once('/').unwrap().0
+        } else {
+            path.trim_end_matches(".rs")
+        };
+        found.extend(
+            declared
+                .captures_iter(text)
+                .map(|c| format!("{dir}/{}", &c[1])),
+        );
+    }
+    found
+}
+
+/// Returns the sources without test files and test modules.
+fn shipped_sources() -> Vec<(String, String)> {
+    let all = sources();
+    let tests = test_modules(&all);
+    let is_shipped = |path: &str| {
+        let module = path.trim_end_matches(".rs").trim_end_matches("/mod");
+        !is_test_file(path)
+            && !tests
+                .iter()
+                .any(|t| module == t || module.starts_with(&format!("{t}/")))
+    };
+    all.into_iter()
+        .filter(|(path, _)| is_shipped(path))
+        .collect()
+}
+
+/// Returns the numbered lines of shipped code, without comments and test modules.
+fn shipped(text: &str) -> Vec<(usize, String)> {
+    let mut out = vec![];
+    let mut lines = text.lines().enumerate().peekable();
+    while let Some((i, line)) = lines.next() {
+        if line.trim_start().starts_with("#[cfg(test)]") {
+            // The item that follows, up to the closing brace at the same depth.
+            let indent = line.len() - line.trim_start().len();
+            let close = format!("{}}}", " ".repeat(indent));
+            for (_, l) in lines.by_ref() {
+                let is_outermost = l.len() - l.trim_start().len() == indent;
+                let ends_string = l.ends_with("\";") || l.ends_with("\"#;");
+                if l == close || (l.ends_with(';') && is_outermost && !ends_string) {
+                    break;
+                }
+            }
+            continue;
+        }
+        let code = match line.find("//") {
+            Some(at) if !line[..at].contains('"') => &line[..at],
+            _ => line,
+        };
+        out.push((i + 1, code.to_owned()));
+    }
+    out
+}
+
+fn report(rule: &str, wrong: &[String]) {
+    assert!(wrong.is_empty(), "{rule}\n  {}\n", wrong.join("\n  "));
+}
+
+#[test]
+fn crate_dependencies_point_down() {
+    let mut wrong = vec![];
+    for (dir, may) in MAY_IMPORT {
+        let manifest = fs::read_to_string(root().join(dir).join("Cargo.toml")).unwrap();
+        let shipped = manifest.split("[dev-dependencies]").next().unwrap();
+        for line in shipped.lines() {
+            if let Some(rest) = line.strip_prefix("hale-") {
+                let name = rest.split(['.', ' ', '=']).next().unwrap();
+                if !may.contains(&name) {
+                    wrong.push(format!("{dir}/Cargo.toml imports hale-{name}"));
+                }
+            }
+        }
+    }
+    report(
+        "use a port that node/src/pipeline/ supplies instead:",
+        &wrong,
+    );
+}
+
+/// Returns the top-level modules that a file of `node/src` imports, by `crate::` or by enough
+/// `super::` to reach the crate's root.
+fn imported_modules(path: &str, text: &str) -> BTreeSet<String> {
+    let code: Vec<_> = shipped(text).into_iter().map(|(_, line)| line).collect();
+    let code = code.join("\n");
+    let module = path.trim_end_matches(".rs").trim_end_matches("/mod");
+    let depth = module.split('/').count();
+    let to_root = Regex::new(&format!(r"\b(?:crate::|(?:super::){{{depth}}})")).unwrap();
+    let name = Regex::new(r"^\s*(\w+|\*)").unwrap();
+    let mut found = BTreeSet::new();
+    for prefix in to_root.find_iter(&code) {
+        let rest = &code[prefix.end()..];
+        let mut starts = vec![0];
+        let mut nesting = 0;
+        for (at, c) in rest.char_indices() {
+            nesting += i32::from(c == '{') - i32::from(c == '}');
+            if nesting == 0 {
+                break;
+            }
+            if nesting == 1 && matches!(c, '{' | ',') {
+                starts.push(at + 1);
+            }
+        }
+        let names = starts.iter().filter_map(|at| name.captures(&rest[*at..]));
+        found.extend(names.map(|c| c[1].to_owned()));
+    }
+    found
+}
+
+#[test]
+fn imports_are_found_in_every_spelling() {
+    let check = |path, text, expected: &[&str]| {
+        assert_eq!(Vec::from_iter(imported_modules(path, text)), expected);
+    };
+    check("a/b.rs", "let x = crate::cli::run();", &["cli"]);
+    check("a/b.rs", "use crate::{\nb::{c, d},\ne};", &["b", "e"]);
+    check("a/mod.rs", "use super::cli::Out;", &["cli"]);
+    check("a/b.rs", "use super::super::*;", &["*"]);
+    check("a/b.rs", "use super::sibling; // crate::cli", &[]);
+}
+
+#[test]
+fn node_modules_import_only_the_layers_below_them() {
+    // The table in the crate's documentation lists the layers from the top down.
+    let lib = read(&root().join("node/src/lib.rs"));
+    let names = |pattern: &str| -> Vec<String> {
+        let pattern = Regex::new(pattern).unwrap();
+        pattern.captures_iter(&lib).map(|c| c[1].into()).collect()
+    };
+    let layers = names(r"(?m)^//! \| `(\w+)` \|");
+    let declared = BTreeSet::from_iter(names(r"(?m)^(?:pub\S* )?mod (\w+)"));
+    assert_eq!(BTreeSet::from_iter(layers.clone()), declared);
+    assert!(layers.len() <= MAX_NODE_MODULES, "too many: {layers:?}");
+
+    let mut wrong = vec![];
+    for (path, text) in shipped_sources() {
+        let Some(inner) = path.strip_prefix("node/src/") else {
+            continue;
+        };
+        let top = inner.split(['/', '.']).next().unwrap();
+        let Some(layer) = layers.iter().position(|l| l == top) else {
+            continue;
+        };
+        for imported in imported_modules(inner, &text) {
+            if !layers[layer..].contains(&imported) {
+                wrong.push(format!("{path} imports crate::{imported}"));
+            }
+        }
+    }
+    report(
+        "move the item to a lower layer or pass it in; node/src/lib.rs lists the order:",
+        &wrong,
+    );
+}
+
+#[test]
+fn only_the_host_crate_starts_processes() {
+    let starts =
+        Regex::new(r#"\bprocess::(\{.*)?Command\b|"(systemctl|journalctl|systemd-run)"[,.]"#)
+            .unwrap();
+    let mut wrong = vec![];
+    for (path, text) in shipped_sources() {
+        let is_node =
+            (path.starts_with("actors/") || path.starts_with("node/")) && path != "node/build.rs";
+        // The demo starts and stops its own servers.
+        if !is_node || path.starts_with("actors/host/") || path.starts_with("node/src/demo/") {
+            continue;
+        }
+        for (n, line) in shipped(&text) {
+            if starts.is_match(&line) {
+                wrong.push(format!("{path}:{n}: {}", line.trim()));
+            }
+        }
+    }
+    report("use the runner and the clients of hale-host:", &wrong);
+}
+
+#[test]
+fn facts_only_read() {
+    let writes = Regex::new(
+        r"\b(Runner::\w+|Systemd::new|OpenOptions|File::create|kill_process\w*|set_permissions|chown\w*|unlink\w*)\b|fs::(write|remove_\w+|rename|copy|create_\w+)\b|OFlags::(WRONLY|RDWR|CREATE|TRUNC)",
+    )
+    .unwrap();
+    let mut wrong = vec![];
+    for (path, text) in shipped_sources() {
+        let is_fact = ["facts", "proc"].map(|dir| format!("actors/host/src/{dir}"));
+        if !is_fact.iter().any(|dir| path.starts_with(dir)) || path.ends_with("facts/tool.rs") {
+            continue;
+        }
+        for (n, line) in shipped(&text) {
+            if writes.is_match(&line) {
+                wrong.push(format!("{path}:{n}: {}", line.trim()));
+            }
+        }
+    }
+    report("a fact changes nothing, and runs only a `Tool`:", &wrong);
+}
+
+/// The code that opens computed paths which no other account controls.
+const OPENS_TRUSTED_PATHS: &[&str] = &[
+    // The kernel's files.
+    "host/src/proc/",
+    "host/src/files/open.rs",
+    "host/src/facts/postgres/host.rs",
+    "executor/src/actions/file/listed.rs",
+    "executor/src/actions/sysctl.rs",
+    "telemetry/src/sensors/kernel.rs",
+    "telemetry/src/sensors/links.rs",
+    "telemetry/src/sensors/open_files.rs",
+    "telemetry/src/sensors/system.rs",
+    // The system's files.
+    "host/src/account.rs",
+    "host/src/programs.rs",
+    "host/src/unit/intentionally_stopped.rs",
+    "telemetry/src/sensors/journald.rs",
+    "telemetry/src/sensors/servers/unit.rs",
+    // The node's own files.
+    "executor/src/actions/command/transient/channel.rs",
+    "telemetry/src/receivers/access.rs",
+    "telemetry/src/sensors/journald/position.rs",
+    "telemetry/src/sensors/kubernetes/config.rs",
+    "telemetry/src/sensors/logs/positions.rs",
+];
+
+#[test]
+fn paths_are_opened_through_the_resolver() {
+    let opens = r"fs::(read|read_to_string|read_dir|open|write)\(|\bFile::(open|create|options)|OpenOptions::|UnixStream::connect";
+    let opens = Regex::new(opens).unwrap();
+    let fixed = Regex::new(r#""/(proc|sys|etc|dev)\b"#).unwrap();
+    let mut wrong = vec![];
+    for (path, text) in shipped_sources() {
+        let is_in = |place: &&str| path.starts_with(&format!("actors/{place}"));
+        let is_exempt = is_in(&"host/src/path/") || OPENS_TRUSTED_PATHS.iter().any(is_in);
+        if is_exempt || !["host/", "executor/", "telemetry/"].iter().any(is_in) {
+            continue;
+        }
+        for (n, line) in shipped(&text) {
+            if opens.is_match(&line) && !fixed.is_match(&line) {
+                wrong.push(format!("{path}:{n}: {}", line.trim()));
+            }
+        }
+    }
+    report(
+        "an account may control the path; open it with `hale_host::path`:",
+        &wrong,
+    );
+}
+
+#[test]
+fn the_core_is_pure() {
+    let impure = Regex::new(IMPURE_NAMES).unwrap();
+    let mut wrong = vec![];
+    for (path, text) in shipped_sources() {
+        let is_core = path.starts_with("actors/") || path.starts_with("playbooks/src");
+        if !is_core || IMPURE.iter().any(|ok| path.contains(ok)) || path.ends_with("build.rs") {
+            continue;
+        }
+        for (n, line) in shipped(&text) {
+            // Key generation is the only use of the system's randomness.
+            if impure.is_match(&line) && !path.ends_with("model/src/crypto.rs") {
+                wrong.push(format!("{path}:{n}: {}", line.trim()));
+            }
+        }
+    }
+    report(
+        "pass time, bytes and randomness as parameters; I/O belongs in the paths listed in IMPURE:",
+        &wrong,
+    );
+}
+
+#[test]
+fn every_third_party_crate_has_one_home() {
+    let mut wrong = vec![];
+    let sources = shipped_sources();
+    for (krate, homes) in HOMES {
+        let named = Regex::new(&format!(
+            r"\b{krate}::|^\s*use {krate}\b|extern crate {krate}\b"
+        ))
+        .unwrap();
+        for (path, text) in &sources {
+            if homes.iter().any(|h| path.starts_with(h)) {
+                continue;
+            }
+            for (n, line) in shipped(text) {
+                if named.is_match(&line) {
+                    wrong.push(format!(
+                        "{path}:{n} names {krate}, whose home is {}",
+                        homes.join(" or ")
+                    ));
+                }
+            }
+        }
+    }
+    report(
+        "go through the crate's home, so that replacing it touches one place:",
+        &wrong,
+    );
+}
+
+#[test]
+fn files_stay_below_the_line_limit() {
+    let wrong: Vec<_> = sources()
+        .iter()
+        .filter(|(_, text)| text.lines().count() > MAX_LINES)
+        .map(|(path, text)| format!("{path}: {} lines", text.lines().count()))
+        .collect();
+    report(
+        &format!("split files over {MAX_LINES} lines by job:"),
+        &wrong,
+    );
+}
+
+#[test]
+fn shipped_code_does_not_panic() {
+    let panics =
+        Regex::new(r"\.unwrap\(\)|\.expect\(|\bpanic!\(|\btodo!|\bunimplemented!|\bdbg!").unwrap();
+    let mut wrong = vec![];
+    for (path, text) in shipped_sources() {
+        for (n, line) in shipped(&text) {
+            if panics.is_match(&line) {
+                wrong.push(format!("{path}:{n}: {}", line.trim()));
+            }
+        }
+    }
+    report("return an error instead of panicking:", &wrong);
+}
+
+#[test]
+fn every_exception_from_a_lint_has_a_reason() {
+    // The formatter may break one over several lines.
+    let exception = Regex::new(r"(?m)^\s*#!?\[(?:allow|expect)\(([^\]]*)\)\]").unwrap();
+    let mut wrong = vec![];
+    for (path, text) in sources() {
+        for found in exception.captures_iter(&text) {
+            let above = text[..found.get(0).unwrap().start()].trim_end();
+            let has_comment = above
+                .lines()
+                .last()
+                .is_some_and(|l| l.trim_start().starts_with("//"));
+            if !found[1].contains("reason") && !has_comment {
+                wrong.push(format!("{path}:{}", above.lines().count() + 1));
+            }
+        }
+    }
+    report("give a reason: `#[allow(…, reason = \"…\")]`:", &wrong);
+}
+
+#[test]
+fn comments_describe_only_the_software() {
+    let history = Regex::new(
+        r"(?i-u)\bissue #?\d|\bTODO\b|\bFIXME\b|\bXXX\b|/work/|acceptance test|the founder|helper-\d",
+    )
+    .unwrap();
+    let mut found = vec![];
+    for ending in [".rs", ".md", ".toml", ".yaml", ".sh", ".py"] {
+        files(&root(), ending, &mut found);
+    }
+    let mut wrong = vec![];
+    for path in found.iter().filter(|p| !p.ends_with("tests/repo/tidy.rs")) {
+        let text = read(path);
+        for (i, line) in text.lines().enumerate() {
+            // This line configures the lint of the same name.
+            if history.is_match(line) && line != "todo = \"warn\"" {
+                let short = path.strip_prefix(root()).unwrap().display();
+                wrong.push(format!("{short}:{}: {}", i + 1, line.trim()));
+            }
+        }
+    }
+    report(
+        "remove notes about unfinished work and the project's history:",
+        &wrong,
+    );
+}
+
+#[test]
+fn every_dependency_is_explained_in_the_architecture() {
+    let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
+    let text = fs::read_to_string(root().join("ARCHITECTURE.md")).unwrap();
+    let section = manifest.split("[workspace.dependencies]").nth(1).unwrap();
+    let section = section.split("\n[").next().unwrap();
+    let wrong: Vec<_> = section
+        .lines()
+        .filter_map(|l| l.split_once(" = ").map(|(name, _)| name.trim()))
+        // The next test checks the workspace's own crates.
+        .filter(|name| !name.starts_with('#') && !name.starts_with("hale-"))
+        .filter(|name| !text.contains(&format!("`{name}`")))
+        .map(str::to_owned)
+        .collect();
+    report(
+        "add the dependency and its purpose to ARCHITECTURE.md:",
+        &wrong,
+    );
+}
+
+#[test]
+fn only_the_memory_module_has_unsafe_code() {
+    let mut allowed = sources();
+    allowed.retain(|(path, text)| path != "tests/repo/tidy.rs" && text.contains("unsafe_code"));
+    let paths: Vec<_> = allowed.into_iter().map(|(path, _)| path).collect();
+    assert_eq!(paths, ["node/src/daemon/memory.rs"]);
+}
+
+#[test]
+fn every_crate_is_in_the_architecture_and_takes_the_lints() {
+    let text = fs::read_to_string(root().join("ARCHITECTURE.md")).unwrap();
+    let mut manifests = vec![];
+    files(&root(), "Cargo.toml", &mut manifests);
+    let mut wrong = BTreeSet::new();
+    for path in manifests.iter().filter(|p| p.parent() != Some(&root())) {
+        // A benchmark with a workspace of its own takes no part in the product's build.
+        if read(path).contains("\n[workspace]") {
+            continue;
+        }
+        let dir = path
+            .parent()
+            .unwrap()
+            .strip_prefix(root())
+            .unwrap()
+            .to_string_lossy()
+            .into_owned();
+        if !text.contains(&format!("`{dir}/`")) {
+            wrong.insert(format!("{dir} is not in ARCHITECTURE.md's code map"));
+        }
+        if !fs::read_to_string(path)
+            .unwrap()
+            .contains("[lints]\nworkspace = true")
+        {
+            wrong.insert(format!("{dir} does not inherit the workspace's lints"));
+        }
+    }
+    report(
+        "list every crate in ARCHITECTURE.md and inherit the lints:",
+        &wrong.into_iter().collect::<Vec<_>>(),
+    );
+}
