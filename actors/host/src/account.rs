@@ -22,8 +22,18 @@ pub async fn as_owner<T: Send + 'static>(
         Err(error) if Refusal::is(&error) => return Err(error),
         _ => {}
     }
-    let own = geteuid();
-    let owner = std::fs::symlink_metadata(socket).map_or(own, |m| Uid::from_raw(m.uid()));
+    match std::fs::symlink_metadata(socket) {
+        Ok(metadata) => as_user(metadata.uid(), connect).await,
+        Err(_) => Ok(connect.await),
+    }
+}
+
+/// Runs `connect` with this effective user ID, if this process is root.
+pub(crate) async fn as_user<T: Send + 'static>(
+    uid: u32,
+    connect: Pin<Box<dyn Future<Output = T> + Send>>,
+) -> io::Result<T> {
+    let (own, owner) = (geteuid(), Uid::from_raw(uid));
     if !own.is_root() || owner.is_root() {
         return Ok(connect.await);
     }

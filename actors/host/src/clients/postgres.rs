@@ -2,10 +2,12 @@
 //! refuses new ones.
 
 mod address;
+mod instance;
 mod query;
 mod values;
 
 pub use address::{Address, ConnectError, Driver};
+pub use instance::{DEFAULT_NAME, Instance};
 pub use query::Query;
 pub use values::read as read_value;
 
@@ -22,6 +24,7 @@ use std::time::{Duration, Instant};
 use tokio::time::timeout;
 use tokio_postgres::Client;
 
+const APPLICATION_NAME: &str = "hale-executor";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after a denied login, except for steps. The server logs each one as a fatal error, so
 /// frequent attempts would open an incident.
@@ -175,13 +178,7 @@ impl Databases {
         bind: Vec<Value>,
         timeout: Duration,
     ) -> Result<Vec<Value>, Error> {
-        let query = Query {
-            text,
-            bind,
-            writes: false,
-            new_connection: false,
-            timeout,
-        };
+        let query = Query::read_only(text, bind, timeout);
         let (_running, stop) = Stop::channel();
         Ok(self.run(name, &query, stop).await?.rows)
     }
@@ -193,7 +190,10 @@ impl Databases {
     pub async fn run(&self, name: &str, query: &Query<'_>, stop: Stop) -> Result<Rows, Error> {
         let (_, address) = self.config(name)?;
         if query.new_connection {
-            return query.run(&self.connect(name).await?, &address, stop).await;
+            let client = &self.connect(name).await?;
+            return query
+                .run(client, Box::pin(address.cancel(client)), stop)
+                .await;
         }
         let slot = self.slot(name);
         let mut slot = timeout(query.timeout, slot.lock()).await.map_err(|_| {
@@ -208,7 +208,10 @@ impl Databases {
             Some(client) => client,
             None => self.connect(name).await?,
         };
-        query.run(slot.insert(client), &address, stop).await
+        let client = &*slot.insert(client);
+        query
+            .run(client, Box::pin(address.cancel(client)), stop)
+            .await
     }
 
     fn of(&self, service: &ServiceName) -> Option<(&String, &DatabaseConfig)> {
@@ -256,7 +259,7 @@ impl Databases {
             to.config
                 .password((self.secrets)(secret.clone()).await.map_err(unknown)?);
         }
-        to.config.application_name("hale-executor");
+        to.config.application_name(APPLICATION_NAME);
         let connect = Box::pin(to.connect());
         let connect = async {
             match &config.peer_socket {
@@ -266,7 +269,7 @@ impl Databases {
         };
         let connected = timeout(CONNECT_TIMEOUT, connect).await;
         let (client, connection) = connected
-            .map_err(|_| timed_out())?
+            .map_err(|_| timed_out(CONNECT_TIMEOUT))?
             .map_err(|e| unknown(format!("cannot connect as the socket's owner: {e}")))?
             .map_err(|error| match error {
                 ConnectError::Settings(why) => unknown(why),
@@ -292,13 +295,13 @@ fn address(target: &Target) -> Option<Server> {
 /// leaves no error in its log.
 async fn request_tls(to: Address) -> Option<Error> {
     match timeout(CONNECT_TIMEOUT, Box::pin(to.ping())).await {
-        Err(_) => Some(timed_out()),
+        Err(_) => Some(timed_out(CONNECT_TIMEOUT)),
         Ok(error) => error.map(|e| refusal(&e)),
     }
 }
 
-fn timed_out() -> Error {
-    let why = format!("timed out after {} s", CONNECT_TIMEOUT.as_secs());
+fn timed_out(limit: Duration) -> Error {
+    let why = format!("timed out after {} s", limit.as_secs());
     Error::Connect(Refusal::Timeout, why)
 }
 

@@ -193,7 +193,14 @@ impl Address {
         Some((host, port.unwrap_or(hale_model::products::POSTGRESQL_PORT)))
     }
 
-    pub(super) fn connector(&self) -> Result<MakeRustlsConnect, String> {
+    /// Cancels the statement that a client of this server is running.
+    pub(super) async fn cancel(&self, client: &Client) {
+        if let Ok(connector) = self.connector() {
+            let _ = client.cancel_token().cancel_query(connector).await;
+        }
+    }
+
+    fn connector(&self) -> Result<MakeRustlsConnect, String> {
         let mut config = self.tls.load()?;
         config.alpn_protocols = vec![b"postgresql".to_vec()];
         Ok(MakeRustlsConnect::new(config))

@@ -1,10 +1,10 @@
 //! Runs one statement in a transaction of its own, with a timeout and cancellation.
 
-use super::Address;
 use super::values::{self, Bound};
 use crate::Stop;
 use crate::clients::{Error, MAX_ROWS, Rows};
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use serde_json::Value;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -42,24 +42,32 @@ pub struct Query<'a> {
     pub timeout: Duration,
 }
 
-impl Query<'_> {
-    /// Runs the statement. A stop request cancels it on the server too.
+impl<'a> Query<'a> {
+    /// Returns a query for a read-only transaction.
+    pub fn read_only(text: &'a str, bind: Vec<Value>, timeout: Duration) -> Self {
+        Self {
+            text,
+            bind,
+            writes: false,
+            new_connection: false,
+            timeout,
+        }
+    }
+
+    /// Runs the statement. After a stop request, `cancel` ends it on the server too.
     pub(super) async fn run(
         &self,
         client: &Client,
-        address: &Address,
+        cancel: BoxFuture<'_, ()>,
         mut stop: Stop,
     ) -> Result<Rows, Error> {
-        let cancel = client.cancel_token();
         let mut work = Box::pin(self.in_transaction(client));
         tokio::select! {
             rows = &mut work => return rows,
             () = stop.requested() => {}
         }
         if self.writes || timeout(CANCEL_DELAY, &mut work).await.is_err() {
-            if let Ok(connector) = address.connector() {
-                let _ = timeout(CANCEL_TIMEOUT, Box::pin(cancel.cancel_query(connector))).await;
-            }
+            let _ = timeout(CANCEL_TIMEOUT, cancel).await;
             let _ = timeout(CANCEL_TIMEOUT, &mut work).await;
         }
         Err(Error::Interrupted)

@@ -1,0 +1,177 @@
+//! Logs in to a local server as the account that runs it, by peer authentication.
+//!
+//! Root lends nothing here: it connects as an account only to a socket which that account owns and
+//! listens on, by a path that no other account has redirected, and it sends no password.
+
+use super::{CONNECT_TIMEOUT, Query, refusal, timed_out};
+use crate::clients::{Error, Refusal, Rows};
+use crate::path::{self, Access, Last};
+use crate::{Stop, account};
+use procfs::process::{FDTarget, Process};
+use serde_json::Value;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::io::AsyncReadExt;
+use tokio::net::UnixStream;
+use tokio::time::timeout;
+use tokio_postgres::{Client, Config, NoTls};
+
+/// The usual name of the superuser, of its account and of the maintenance database.
+pub const DEFAULT_NAME: &str = "postgres";
+const SOCKET_PREFIX: &str = ".s.PGSQL.";
+/// The owner of a database must not choose the functions that a superuser calls.
+const SESSION_OPTIONS: &str = "-c search_path=pg_catalog -c role=none";
+/// Any account can run a server, so its responses are bounded.
+const MAX_RESPONSE_BYTES: u64 = 16 << 20;
+
+/// A server on this host. Each statement gets a connection of its own.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Instance {
+    socket: PathBuf,
+    /// The account that must own the socket, if it is known.
+    uid: Option<u32>,
+    /// The role, unless it is named after the account.
+    role: Option<String>,
+    database: String,
+}
+
+impl Instance {
+    /// Returns the server behind a socket, such as `/run/postgresql/.s.PGSQL.5433`.
+    pub fn at(socket: impl Into<PathBuf>) -> Self {
+        Self {
+            socket: socket.into(),
+            uid: None,
+            role: None,
+            database: DEFAULT_NAME.into(),
+        }
+    }
+
+    /// Returns the server of a process, which is its postmaster or one of its backends.
+    ///
+    /// # Errors
+    /// With [`Refusal::Down`] if the process has exited, and with [`Refusal::Unknown`] if it cannot
+    /// be read or the server has no Unix socket.
+    pub fn of_process(pid: i32) -> Result<Self, Error> {
+        let find = || {
+            let process = Process::new(pid)?;
+            let (status, sockets) = (process.status()?, procfs::net::unix()?);
+            for pid in [pid, status.ppid] {
+                for file in Process::new(pid)?.fd()?.flatten() {
+                    let FDTarget::Socket(inode) = file.target else {
+                        continue;
+                    };
+                    let entry = sockets.iter().find(|socket| socket.inode == inode);
+                    let path = entry.and_then(|socket| socket.path.as_deref());
+                    if let Some(path) = path.filter(|path| port_of(path).is_some()) {
+                        return Ok(Some(Self::at(path).owned_by(status.euid)));
+                    }
+                }
+            }
+            Ok(None)
+        };
+        let (refusal, why) = match find() {
+            Ok(Some(instance)) => return Ok(instance),
+            Ok(None) => (Refusal::Unknown, "its server has no Unix socket".into()),
+            Err(procfs::ProcError::NotFound(_)) => (Refusal::Down, "it has exited".into()),
+            Err(error) => (Refusal::Unknown, error.to_string()),
+        };
+        Err(Error::Connect(refusal, format!("process {pid}: {why}")))
+    }
+
+    fn owned_by(mut self, uid: u32) -> Self {
+        self.uid = Some(uid);
+        self
+    }
+
+    /// Runs a query in a read-only transaction, and returns its rows as objects.
+    ///
+    /// # Errors
+    /// As for [`Self::run`], or with [`Refusal::Timeout`] if login and query exceed `limit`.
+    pub async fn read(
+        &self,
+        text: &str,
+        bind: Vec<Value>,
+        limit: Duration,
+    ) -> Result<Vec<Value>, Error> {
+        let (_running, stop) = Stop::channel();
+        let query = Query::read_only(text, bind, limit);
+        let rows = timeout(limit, Box::pin(self.run(&query, stop))).await;
+        Ok(rows.map_err(|_| timed_out(limit))??.rows)
+    }
+
+    /// Runs a statement with `pg_catalog` as its search path.
+    ///
+    /// # Errors
+    /// If there is no connection, the statement fails or a stop request cancels it.
+    pub async fn run(&self, query: &Query<'_>, stop: Stop) -> Result<Rows, Error> {
+        let client = timeout(CONNECT_TIMEOUT, Box::pin(self.connect())).await;
+        let client = client.map_err(|_| timed_out(CONNECT_TIMEOUT))??;
+        let cancel = async {
+            if let Ok((stream, _)) = self.open().await {
+                let _ = client.cancel_token().cancel_query_raw(stream, NoTls).await;
+            }
+        };
+        query.run(&client, Box::pin(cancel), stop).await
+    }
+
+    async fn connect(&self) -> Result<Client, Error> {
+        let (stream, uid) = self.open().await?;
+        let role = self.role.clone().or_else(|| account::name(uid));
+        let role = role.as_deref().unwrap_or(DEFAULT_NAME);
+        match self.log_in(stream, role).await {
+            // `initdb --username=postgres` creates no role for the account.
+            Err(Error::Connect(Refusal::Denied, _))
+                if self.role.is_none() && role != DEFAULT_NAME =>
+            {
+                self.log_in(self.open().await?.0, DEFAULT_NAME).await
+            }
+            result => result,
+        }
+    }
+
+    async fn log_in(&self, stream: UnixStream, role: &str) -> Result<Client, Error> {
+        let (reader, writer) = stream.into_split();
+        let stream = tokio::io::join(reader.take(MAX_RESPONSE_BYTES), writer);
+        let mut config = Config::new();
+        config.user(role).dbname(&self.database);
+        config.application_name(super::APPLICATION_NAME);
+        config.options(SESSION_OPTIONS);
+        let connected = config.connect_raw(stream, NoTls).await;
+        let (client, connection) = connected.map_err(|error| refusal(&error))?;
+        // The task ends when the client is dropped.
+        tokio::spawn(connection);
+        Ok(client)
+    }
+
+    /// Opens the socket as its owner, and returns the owner's ID too.
+    async fn open(&self) -> Result<(UnixStream, u32), Error> {
+        let open = async {
+            let socket = path::resolve(&self.socket, Last::Follow)?;
+            let uid = socket.metadata()?.uid();
+            if !socket.may_be_passed_on() || self.uid.is_some_and(|expected| expected != uid) {
+                return Err(io::Error::other("it leads to another account's socket"));
+            }
+            let connect = UnixStream::connect(socket.pinned_path(Access::Connect)?);
+            let stream = account::as_user(uid, Box::pin(connect)).await??;
+            if stream.peer_cred()?.uid() != uid {
+                return Err(io::Error::other("its owner does not run the server"));
+            }
+            Ok((stream, uid))
+        };
+        open.await.map_err(|error| {
+            let refusal = match error.kind() {
+                ErrorKind::NotFound | ErrorKind::ConnectionRefused => Refusal::Down,
+                _ => Refusal::Unknown,
+            };
+            Error::Connect(refusal, format!("{}: {error}", self.socket.display()))
+        })
+    }
+}
+
+/// Returns the port in the name of a server's socket. An abstract socket has no owner to check.
+fn port_of(socket: &Path) -> Option<u16> {
+    let name = socket.file_name().filter(|_| socket.is_absolute())?;
+    name.to_str()?.strip_prefix(SOCKET_PREFIX)?.parse().ok()
+}
