@@ -10,6 +10,7 @@ pub mod belonging;
 pub mod clients;
 pub mod command;
 pub mod config_test;
+mod error;
 pub mod facts;
 pub mod files;
 pub mod health;
@@ -26,6 +27,7 @@ pub mod unit;
 
 pub use clients::Clients;
 pub use command::{Error, Output, Runner};
+pub use error::{Optional, ReadError};
 pub use journal::Journal;
 pub use stop::Stop;
 pub use systemd::{Properties, Systemd};

@@ -1,14 +1,34 @@
-//! Reads processes and their files and sockets. Everything but [`sockets::all`] blocks.
+//! The only reader of `/proc` and `/sys`. Everything but [`sockets::all`] blocks.
+//!
+//! | To read | Use |
+//! | --- | --- |
+//! | one process | [`of`] or [`own`], as in `proc::of(pid).stat().optional()?` |
+//! | many processes | [`list`], [`processes`], [`select`], [`in_unit`] |
+//! | listening sockets, addresses | [`net`] |
+//! | connections with their peers and traffic | [`sockets`] |
+//! | mounts, kernel parameters, control groups | [`mounts`], [`sysctl`], [`cgroup`] |
 
+pub mod cgroup;
 pub mod data_files;
+mod descriptor;
+mod file;
 pub mod file_locks;
+pub mod mounts;
+pub mod net;
+mod process;
 pub mod requests;
 pub mod sockets;
+pub mod sysctl;
 pub mod usage;
 
 pub use crate::belonging::{is_in_unit, is_instance_of, unit_of};
+pub use descriptor::{Descriptor, DescriptorInfo, fd_link};
+pub use process::{Limits, Process, ProcessDir, View, of, own};
+pub use procfs::process::{Io, Status};
 
+use crate::{Optional, ReadError};
 use hale_model::products;
+use rustix::time::{ClockId, clock_gettime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -17,40 +37,56 @@ use std::time::Duration;
 
 /// The kernel's clock for processes: USER_HZ is 100 on every architecture Linux runs on.
 pub const TICKS_PER_SECOND: f64 = 100.0;
-/// The longest prefix of a command line that is matched, in bytes.
-const MAX_CMDLINE_BYTES: usize = 16 << 10;
-/// The flag of a kernel thread in /proc/PID/stat (PF_KTHREAD).
-const KERNEL_THREAD: u64 = 0x0020_0000;
+/// The mount points of the kernel's own file systems.
+pub const KERNEL_DIRS: [&str; 2] = ["/proc", "/sys"];
 
-/// One process, as /proc shows it (proc(5)).
-#[derive(Debug, Clone, PartialEq)]
-pub struct Process {
-    /// Its ID.
-    pub pid: i32,
-    /// The ID of its parent.
-    pub parent: i32,
-    /// The first 15 bytes of its name.
-    pub name: String,
-    /// Its state, as in ps(1).
-    pub state: char,
-    flags: u64,
-    /// The CPU time that it has used.
-    pub cpu_ticks: u64,
-    /// The start time since boot. With the PID, it identifies a process until the next boot.
-    pub started_ticks: u64,
+/// Returns whether a path is in one of [`KERNEL_DIRS`].
+pub fn is_kernel_path(path: impl AsRef<Path>) -> bool {
+    KERNEL_DIRS.iter().any(|dir| path.as_ref().starts_with(dir))
 }
 
-impl Process {
-    /// Returns whether this is init, a kernel thread or the node itself.
-    pub fn is_protected(&self) -> bool {
-        self.pid <= 2 || self.flags & KERNEL_THREAD != 0 || self.pid == std::process::id() as i32
-    }
-
-    /// Returns its age in seconds, given the host's [`uptime`].
-    pub fn age(&self, uptime: f64) -> f64 {
-        uptime - self.started_ticks as f64 / TICKS_PER_SECOND
-    }
+/// Returns the PIDs of all processes.
+pub fn list() -> Result<Vec<i32>, ReadError> {
+    let pids = file::numbers("/proc").optional()?;
+    pids.filter(|pids| !pids.is_empty())
+        .ok_or_else(|| ReadError::Unreadable("/proc is not mounted".into()))
 }
+
+/// Returns all processes that this account may see.
+pub fn processes() -> Result<Vec<Process>, ReadError> {
+    let read = |pid| of(pid).stat().if_visible().transpose();
+    list()?.into_iter().filter_map(read).collect()
+}
+
+/// Returns those of the processes that still exist.
+pub fn existing(pids: &[i32]) -> Result<Vec<Process>, ReadError> {
+    let read = |pid: &i32| of(*pid).stat().optional().transpose();
+    pids.iter().filter_map(read).collect()
+}
+
+/// Returns the processes that pass a test, without those that exit during it.
+pub fn select(mut test: impl FnMut(i32) -> Result<bool, ReadError>) -> Result<Vec<i32>, ReadError> {
+    let mut selected = vec![];
+    for pid in list()? {
+        if test(pid).optional()? == Some(true) {
+            selected.push(pid);
+        }
+    }
+    Ok(selected)
+}
+
+/// Returns the processes of a unit.
+pub fn in_unit(unit: &str) -> Result<Vec<i32>, ReadError> {
+    select(|pid| of(pid).is_in_unit(unit))
+}
+
+/// Returns the seconds since boot, by the clock of [`Process::start_time`].
+pub fn uptime() -> f64 {
+    let now = clock_gettime(ClockId::Boottime);
+    now.tv_sec as f64 + now.tv_nsec as f64 / 1e9
+}
+
+// The functions below that return no `Result` read "unreadable" as "absent". Use those above.
 
 /// Returns all processes.
 pub fn all() -> Vec<Process> {
@@ -188,45 +224,12 @@ pub fn is_on_host(pid: i32) -> bool {
 
 /// Reads a process; `None` if it does not exist.
 pub fn read(pid: i32) -> Option<Process> {
-    parse(
-        pid,
-        &String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/stat")).ok()?),
-    )
-}
-
-/// Parses `/proc/PID/stat`. The name is in parentheses and may itself contain parentheses.
-pub fn parse(pid: i32, stat: &str) -> Option<Process> {
-    let (head, rest) = stat.rsplit_once(')')?;
-    let name = head.split_once('(')?.1.to_owned();
-    let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
-    // Field n of proc(5) is at n - 3 after the name.
-    let number = |n: usize| fields.get(n - 3)?.parse::<u64>().ok();
-    Some(Process {
-        pid,
-        name,
-        state: fields.first()?.chars().next()?,
-        parent: fields.get(1)?.parse().ok()?,
-        flags: number(9)?,
-        cpu_ticks: number(14)?.saturating_add(number(15)?),
-        started_ticks: number(22)?,
-    })
+    of(pid).stat().ok()
 }
 
 /// Returns the start of a process's command line, joined by spaces.
 pub fn cmdline(pid: i32) -> String {
-    let mut bytes = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    bytes.truncate(MAX_CMDLINE_BYTES);
-    let text = String::from_utf8_lossy(&bytes).replace('\0', " ");
-    text.trim_end().to_owned()
-}
-
-/// Returns the seconds since boot.
-pub fn uptime() -> f64 {
-    let text = fs::read_to_string("/proc/uptime").unwrap_or_default();
-    text.split_ascii_whitespace()
-        .next()
-        .and_then(|s| s.parse().ok())
-        .unwrap_or(0.0)
+    of(pid).cmdline().unwrap_or_default()
 }
 
 /// Returns the processes with this name.
@@ -300,23 +303,5 @@ mod tests {
         ] {
             assert!(!is_application(unit, program), "{unit}");
         }
-    }
-
-    #[test]
-    fn a_name_with_parentheses_is_read_whole() {
-        let stat = "42 (a) b (c)) S 7 42 42 0 -1 4194560 1 2 3 4 10 20 0 0 20 0 1 0 555 9 9";
-        let p = parse(42, stat).unwrap();
-        assert_eq!((p.name.as_str(), p.state, p.parent), ("a) b (c)", 'S', 7));
-        assert_eq!(
-            (p.cpu_ticks, p.started_ticks, p.flags),
-            (30, 555, 4_194_560)
-        );
-        assert!(parse(1, "garbage").is_none() && parse(1, "1 (x) S").is_none());
-    }
-
-    #[test]
-    fn the_first_process_the_kernel_and_this_node_are_never_touched() {
-        assert!(read(1).is_some_and(|p| p.is_protected()));
-        assert!(read(std::process::id() as i32).is_some_and(|p| p.is_protected()));
     }
 }

@@ -4,29 +4,47 @@
 //! manager creates those levels. Deeper ones may be delegated to a user or a container, so their
 //! names are ignored, as in `sd_pid_get_unit(3)`.
 
-use crate::proc;
+use crate::ReadError;
+use crate::proc::{self, ProcessDir};
 use std::sync::LazyLock;
 
 /// The system manager's root. It is empty unless this host is a container without a cgroup namespace.
 static ROOT: LazyLock<String> = LazyLock::new(|| root_of(&proc::groups(1)).to_owned());
 
-/// Returns whether a process is in a unit. As in systemd, a name without a type is a service.
+impl ProcessDir {
+    /// Returns whether it is in a unit. As in systemd, a name without a type is a service.
+    pub fn is_in_unit(self, unit: &str) -> Result<bool, ReadError> {
+        let is_it = |name: &str| name == unit || name.strip_suffix(".service") == Some(unit);
+        Ok(units(&self.cgroup_table()?, &ROOT).any(is_it))
+    }
+
+    /// Returns whether it is in an instance of a template, whose name ends with `@`.
+    pub fn is_instance_of(self, template: &str) -> Result<bool, ReadError> {
+        Ok(units(&self.cgroup_table()?, &ROOT).any(|name| name.starts_with(template)))
+    }
+
+    /// Returns the system's service that contains it. For a user's own units, that is
+    /// `user@UID.service`.
+    pub fn unit(self) -> Result<Option<String>, ReadError> {
+        let groups = self.cgroup_table()?;
+        let service = units(&groups, &ROOT).find(|name| name.ends_with(".service"));
+        Ok(service.map(str::to_owned))
+    }
+}
+
+/// Returns whether a process is known to be in a unit.
 pub fn is_in_unit(pid: i32, unit: &str) -> bool {
-    let is_it = |name: &str| name == unit || name.strip_suffix(".service") == Some(unit);
-    units(&proc::groups(pid), &ROOT).any(is_it)
+    proc::of(pid).is_in_unit(unit) == Ok(true)
 }
 
-/// Returns whether a process is in an instance of a template, whose name ends with `@`.
+/// Returns whether a process is known to be in an instance of a template.
 pub fn is_instance_of(pid: i32, template: &str) -> bool {
-    units(&proc::groups(pid), &ROOT).any(|name| name.starts_with(template))
+    proc::of(pid).is_instance_of(template) == Ok(true)
 }
 
-/// Returns the system's service that contains a process. For a user's own units, that is
-/// `user@UID.service`.
+/// Returns the service that is known to contain a process.
 pub fn unit_of(pid: i32) -> Option<String> {
-    let groups = proc::groups(pid);
-    let service = units(&groups, &ROOT).find(|name| name.ends_with(".service"));
-    service.map(str::to_owned)
+    proc::of(pid).unit().ok()?
 }
 
 /// Returns the path in systemd's hierarchy, given the text of `/proc/PID/cgroup`.

@@ -1,0 +1,108 @@
+//! Reads the kernel's tables of sockets, addresses and neighbors (proc_net(5)).
+
+pub use procfs::net::{TcpNetEntry as TcpSocket, TcpState};
+
+use super::{Descriptor, file};
+use crate::{Optional, ReadError};
+use std::collections::HashMap;
+use std::net::{IpAddr, Ipv6Addr};
+use std::path::PathBuf;
+
+/// Returns the TCP sockets in every state.
+pub fn tcp() -> Result<Vec<TcpSocket>, ReadError> {
+    let failed = |e| ReadError::procfs("the TCP sockets", e);
+    let mut all = procfs::net::tcp().map_err(failed)?;
+    // The table is absent if IPv6 is disabled.
+    let v6 = procfs::net::tcp6().map_err(failed).optional()?;
+    all.extend(v6.unwrap_or_default());
+    Ok(all)
+}
+
+/// Returns the listening TCP sockets. The `rx_queue` of each is its backlog.
+pub fn listeners() -> Result<Vec<TcpSocket>, ReadError> {
+    let mut all = tcp()?;
+    all.retain(|socket| socket.state == TcpState::Listen);
+    Ok(all)
+}
+
+/// Returns the sockets that listen on a port.
+pub fn listeners_on(port: u16) -> Result<Vec<TcpSocket>, ReadError> {
+    let mut all = listeners()?;
+    all.retain(|socket| socket.local_address.port() == port);
+    Ok(all)
+}
+
+/// Returns whether a process is seen to have one of the sockets open. Only root sees the
+/// descriptors of other users.
+pub fn is_holder(pid: i32, sockets: &[TcpSocket]) -> Result<bool, ReadError> {
+    let open = super::of(pid).descriptors().if_visible()?;
+    let mut inodes = open.iter().flatten().filter_map(Descriptor::socket_inode);
+    Ok(inodes.any(|inode| sockets.iter().any(|socket| socket.inode == inode)))
+}
+
+/// Returns the processes that are seen to have one of the sockets open.
+pub fn holders(sockets: &[TcpSocket]) -> Result<Vec<i32>, ReadError> {
+    super::select(|pid| Ok(!sockets.is_empty() && is_holder(pid, sockets)?))
+}
+
+/// Returns the paths to which UNIX sockets are bound, by inode. Abstract sockets are omitted.
+pub fn unix_paths() -> Result<HashMap<u64, PathBuf>, ReadError> {
+    // `procfs` cuts a path at a space, and rejects the whole table if one has a newline.
+    let parse = |line: &str| {
+        let (fields, path) = line.split_at(line.find(" /")? + 1);
+        let mut fields = fields.split_ascii_whitespace();
+        let inode = fields.nth(6)?.parse().ok()?;
+        fields.next().is_none().then(|| (inode, path.into()))
+    };
+    let table = file::text("/proc/net/unix")?;
+    Ok(table.lines().filter_map(parse).collect())
+}
+
+/// Returns the addresses of this host's interfaces, without loopback addresses. IPv4 comes first.
+pub fn own_addresses() -> Result<Vec<IpAddr>, ReadError> {
+    let v4 = file::text("/proc/net/fib_trie")?;
+    let v6 = file::text("/proc/net/if_inet6").optional()?;
+    Ok(parse_addresses(&v4, &v6.unwrap_or_default()))
+}
+
+fn parse_addresses(fib_trie: &str, if_inet6: &str) -> Vec<IpAddr> {
+    let pairs = fib_trie.lines().zip(fib_trie.lines().skip(1));
+    let local = pairs.filter(|(_, route)| route.trim() == "/32 host LOCAL");
+    let v4 = local.filter_map(|(leaf, _)| leaf.rsplit(' ').next()?.parse().ok());
+    let bits = |line: &str| u128::from_str_radix(line.get(..32)?, 16).ok();
+    let v6 = if_inet6.lines().filter_map(bits).map(Ipv6Addr::from_bits);
+    let mut all: Vec<IpAddr> = v4.chain(v6.map(IpAddr::V6)).collect();
+    let mut seen = std::collections::BTreeSet::new();
+    all.retain(|address| !address.is_loopback() && seen.insert(*address));
+    all
+}
+
+/// Returns whether an interface is administratively up (`IFF_UP`).
+pub fn is_interface_up(name: &str) -> Result<bool, ReadError> {
+    let path = format!("/sys/class/net/{name}/flags");
+    let flags = u32::from_str_radix(file::text(&path)?.trim().trim_start_matches("0x"), 16);
+    Ok(flags.map_err(|e| ReadError::malformed(path, e))? & 1 != 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::net::UnixListener;
+
+    #[test]
+    fn an_unusual_socket_name_does_not_hide_the_others() {
+        let directory = tempfile::tempdir().unwrap();
+        let paths = ["a b", "c\nd"].map(|name| directory.path().join(name));
+        let _bound = paths.each_ref().map(|p| UnixListener::bind(p).unwrap());
+        assert!(unix_paths().unwrap().values().any(|path| *path == paths[0]));
+    }
+
+    #[test]
+    fn own_addresses_exclude_loopback_and_broadcast() {
+        let v4 = "|-- 10.0.0.5\n /32 host LOCAL\n|-- 10.0.0.255\n /32 link BROADCAST\n";
+        let v6 = "00000000000000000000000000000001 01 80 10 80 lo\n\
+                  fd000000000000000000000000000005 02 40 00 80 eth0\n";
+        let all = parse_addresses(&v4.repeat(2), v6);
+        assert_eq!(format!("{all:?}"), "[10.0.0.5, fd00::5]");
+    }
+}
