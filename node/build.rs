@@ -1,25 +1,15 @@
-//! Packs the headers of the built-in playbooks, and sets a linker option.
+//! Sets a linker option.
 
-use hale_playbooks::Header;
 use std::env::var;
-use std::error::Error;
 use std::path::Path;
 use std::process::Command;
 
-fn main() -> Result<(), Box<dyn Error>> {
+fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     if var("PROFILE").is_ok_and(|profile| profile == "release") && links_with_lld() {
         // Merges identical functions, which makes the binary smaller.
         println!("cargo::rustc-link-arg-bins=-Wl,--icf=all");
     }
-    let playbooks = hale_playbooks::built_in_playbooks();
-    let headers: Vec<Header> = playbooks.map(|p| Header::from(&p)).collect();
-    let packed = Header::pack(&headers)?;
-    if Header::unpack(&packed)? != headers {
-        return Err("the playbook headers change when they are packed".into());
-    }
-    std::fs::write(Path::new(&var("OUT_DIR")?).join("headers.deflate"), packed)?;
-    Ok(())
 }
 
 /// Returns whether rustc uses its own LLD. GNU ld rejects the option.

@@ -177,7 +177,7 @@ async fn run_fault(
         loss::move_leadership_away(world, screen).await?;
     }
     let broken = Instant::now();
-    let began_at = crate::support::now();
+    let began_at = hale_node::support::now();
     fault.break_it(world).await?;
     let mut follower = story::Follower {
         world,

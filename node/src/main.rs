@@ -1,5 +1,5 @@
 //! The `hale` binary.
 
 fn main() -> std::process::ExitCode {
-    hale_node::main()
+    hale_cli::main()
 }

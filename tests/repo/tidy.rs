@@ -73,11 +73,11 @@ const HOMES: &[(&str, &[&str])] = &[
             "actors/telemetry/src/receivers/access.rs",
             "node/api/src/tls.rs",
             "node/gateway/src/listener.rs",
-            "node/src/support/tls.rs",
+            "node/daemon/src/support/tls.rs",
             "chaos/src/commands/real.rs",
         ],
     ),
-    ("jsonwebtoken", &["node/src/service/oidc/"]),
+    ("jsonwebtoken", &["node/daemon/src/service/oidc/"]),
     ("foca", &["node/membership/"]),
     ("ractor_cluster", &["node/gateway/"]),
     ("openraft", &["node/consensus/"]),
@@ -87,7 +87,7 @@ const HOMES: &[(&str, &[&str])] = &[
         &[
             "node/consensus/src/store.rs",
             "node/consensus/src/store/",
-            "node/src/storage/",
+            "node/daemon/src/storage/",
         ],
     ),
     ("tokio_tungstenite", &["node/notify/src/notifiers/slack/"]),
@@ -99,9 +99,12 @@ const HOMES: &[(&str, &[&str])] = &[
     ("indicatif", &["node/src/", "chaos/src/commands/"]),
     ("tappers", &["chaos/src/real/line.rs"]),
     ("todc_utils", &["chaos/src/linear.rs"]),
-    ("libc", &["node/src/daemon/memory.rs"]),
-    ("toml", &["node/src/config/"]),
-    ("tracing_subscriber", &["node/src/support/logging.rs"]),
+    ("libc", &["node/daemon/src/daemon/memory.rs"]),
+    ("toml", &["node/daemon/src/config/"]),
+    (
+        "tracing_subscriber",
+        &["node/daemon/src/support/logging.rs"],
+    ),
 ];
 
 /// The only paths in an actor crate that may do I/O, spawn tasks, read a clock or use randomness.
@@ -268,7 +271,7 @@ fn crate_dependencies_point_down() {
         }
     }
     report(
-        "use a port that node/src/pipeline/ supplies instead:",
+        "use a port that node/daemon/src/pipeline/ supplies instead:",
         &wrong,
     );
 }
@@ -592,7 +595,7 @@ fn only_the_memory_module_has_unsafe_code() {
     let mut allowed = sources();
     allowed.retain(|(path, text)| path != "tests/repo/tidy.rs" && text.contains("unsafe_code"));
     let paths: Vec<_> = allowed.into_iter().map(|(path, _)| path).collect();
-    assert_eq!(paths, ["node/src/daemon/memory.rs"]);
+    assert_eq!(paths, ["node/daemon/src/daemon/memory.rs"]);
 }
 
 #[test]

@@ -7,8 +7,8 @@ use super::{
     why_not,
 };
 use super::{notify, silence};
-use crate::support::text::MAX_WIDTH;
 use clap::{Args, Parser, Subcommand};
+use hale_node::support::text::MAX_WIDTH;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -126,7 +126,7 @@ A standalone node keeps its data and becomes the first member at its next start.
     #[command(subcommand, hide = true)]
     DemoService(DemoServiceCommand),
     /// Run one playbook command for the node, inside a transient systemd unit
-    #[command(name = crate::pipeline::step_helper::SUBCOMMAND, hide = true)]
+    #[command(name = hale_node::pipeline::step_helper::SUBCOMMAND, hide = true)]
     StepHelper {
         /// Name of the unit
         unit: String,

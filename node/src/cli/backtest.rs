@@ -128,7 +128,8 @@ pub(super) async fn run(args: BacktestArgs, out: &Out) -> Result<ExitCode, CliEr
         learn_days: args.learn_days.clamp(0.0, 3650.0),
         ..Settings::default()
     };
-    let (library, _) = crate::library::Library::load(&crate::config::PlaybooksConfig::default());
+    let (library, _) =
+        hale_node::library::Library::load(&hale_node::config::PlaybooksConfig::default());
     let entries = library.entries();
     let bar = if out.shows_progress() {
         ProgressBar::new(0)

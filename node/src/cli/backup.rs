@@ -3,8 +3,8 @@
 use super::client::Stream;
 use super::out::{Out, Style, ago, count, many, size};
 use super::{CliError, Client};
-use crate::cluster::backup::Backup;
 use clap::Args;
+use hale_node::cluster::backup::Backup;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 use std::fs::{File, OpenOptions};
@@ -193,7 +193,9 @@ impl Part {
         let unread = |e| failed(&self.path, e);
         let file = File::open(&self.path).map_err(unread)?;
         let read =
-            crate::cluster::backup::read(io::BufReader::with_capacity(1 << 20, file), |_| Ok(()));
+            hale_node::cluster::backup::read(io::BufReader::with_capacity(1 << 20, file), |_| {
+                Ok(())
+            });
         read.map_err(|e| {
             CliError::offline(
                 e,

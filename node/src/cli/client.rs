@@ -2,9 +2,9 @@
 
 use super::saved_login::SavedLogin;
 use super::{CliError, Globals};
-use crate::support::tls::read_certificates;
 use hale_api::{ErrorBody, ErrorView, Status};
 use hale_model::access::UserToken;
+use hale_node::support::tls::read_certificates;
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -203,7 +203,7 @@ impl Client {
 
 fn data_dir(globals: &Globals) -> std::path::PathBuf {
     let given = globals.data_dir.clone();
-    given.unwrap_or_else(crate::storage::data_dir::default_data_dir)
+    given.unwrap_or_else(hale_node::storage::data_dir::default_data_dir)
 }
 
 fn announced(dir: &Path) -> Result<Announced, CliError> {

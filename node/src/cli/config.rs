@@ -3,11 +3,11 @@
 use super::CliError;
 use super::args::Globals;
 use super::out::{Out, Style};
-use crate::config::{Config, PlaybooksConfig};
-use crate::daemon::{self, ConfigSource, NodeError, Overrides};
-use crate::library::{Library, PublishedFiles};
-use crate::storage::data_dir::default_data_dir;
 use clap::{Args, Subcommand};
+use hale_node::config::{Config, PlaybooksConfig};
+use hale_node::daemon::{self, ConfigSource, NodeError, Overrides};
+use hale_node::library::{Library, PublishedFiles};
+use hale_node::storage::data_dir::default_data_dir;
 use hale_playbooks::Finding;
 use serde_json::json;
 use std::path::PathBuf;

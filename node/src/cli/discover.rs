@@ -2,12 +2,12 @@
 
 use super::CliError;
 use super::out::Out;
-use crate::config::Config;
-use crate::config::found::to_toml;
-use crate::daemon::{Discovery, NodeError, machine_name};
-use crate::support::text;
 use clap::Args;
 use hale_model::SourceState;
+use hale_node::config::Config;
+use hale_node::config::found::to_toml;
+use hale_node::daemon::{Discovery, NodeError, machine_name};
+use hale_node::support::text;
 use serde_json::{Value, json};
 use std::process::ExitCode;
 

@@ -5,12 +5,13 @@ use super::args::{
     NodeArgs,
 };
 use super::baseline::BaselineCommand;
-use crate::daemon::{ConfigSource, Overrides};
 use crate::offline::replay;
-use crate::pipeline::step_helper;
-use crate::support::tls;
-use crate::{cli, daemon, demo};
+use crate::{cli, demo};
 use clap::Parser;
+use hale_node::daemon;
+use hale_node::daemon::{ConfigSource, Overrides};
+use hale_node::pipeline::step_helper;
+use hale_node::support::tls;
 use std::error::Error;
 use std::process::ExitCode;
 use std::time::Duration;

@@ -3,11 +3,11 @@
 use super::client::part;
 use super::out::{Out, Style, Table, age, ago, maybe, plain};
 use super::{CliError, Client, cluster_summary, ok_unless, period, why};
-use crate::config::DecisionConfig;
 use clap::{Args, ValueEnum};
 use hale_api::{Code, IncidentRow, IncidentView, Incidents};
 use hale_model::ledger::ApprovalState;
 use hale_model::{HostName, IncidentState, OutcomeStatus, Route, Severity, Timestamp};
+use hale_node::config::DecisionConfig;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};

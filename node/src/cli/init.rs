@@ -3,10 +3,10 @@
 use super::args::Globals;
 use super::out::Out;
 use super::{CliError, Client, operator};
-use crate::config::Config;
-use crate::daemon::{self, InitResult, NodeError};
 use hale_api::identity::{AddUserRequest, LocalTokenRequest, NewUser, Policies};
 use hale_model::access::{LocalTokenScope, Role, Selector};
+use hale_node::config::Config;
+use hale_node::daemon::{self, InitResult, NodeError};
 use reqwest::Method;
 use std::path::{Path, PathBuf};
 

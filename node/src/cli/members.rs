@@ -3,9 +3,9 @@
 use super::client::part;
 use super::out::{Out, Style, Table, count, maybe, plain};
 use super::{CliError, Client, ok_unless, operator};
-use crate::support::text::clean;
 use clap::Args;
 use hale_api::{Code, MemberName, MemberState, MemberView, Problem, RemoveRequest, Seat};
+use hale_node::support::text::clean;
 use reqwest::Method;
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;

@@ -2,9 +2,9 @@
 //! node cannot send control sequences to the terminal.
 
 use super::CliError;
-use crate::support::text::{self, MAX_WIDTH, clean};
-use crate::support::{now, with_causes};
 use hale_model::Timestamp;
+use hale_node::support::text::{self, MAX_WIDTH, clean};
+use hale_node::support::{now, with_causes};
 use serde::Serialize;
 use std::error::Error;
 use std::fmt::Write as _;

@@ -1,10 +1,10 @@
 //! The `--from` and `--until` options.
 
 use super::CliError;
-use crate::support::now;
 use clap::Args;
 use hale_audit::log::Filter;
 use hale_model::Timestamp;
+use hale_node::support::now;
 use std::time::Duration;
 
 const DAY: Duration = Duration::from_secs(86_400);

@@ -2,10 +2,10 @@
 
 use super::out::{Out, Style, Table, ago, plain};
 use super::{CliError, Client, operator};
-use crate::library::{self, PublishedFiles};
 use clap::Args;
 use hale_api::{PlaybookVersions, PublishRequest, Published, RevertRequest};
 use hale_model::PlaybookName;
+use hale_node::library::{self, PublishedFiles};
 use reqwest::Method;
 use std::collections::BTreeMap;
 use std::io;

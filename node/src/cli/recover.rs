@@ -2,13 +2,13 @@
 
 use super::out::{Out, Style, Table, ago, count, many, plain};
 use super::{CliError, Globals};
-use crate::cluster::address_book::AddressBook;
-use crate::storage::data_dir::{self, DataDir};
 use clap::Args;
 use hale_audit::log::Options;
 use hale_consensus::recovery::{self, Recovered, RecoveryError, Survey};
 use hale_consensus::{SegmentChain, StoreError};
 use hale_model::{HostName, Keypair, NodeId, Timestamp};
+use hale_node::cluster::address_book::AddressBook;
+use hale_node::storage::data_dir::{self, DataDir};
 use serde_json::{Value, json};
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -80,7 +80,7 @@ pub(super) fn run(args: RecoverArgs, globals: &Globals, out: &Out) -> Result<Exi
         args.yes,
         "hale recover --as-sole-voter --yes",
     )?;
-    let now = crate::support::now();
+    let now = hale_node::support::now();
     let done = recovery::recover(&ledger, &held.key, held.cluster, &held.chain, now);
     done_with(&done.map_err(failed)?, &survey, &dir, out)
 }

@@ -3,14 +3,14 @@
 use super::out::{Out, Style, many};
 use super::recover::confirmed;
 use super::{CliError, Globals, backup};
-use crate::cluster;
-use crate::cluster::address_book::Settings;
-use crate::cluster::backup::restore::{self, NewNode, RestoreError};
-use crate::daemon;
-use crate::storage::data_dir;
 use clap::Args;
 use hale_consensus::recovery::Recovered;
 use hale_model::HostName;
+use hale_node::cluster;
+use hale_node::cluster::address_book::Settings;
+use hale_node::cluster::backup::restore::{self, NewNode, RestoreError};
+use hale_node::daemon;
+use hale_node::storage::data_dir;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -97,7 +97,7 @@ pub(super) fn run(args: RestoreArgs, globals: &Globals, out: &Out) -> Result<Exi
         &dir,
         node,
         (&settings, advertise),
-        crate::support::now(),
+        hale_node::support::now(),
     );
     done_with(&done.map_err(failed)?, &dir, out)
 }

@@ -1,7 +1,7 @@
 //! The session that `hale login` stores for later commands.
 
 use super::CliError;
-use crate::storage::data_dir::write_private;
+use hale_node::storage::data_dir::write_private;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;

@@ -3,12 +3,12 @@
 use super::out::{Out, Table, count, maybe, plain, span};
 use super::period::PeriodArgs;
 use super::{CliError, Client};
-use crate::support::text::clean;
 use clap::{Args, ValueEnum};
 use hale_api::StatsQuery;
 use hale_audit::log::Filter;
 use hale_model::stats::{Distribution, Figures, Period, Stats};
 use hale_model::{HostName, PlaybookName, ServiceName};
+use hale_node::support::text::clean;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;

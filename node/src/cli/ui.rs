@@ -2,9 +2,9 @@
 
 use super::out::{Out, until};
 use super::{CliError, Client, operator};
-use crate::support::text::one_line;
 use clap::Args;
 use hale_api::{ByRequest, LoginLink};
+use hale_node::support::text::one_line;
 use reqwest::Method;
 use serde_json::json;
 use std::io::Write;

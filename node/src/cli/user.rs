@@ -4,7 +4,6 @@ use super::client::part;
 use super::out::{Out, Style, Table, ago, plain, until};
 use super::scope::{ClaimedName, ScopeArgs};
 use super::{CliError, Client};
-use crate::support::now;
 use clap::{Args, Subcommand};
 use hale_api::ByRequest;
 use hale_api::identity::{
@@ -12,6 +11,7 @@ use hale_api::identity::{
 };
 use hale_model::ConfigDuration;
 use hale_model::access::{Role, Selector};
+use hale_node::support::now;
 use reqwest::Method;
 use std::process::ExitCode;
 

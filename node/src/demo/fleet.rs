@@ -84,7 +84,7 @@ impl Member {
             command.env_remove(name);
         }
         // The demo must not watch or repair the user's own servers.
-        command.env(crate::daemon::DISCOVER_VARIABLE, "false");
+        command.env(hale_node::daemon::DISCOVER_VARIABLE, "false");
         if let Some(token) = &self.join_token {
             command.env("HALE_JOIN_TOKEN", token);
         }

@@ -25,6 +25,7 @@ pub fn parsers() -> impl Iterator<Item = &'static Parser> {
         hale_playbooks::fuzz::PARSERS,
         hale_membership::fuzz::PARSERS,
         hale_gateway::fuzz::PARSERS,
+        hale_cli::fuzz::PARSERS,
         hale_node::fuzz::PARSERS,
         api,
     ];

@@ -3,13 +3,13 @@
 use crate::cli::args::Globals;
 use crate::cli::out::{Out, Style, count, many, span};
 use crate::cli::{CliError, Client, ok_unless};
-use crate::config::Config;
-use crate::config::audit::{Age, AuditConfig, DirectoryConfig, S3Config};
-use crate::support::now;
-use crate::support::text::clean;
 use clap::{Args, Subcommand};
 use hale_api::{ArchiveView, Status};
 use hale_audit::archive::{Archive, Verdict};
+use hale_node::config::Config;
+use hale_node::config::audit::{Age, AuditConfig, DirectoryConfig, S3Config};
+use hale_node::support::now;
+use hale_node::support::text::clean;
 use serde_json::json;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -123,7 +123,7 @@ impl LocationArgs {
             next: "correct the archive's settings".into(),
         };
         config.check().map_err(|e| usage(e.to_string()))?;
-        let archives = crate::audit::archives(&config).map_err(|e| usage(e.to_string()))?;
+        let archives = hale_node::audit::archives(&config).map_err(|e| usage(e.to_string()))?;
         Some(archives)
             .filter(|archives| !archives.is_empty())
             .ok_or_else(no_archive)

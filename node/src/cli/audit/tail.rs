@@ -3,11 +3,11 @@
 use crate::cli::client::{Lines, part};
 use crate::cli::out::{Out, Style, ago};
 use crate::cli::{CliError, Client};
-use crate::support::text::clean;
 use clap::Args;
 use hale_api::EntryView;
 use hale_api::explain::entry_summary;
 use hale_model::{StepStatus, TimelineEvent};
+use hale_node::support::text::clean;
 use serde::Deserialize;
 use std::process::ExitCode;
 

@@ -2,12 +2,12 @@
 
 use crate::cli::out::{Out, Style, ago, count, many};
 use crate::cli::{CliError, ok_unless};
-use crate::support::text::clean;
 use hale_api::{ChainProblem, Verification};
 use hale_audit::archive::Inspection;
 use hale_audit::recovery::Cause;
 use hale_audit::verify::{Basis, Check, RecoveryNote, Report, Scope};
 use hale_model::HostName;
+use hale_node::support::text::clean;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::process::ExitCode;

@@ -2,7 +2,7 @@
 
 use super::{Finding, Verdict};
 use crate::cli::out::size;
-use crate::storage::ballast::{RELEASE_BELOW_BYTES, RESERVE_ABOVE_BYTES};
+use hale_node::storage::ballast::{RELEASE_BELOW_BYTES, RESERVE_ABOVE_BYTES};
 use rustix::fs::{Access, access, statfs, statvfs};
 use rustix::io::Errno;
 use std::path::Path;

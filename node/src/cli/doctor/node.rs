@@ -4,8 +4,8 @@ use super::{Finding, Verdict};
 use crate::cli::CliError;
 use crate::cli::args::Globals;
 use crate::cli::client::Client;
-use crate::support::with_causes;
 use hale_api::{MemberView, Status};
+use hale_node::support::with_causes;
 use std::path::Path;
 use std::time::Duration;
 

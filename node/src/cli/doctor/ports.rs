@@ -3,9 +3,9 @@
 use super::node::{Api, Node};
 use super::{Finding, Verdict, without_config};
 use crate::cli::out::many;
-use crate::cluster::address_book::{Settings, default_bind};
-use crate::config::Config;
 use hale_api::MemberState;
+use hale_node::cluster::address_book::{Settings, default_bind};
+use hale_node::config::Config;
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::OwnedFd;

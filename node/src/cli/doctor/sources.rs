@@ -2,8 +2,8 @@
 
 use super::node::Node;
 use super::{Finding, Verdict, without_config};
-use crate::config::{Config, TelemetryConfig};
 use hale_model::{SourceState, SourceStatus};
+use hale_node::config::{Config, TelemetryConfig};
 use hale_telemetry::sensors::trial::read_once;
 
 pub(super) async fn check(config: Option<&Config>, node: &Node) -> Vec<Finding> {

@@ -3,8 +3,8 @@
 use super::{parameter, print_findings, read};
 use crate::cli::out::{Out, Style, many};
 use crate::cli::{CliError, ok_unless};
-use crate::support::with_causes;
 use clap::Args;
+use hale_node::support::with_causes;
 use hale_playbooks::testing::{self, Case, Line, Outcome, Report, Status};
 use hale_playbooks::{Finding, Playbook};
 use serde::Serialize;

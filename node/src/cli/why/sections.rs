@@ -3,10 +3,10 @@
 use super::Context;
 use crate::cli::CliError;
 use crate::cli::out::{Out, Style, ago, number, span};
-use crate::support::text::{self, MAX_WIDTH};
 use hale_api::{Why, explain};
 use hale_model::decision::format_confidence;
 use hale_model::{Decision, Gate, IncidentState, Match, TimelineEvent};
+use hale_node::support::text::{self, MAX_WIDTH};
 use std::time::Duration;
 
 /// The limits below apply only without `--verbose`.

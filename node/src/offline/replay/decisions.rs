@@ -1,14 +1,14 @@
 //! `hale decision replay`: ranks playbooks for recorded incidents and measures the latency.
 
-use crate::config::embeddings::{EmbeddingsConfig, EmbeddingsError};
-use crate::config::{Config, ConfigError};
-use crate::library::Library;
 use crate::offline::recorded::{RecordedError, io_error};
 use hale_decision::actor::{BATCH, Endpoint};
 use hale_decision::external::{Cosines, Unusable, Vectors};
 use hale_decision::query::Query;
 use hale_decision::rank::{Ranker, Stage};
 use hale_decision::replay::{self, IncidentLine, Replay};
+use hale_node::config::embeddings::{EmbeddingsConfig, EmbeddingsError};
+use hale_node::config::{Config, ConfigError};
+use hale_node::library::Library;
 use indicatif::ProgressBar;
 use std::fmt::Write as _;
 use std::fs;

@@ -1,8 +1,8 @@
 //! Calls the HTTP API of a Prometheus server, and keeps its credentials out of all messages.
 
 use crate::offline::backtest::BacktestError;
-use crate::support::with_causes;
 use hale_model::redact::MASK;
+use hale_node::support::with_causes;
 use hale_telemetry::config::Secret;
 use reqwest::Url;
 use serde::Deserialize;

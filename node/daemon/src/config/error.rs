@@ -1,0 +1,62 @@
+//! Configuration errors.
+
+use std::path::PathBuf;
+
+/// The reason why a configuration cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum ConfigError {
+    /// The file cannot be read.
+    #[error("failed to read configuration file {path}")]
+    Read {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        #[source]
+        source: std::io::Error,
+    },
+    /// The file is not valid TOML or does not match the schema.
+    #[error(
+        "failed to parse configuration file {path} (see `hale node --help` for an example and deploy/hale.toml for all fields)"
+    )]
+    Parse {
+        /// The file.
+        path: PathBuf,
+        /// The position and the cause.
+        #[source]
+        source: Box<toml::de::Error>,
+    },
+    /// A field has an invalid value.
+    #[error("invalid configuration: {field}: {why}")]
+    Field {
+        /// The path of the field.
+        field: String,
+        /// The problem and the expected value.
+        why: String,
+    },
+    /// The `[telemetry]` section is invalid.
+    #[error("invalid configuration in section `telemetry`")]
+    Telemetry(#[source] hale_telemetry::Error),
+    /// The `[baseline]` section is invalid.
+    #[error("invalid configuration in section `baseline`")]
+    Baseline(#[source] hale_baseline::BaselineError),
+}
+
+impl ConfigError {
+    /// Describes the error on one line. Omits the excerpt of the file, which may contain a secret.
+    pub fn summary(&self) -> String {
+        let Self::Parse { path, source } = self else {
+            return crate::support::with_causes(self);
+        };
+        let rendered = source.to_string();
+        let position = rendered.lines().next().unwrap_or_default();
+        format!("{}: {position}: {}", path.display(), source.message())
+    }
+}
+
+/// Returns the error for a field with an invalid value.
+pub(super) fn invalid(field: impl Into<String>, why: impl Into<String>) -> ConfigError {
+    ConfigError::Field {
+        field: field.into(),
+        why: why.into(),
+    }
+}

@@ -1,0 +1,211 @@
+//! Adds the servers and the system log that discovery found to the configuration.
+
+use super::discovery::{port, text};
+use super::error::invalid;
+use super::{Config, ConfigError, Facts};
+use hale_model::{ServiceName, products};
+use hale_telemetry::discovery::addresses::is_local_host;
+use hale_telemetry::discovery::servers::Server;
+use serde_json::Value;
+
+/// The files in which a syslog daemon collects a host's messages, on Debian and on Red Hat.
+pub(crate) const SYSLOG_FILES: [&str; 2] = ["/var/log/syslog", "/var/log/messages"];
+
+impl Config {
+    /// Returns whether a configured service may be this server. In doubt it is, because a server
+    /// must not be watched and repaired under 2 names.
+    pub(crate) fn covers(&self, server: &Server) -> bool {
+        let no_facts = Facts::new();
+        self.local_services().iter().any(|service| {
+            let facts = self.executor.services.get(service).unwrap_or(&no_facts);
+            self.is_same_server(service, facts, server)
+        })
+    }
+
+    fn is_same_server(&self, service: &ServiceName, facts: &Facts, server: &Server) -> bool {
+        let telemetry = &self.telemetry;
+        let monitored = telemetry.services.iter().find(|s| s.name == *service);
+        let unit = text(facts, "unit").or(monitored.and_then(|s| s.unit.as_deref()));
+        if let Some(running) = &server.unit {
+            let stem = unit
+                .unwrap_or(service.as_str())
+                .trim_end_matches(".service");
+            let is_instance = running.starts_with(&format!("{stem}@")) && port(facts).is_none();
+            if is_instance || running.strip_suffix(".service") == Some(stem) {
+                return true;
+            }
+        }
+        let product = text(facts, "software").and_then(products::of_service);
+        if product.is_some() && product != products::of_service(server.software()) {
+            return false;
+        }
+        if let Some(port) = port(facts) {
+            return self.reaches(server, text(facts, "host"), port);
+        }
+        if unit.is_some() && server.unit.is_some() {
+            return false;
+        }
+        let mut logs = telemetry.logs.iter();
+        let mut checks = telemetry.health.iter().filter(|c| c.service == *service);
+        let address = text(facts, "url").filter(|_| unit.is_none());
+        product.is_some()
+            || monitored.is_some_and(|s| s.has_process(&server.process))
+            || logs.any(|l| l.service.as_ref() == Some(service) && server.logs.contains(&l.path))
+            || checks.any(|c| c.unix.as_ref().is_some_and(|s| server.sockets.contains(s)))
+            || address
+                .and_then(host_and_port)
+                .is_some_and(|(host, port)| self.reaches(server, Some(&host), port.into()))
+    }
+
+    fn reaches(&self, server: &Server, host: Option<&str>, port: u64) -> bool {
+        let own = self.node.host.as_ref().map(|host| host.as_str());
+        let is_bound = |host: &str| server.listens.iter().any(|a| a.ip().to_string() == host);
+        let is_local = host.is_none_or(|h| is_local_host(h) || Some(h) == own || is_bound(h));
+        let mut ports = server.listens.iter().map(|a| a.port()).chain(server.port());
+        is_local && ports.any(|own| u64::from(own) == port)
+    }
+
+    /// Returns whether the configuration already decides how the host's system log is read.
+    pub(crate) fn has_system_log(&self) -> bool {
+        let telemetry = &self.telemetry;
+        let mut logs = telemetry.logs.iter();
+        let follows_file = logs.any(|log| log.syslog || SYSLOG_FILES.contains(&log.path.as_str()));
+        follows_file || telemetry.journal.is_some()
+    }
+
+    /// Appends sections in the form of a configuration file to this settled configuration.
+    pub fn with_found(mut self, sections: &[Value]) -> Result<Self, ConfigError> {
+        if sections.is_empty() {
+            return Ok(self);
+        }
+        for section in sections {
+            let found = toml::from_str::<Self>(&to_toml(section));
+            let found = found.map_err(|e| invalid("telemetry.discover", e.message()))?;
+            self.services.extend(found.services);
+            let (all, mut found) = (&mut self.telemetry, found.telemetry);
+            found.postgres.iter_mut().for_each(|s| s.is_found = true);
+            found.redis.iter_mut().for_each(|s| s.is_found = true);
+            for sensor in &mut found.mysql {
+                (sensor.is_found, sensor.is_probe) = (true, true);
+            }
+            found
+                .logs
+                .retain(|new| all.logs.iter().all(|log| log.path != new.path));
+            all.services.extend(found.services);
+            all.postgres.extend(found.postgres);
+            all.mysql.extend(found.mysql);
+            all.redis.extend(found.redis);
+            all.health.extend(found.health);
+            all.logs.extend(found.logs);
+            all.journal = all.journal.take().or(found.journal);
+        }
+        // The host name is already resolved.
+        self.settled("")
+    }
+}
+
+fn host_and_port(url: &str) -> Option<(String, u16)> {
+    let url = reqwest::Url::parse(url).ok()?;
+    Some((url.host_str()?.to_owned(), url.port_or_known_default()?))
+}
+
+/// Formats sections as TOML. Several results can be concatenated.
+pub fn to_toml(sections: &Value) -> String {
+    let mut text = String::new();
+    let tables = entries(sections).flat_map(|(outer, tables)| {
+        entries(tables).map(move |(inner, table)| (format!("{outer}.{inner}"), table))
+    });
+    for (name, value) in tables {
+        let (header, tables) = match value {
+            Value::Array(tables) => (format!("[[{name}]]"), tables.as_slice()),
+            table => (format!("[{name}]"), std::slice::from_ref(table)),
+        };
+        for table in tables {
+            text += &format!("{header}\n");
+            for (key, value) in entries(table) {
+                text += &format!("{key} = {}\n", literal(value));
+            }
+            text.push('\n');
+        }
+    }
+    text
+}
+
+fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
+}
+
+/// Formats a value. JSON's strings, numbers and lists are valid TOML once the remaining control
+/// characters are escaped.
+fn literal(value: &Value) -> String {
+    let escape = |c: char| match c.is_control() {
+        true => format!("\\u{:04x}", u32::from(c)),
+        false => c.to_string(),
+    };
+    value.to_string().chars().map(escape).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hale_telemetry::discovery::servers::Kind;
+
+    fn config(text: &str) -> Config {
+        let config = Config::parse("hale.toml".as_ref(), text).unwrap();
+        config.settled("db-1").unwrap()
+    }
+
+    fn redis() -> Server {
+        Server {
+            kind: Kind::Redis,
+            pid: 7,
+            process: "redis-server".into(),
+            program: None,
+            account: "redis".into(),
+            unit: Some("store@a.service".into()),
+            is_enabled: true,
+            listens: ["0.0.0.0:7000".parse().unwrap()].into(),
+            sockets: [].into(),
+            logs: vec!["/var/log/a \"b\"\n\x7f.log".into()],
+            client: None,
+        }
+    }
+
+    #[test]
+    fn a_server_that_the_configuration_describes_in_any_way_is_not_added_again() {
+        for text in [
+            "[services.cache]\nunit = 'store@a'",
+            "[services.cache]\nunit = 'store'",
+            "[services.cache]\nport = 7000",
+            "[services.cache]\nsoftware = 'redis'",
+            "[[telemetry.redis]]\naddress = 'localhost:7000'",
+            "[[telemetry.health]]\nservice = 'cache'\ntcp = 'db-1:7000'",
+            "[[telemetry.services]]\nname = 'cache'\nprocesses = ['redis-server']",
+            &to_toml(&redis().sections("redis")),
+        ] {
+            assert!(config(text).covers(&redis()), "{text}");
+        }
+        for text in [
+            "",
+            "[services.shop]\nunit = 'shop'",
+            "[services.cache]\nunit = 'redis-server'",
+            "[[telemetry.redis]]",
+            "[[telemetry.redis]]\naddress = 'db-2:7000'",
+        ] {
+            assert!(!config(text).covers(&redis()), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_found_server_leaves_the_configured_one_unchanged() {
+        let before = config("[services.cache]\nsoftware = 'redis'\n[[telemetry.redis]]");
+        let after = before.clone().with_found(&[redis().sections("redis")]);
+        let after = after.unwrap();
+        let [configured, found] = &after.telemetry.redis[..] else {
+            panic!("{:?}", after.telemetry.redis);
+        };
+        assert_eq!(configured, &before.telemetry.redis[0]);
+        assert!(found.is_found && found.address.reveal() == "127.0.0.1:7000");
+        assert_eq!(after.telemetry.logs[0].path, redis().logs[0]);
+    }
+}

@@ -1,0 +1,156 @@
+//! The sections of the configuration file that no actor crate defines, and their defaults.
+
+use super::embeddings::EmbeddingsConfig;
+use crate::support::logging::LogFormat;
+use hale_decision::autonomy::{Autonomy, Rule};
+use hale_model::{ConfigDuration, HostName, NodeMode};
+use serde::Deserialize;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+/// The `[node]` section.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct NodeConfig {
+    /// The host name. Defaults to the machine's host name.
+    pub host: Option<HostName>,
+    /// The environment, such as `production` or `staging`.
+    pub environment: String,
+    /// Tags of the host.
+    pub tags: BTreeMap<String, String>,
+    /// Further names and addresses by which Alertmanager, Kubernetes or AWS know the host.
+    pub(crate) aliases: Vec<String>,
+    /// The state directory.
+    pub data_dir: Option<PathBuf>,
+    /// The listen address of the HTTP API.
+    pub listen: SocketAddr,
+    /// `error`, `warn`, `info`, `debug`, `trace`.
+    pub(crate) log_level: String,
+    /// `text` or `json`.
+    pub(crate) log_format: LogFormat,
+}
+
+impl Default for NodeConfig {
+    fn default() -> Self {
+        Self {
+            host: None,
+            environment: "default".into(),
+            tags: BTreeMap::new(),
+            aliases: Vec::new(),
+            data_dir: None,
+            listen: SocketAddr::from(([127, 0, 0, 1], 7117)),
+            log_level: "info".into(),
+            log_format: LogFormat::Text,
+        }
+    }
+}
+
+/// The `[cluster]` section.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ClusterConfig {
+    /// The UDP listen address for cluster traffic.
+    pub bind: Option<SocketAddr>,
+    /// The address at which peers reach this node, if it differs from `bind`.
+    pub advertise: Option<SocketAddr>,
+    /// Members to contact when the node knows no peers, as `HOST:PORT`.
+    pub seeds: Vec<String>,
+    /// The file that contains the join token.
+    pub token_file: Option<PathBuf>,
+    /// The host's failure domain: a rack or an availability zone. Voters are spread across zones.
+    pub zone: Option<String>,
+    /// The maximum number of Raft voters: 3 or 5.
+    pub voters: usize,
+    /// How long a joining node tries to reach a seed.
+    pub(crate) join_timeout: ConfigDuration,
+}
+
+impl Default for ClusterConfig {
+    fn default() -> Self {
+        Self {
+            bind: None,
+            advertise: None,
+            seeds: Vec::new(),
+            token_file: None,
+            zone: None,
+            voters: 5,
+            join_timeout: ConfigDuration::secs(60),
+        }
+    }
+}
+
+/// The `[decision]` section.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct DecisionConfig {
+    /// The ceiling on what the node does unattended, if the operator has set one.
+    pub mode: Option<NodeMode>,
+    /// Whether the data directory was written by 0.5.0 and has never had a mode.
+    #[serde(skip)]
+    pub(crate) predates_modes: bool,
+    /// The minimum confidence for an unattended run.
+    pub(crate) execute_at: f64,
+    /// The minimum confidence for an approval request.
+    pub ask_at: f64,
+    /// The baseline warm-up period of a series, before which an anomaly alone cannot start an
+    /// unattended run.
+    pub learn_first: ConfigDuration,
+    /// The criteria for promoting playbooks to unattended runs and for demoting them.
+    pub autonomy: Autonomy,
+    /// Overrides for specific playbooks, services or environments.
+    pub rules: Vec<Rule>,
+    /// An external embedding model to use instead of the built-in one.
+    pub embeddings: Option<EmbeddingsConfig>,
+}
+
+impl Default for DecisionConfig {
+    fn default() -> Self {
+        Self {
+            mode: None,
+            predates_modes: false,
+            execute_at: 0.90,
+            ask_at: 0.70,
+            learn_first: ConfigDuration::secs(600),
+            autonomy: Autonomy::default(),
+            rules: Vec::new(),
+            embeddings: None,
+        }
+    }
+}
+
+impl DecisionConfig {
+    /// Returns the mode in effect.
+    pub fn mode(&self) -> NodeMode {
+        let default = if self.predates_modes {
+            NodeMode::Auto
+        } else {
+            NodeMode::Safe
+        };
+        self.mode.unwrap_or(default)
+    }
+}
+
+/// The `[playbooks]` section.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct PlaybooksConfig {
+    /// A directory that is searched recursively for `*.yaml` playbooks. A playbook there replaces
+    /// the built-in one of the same name.
+    pub directory: Option<PathBuf>,
+    /// Built-in playbooks to disable.
+    pub(crate) disabled: Vec<String>,
+    /// Parameters by playbook: `[playbooks.params.postgres_connection_pool_reset]`.
+    pub params: BTreeMap<String, BTreeMap<String, Value>>,
+}
+
+/// The source of a secret on this host. Exactly one field must be set.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SecretSource {
+    /// The environment variable that contains the secret.
+    pub env: Option<String>,
+    /// The file that contains the secret.
+    pub file: Option<PathBuf>,
+}

@@ -1,0 +1,130 @@
+//! Keeps track of the servers and the system log that a node watches without configuration.
+
+use crate::config::found::SYSLOG_FILES;
+use crate::config::{Config, TelemetryConfig};
+use crate::storage::data_dir::{self, DataDir};
+use crate::support::now;
+use hale_telemetry::discovery::servers::{Inventory, Known};
+use hale_telemetry::sensors::journald;
+use hale_telemetry::sensors::servers::{self, Candidate};
+use serde_json::{Value, json};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// Set to `false`, this variable makes `telemetry.discover = false` the default.
+pub const VARIABLE: &str = "HALE_DISCOVER";
+/// The file that keeps a server watched while it is down during a restart of the node.
+const INVENTORY_FILE: &str = "discovered.json";
+/// How often servers whose processes are unchanged are inspected for new ports and logs.
+const INSPECTION_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The state of discovery.
+#[derive(Debug, Clone, Default)]
+pub struct Discovery {
+    pub(crate) inventory: Inventory,
+    /// The sections that follow the journal or a syslog file.
+    pub(crate) system_log: Option<Value>,
+    /// What was skipped or could not be seen.
+    pub notes: Vec<String>,
+    /// The result of the last inspection, while it need not be repeated.
+    inspected: Option<(Instant, Vec<Candidate>)>,
+}
+
+/// Returns whether a node discovers. One whose data an earlier version wrote must be told to, so
+/// that an upgrade does not make it act on services that its operator never named.
+pub(super) fn is_enabled(config: &TelemetryConfig, data_dir: &Path) -> bool {
+    let is_off = |value: String| matches!(value.as_str(), "false" | "0" | "no" | "off");
+    let default = || !std::env::var(VARIABLE).is_ok_and(is_off) && data_dir::discovers(data_dir);
+    config.discover.unwrap_or_else(default)
+}
+
+impl Discovery {
+    /// Reads the servers that an earlier run of the node knew. A damaged file counts as empty.
+    pub(super) fn restore(data_dir: &Path) -> Self {
+        let bytes = std::fs::read(data_dir.join(INVENTORY_FILE)).unwrap_or_default();
+        let mut inventory: Inventory = serde_json::from_slice(&bytes).unwrap_or_default();
+        // After a reboot, another process can have the same ID.
+        inventory.servers.iter_mut().for_each(|k| k.server.pid = 0);
+        Self {
+            inventory,
+            ..Self::default()
+        }
+    }
+
+    /// Makes the next scan inspect the servers even if their processes are unchanged.
+    pub(super) fn invalidate(&mut self) {
+        self.inspected = None;
+    }
+
+    /// Finds what runs now and is not part of `configured`.
+    pub fn scan(&mut self, configured: &Config) {
+        let candidates = servers::candidates();
+        let is_current = |(at, known): &(Instant, Vec<Candidate>)| {
+            *known == candidates && at.elapsed() < INSPECTION_INTERVAL
+        };
+        if !self.inspected.as_ref().is_some_and(is_current) {
+            let mut scan = servers::inspect(&candidates);
+            scan.servers.retain(|server| !configured.covers(server));
+            let known = &mut self.inventory.servers;
+            known.retain(|known| !configured.covers(&known.server));
+            let taken = configured.local_services();
+            let taken: Vec<_> = taken.iter().map(ToString::to_string).collect();
+            self.inventory.update(scan.servers, &taken, now());
+            self.notes = scan.notes;
+            self.inspected = (!scan.is_incomplete).then(|| (Instant::now(), candidates));
+        }
+        let delay = configured.telemetry.forget_after.0;
+        self.inventory.forget_removed(delay, now());
+        // The journal and the file disappear for a moment during a restart or a rotation.
+        let system_log = system_log(configured).or(self.system_log.take());
+        self.system_log = system_log.filter(|_| !configured.has_system_log());
+    }
+
+    /// Returns the sections of a configuration file that watch everything that was found.
+    pub fn sections(&self) -> Vec<Value> {
+        let servers = self.inventory.servers.iter();
+        let servers = servers.map(|known| known.server.sections(&known.name));
+        servers.chain(self.system_log.clone()).collect()
+    }
+
+    /// Logs and stores the changes since `before`.
+    pub(super) fn record(&self, before: &Self, data: &DataDir) {
+        for service in self.names_not_in(before) {
+            tracing::info!(
+                service,
+                "discovered a server; `hale discover` shows its settings"
+            );
+        }
+        for service in before.names_not_in(self) {
+            tracing::info!(
+                service,
+                "stopped watching a discovered server: it is gone or configured"
+            );
+        }
+        if self.inventory != before.inventory {
+            let bytes = serde_json::to_vec(&self.inventory).unwrap_or_default();
+            if let Err(error) = data_dir::write_private(&data.join(INVENTORY_FILE), &bytes) {
+                tracing::warn!(%error, "failed to store the discovered servers");
+            }
+        }
+    }
+
+    fn names_not_in<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a str> {
+        let is_new = |known: &&Known| other.inventory.servers.iter().all(|k| k.name != known.name);
+        let new = self.inventory.servers.iter().filter(is_new);
+        new.map(|known| known.name.as_str())
+    }
+}
+
+/// Returns the sections that follow the journal, or else the syslog daemon's file.
+fn system_log(configured: &Config) -> Option<Value> {
+    if journald::is_running() {
+        return Some(json!({ "telemetry": { "journal": { "enabled": true } } }));
+    }
+    // The daemon that writes the file probably forwards the same lines to the listener.
+    let mut files = SYSLOG_FILES
+        .iter()
+        .filter(|_| configured.telemetry.syslog.is_none());
+    let path = files.find(|path| Path::new(path).is_file())?;
+    Some(json!({ "telemetry": { "logs": [{ "path": path, "syslog": true }] } }))
+}

@@ -1,0 +1,223 @@
+//! The pipeline: telemetry → baseline → decision → executor → audit. Only this module knows the
+//! order of the actors. `wiring` gives each actor its ports, and `routing` passes each actor's
+//! output to the next.
+
+mod attention;
+pub(crate) mod autonomy;
+pub(crate) mod cache;
+mod check_results;
+mod intervention;
+mod ledger_events;
+mod maintenance;
+mod notes;
+mod notify;
+mod reconfigure;
+pub(crate) mod relay;
+mod reload;
+mod resolving;
+mod routing;
+mod safety;
+mod secrets;
+mod senders;
+pub mod step_helper;
+mod supervisor;
+mod timeline;
+pub(crate) mod watch;
+mod wiring;
+
+use crate::config::embeddings::EmbeddingsConfig;
+use crate::config::{Config, SharedConfig};
+use crate::library::SharedLibrary;
+use crate::storage::store::HostStore;
+use autonomy::promotion;
+use autonomy::shadow::ShadowTracker;
+use cache::Cache;
+use hale_api::Feed;
+use hale_consensus::Consensus;
+use hale_executor::actor as executor;
+use hale_model::port::{Port, port};
+use hale_model::{HostName, Keypair};
+pub(crate) use notify::Notifier;
+use ractor::{Actor, ActorRef};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use supervisor::{Slot, Supervisor};
+use tokio::task::JoinSet;
+
+/// Timeout for a query to an actor.
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for stopping an actor.
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The pipeline's dependencies.
+#[derive(Clone)]
+pub(crate) struct Dependencies {
+    pub(crate) config: SharedConfig,
+    pub(crate) host: HostName,
+    pub(crate) key: Keypair,
+    pub(crate) consensus: Arc<Consensus>,
+    pub(crate) store: HostStore,
+    pub(crate) library: SharedLibrary,
+    pub(crate) cache: Arc<Cache>,
+    pub(crate) feed: Feed,
+    pub(crate) log_positions: PathBuf,
+    pub(crate) data_dir: PathBuf,
+    /// The base URL of this node's API and console.
+    pub(crate) api_url: String,
+}
+
+/// The slot of each actor.
+#[derive(Clone)]
+pub(crate) struct Slots {
+    pub(crate) telemetry: Slot<hale_telemetry::Message>,
+    pub(crate) baseline: Slot<hale_baseline::actor::Message>,
+    pub(crate) decision: Slot<hale_decision::actor::Message>,
+    pub(crate) executor: Slot<executor::Message>,
+    pub(crate) audit: Slot<hale_audit::actor::Message>,
+}
+
+/// An error in configuring or starting the pipeline.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct PipelineError(String);
+
+/// The running pipeline.
+pub(crate) struct Pipeline {
+    context: Arc<Context>,
+    slots: Slots,
+    supervisor: ActorRef<supervisor::Restart>,
+    /// Background tasks that run alongside the actors.
+    background: JoinSet<()>,
+    notifier: Notifier,
+}
+
+/// The state shared by all ports.
+struct Context {
+    deps: Dependencies,
+    slots: Slots,
+    notifier: Notifier,
+    shadow: ShadowTracker,
+    resolving: resolving::Resolving,
+    checks: check_results::CheckResults,
+    senders: senders::Senders,
+    safety: safety::Safety,
+    inbox: relay::Inbox,
+    pending: promotion::PendingUpdates,
+    /// When each playbook last changed since start-up. Locked while the library is replaced and
+    /// while a decision is dispatched, so that a run uses the revision that was decided on.
+    changed_at: tokio::sync::Mutex<reload::ChangedAt>,
+    /// Locked while the library is rebuilt, so that an older one cannot replace a newer one.
+    rebuilding: tokio::sync::Mutex<()>,
+}
+
+impl Pipeline {
+    /// Starts the actors in reverse order, so that each finds its successor.
+    pub(crate) async fn start(deps: Dependencies) -> Result<Self, PipelineError> {
+        let slots = Slots {
+            telemetry: Slot::empty(),
+            baseline: Slot::empty(),
+            decision: Slot::empty(),
+            executor: Slot::empty(),
+            audit: Slot::empty(),
+        };
+        let config = deps.config.current();
+        let notifier = Notifier::start(&deps).map_err(|e| PipelineError(e.to_string()))?;
+        let endpoint = endpoint(&config)?;
+        let context = Arc::new(Context {
+            deps,
+            slots: slots.clone(),
+            notifier: notifier.clone(),
+            shadow: ShadowTracker::default(),
+            resolving: resolving::Resolving::default(),
+            checks: check_results::CheckResults::default(),
+            senders: senders::Senders::default(),
+            safety: safety::Safety::default(),
+            inbox: relay::Inbox::default(),
+            pending: promotion::PendingUpdates::default(),
+            changed_at: tokio::sync::Mutex::default(),
+            rebuilding: tokio::sync::Mutex::default(),
+        });
+        let children = vec![
+            context.audit(),
+            context.executor(),
+            context.decision(endpoint),
+            context.baseline(),
+            context.telemetry(),
+        ];
+        context
+            .pending
+            .add_digests(context.deps.library.snapshot().digests());
+        let mut background = JoinSet::new();
+        background.spawn(Arc::clone(&context).watch_ledger());
+        background.spawn(Arc::clone(&context).register_services());
+        background.spawn(Arc::clone(&context).report_pending_forever());
+        let (supervisor, _) = Supervisor::spawn(None, Supervisor, children)
+            .await
+            .map_err(|e| PipelineError(format!("cannot start the node: {e}")))?;
+        // A freeze from before the start still applies.
+        context.resync();
+        background.spawn(Arc::clone(&context).watch_playbooks());
+        Ok(Self {
+            context,
+            slots,
+            supervisor,
+            background,
+            notifier,
+        })
+    }
+
+    /// Returns the handle for notifications.
+    pub(crate) fn notifier(&self) -> Notifier {
+        self.notifier.clone()
+    }
+
+    /// Returns the slot of each actor.
+    pub(crate) fn slots(&self) -> Slots {
+        self.slots.clone()
+    }
+
+    /// Stops the actors in data flow order, so that finished work is recorded before the audit
+    /// actor stops.
+    pub(crate) async fn stop(self) {
+        self.slots.telemetry.stop(STOP_TIMEOUT).await;
+        self.slots.baseline.stop(STOP_TIMEOUT).await;
+        self.slots.decision.stop(STOP_TIMEOUT).await;
+        self.slots.executor.stop(STOP_TIMEOUT).await;
+        self.slots.audit.stop(STOP_TIMEOUT).await;
+        drop(self.background);
+        self.notifier.stop(Duration::from_secs(3)).await;
+        if self
+            .supervisor
+            .stop_and_wait(None, Some(STOP_TIMEOUT))
+            .await
+            .is_err()
+        {
+            tracing::warn!("timed out stopping the supervisor");
+        }
+    }
+}
+
+/// Checks the settings that would keep the pipeline from starting.
+pub(crate) fn check(config: &Config) -> Result<(), PipelineError> {
+    Notifier::check(&config.notify).map_err(|e| PipelineError(e.to_string()))?;
+    endpoint(config).map(drop)
+}
+
+fn endpoint(config: &Config) -> Result<Option<hale_decision::actor::Endpoint>, PipelineError> {
+    let embeddings = config.decision.embeddings.as_ref();
+    let endpoint = embeddings.map(EmbeddingsConfig::endpoint).transpose();
+    endpoint.map_err(|e| PipelineError(e.to_string()))
+}
+
+/// Returns a port that calls `f` with the context and the request.
+fn context_port<Q, R, F, Fut>(context: &Arc<Context>, f: F) -> Port<Q, R>
+where
+    Q: Send + 'static,
+    R: 'static,
+    F: Fn(Arc<Context>, Q) -> Fut + Send + Sync + 'static,
+    Fut: Future<Output = R> + Send + 'static,
+{
+    let context = Arc::clone(context);
+    port(move |q| f(Arc::clone(&context), q))
+}

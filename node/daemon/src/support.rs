@@ -1,0 +1,47 @@
+//! Helpers that depend on no other module: the clock, logging, TLS set-up and terminal text.
+
+pub(crate) mod logging;
+pub mod text;
+pub mod tls;
+
+use hale_model::Timestamp;
+use std::error::Error;
+use std::fmt::Write as _;
+use std::sync::LazyLock;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Returns the wall-clock time.
+pub fn now() -> Timestamp {
+    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
+    Timestamp::from_millis(since.map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX)))
+}
+
+/// Sleeps until the next multiple of `interval`, so that periodic tasks share their wake-ups.
+pub(crate) async fn next_tick(interval: Duration) {
+    static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
+    let ticks = EPOCH.elapsed().div_duration_f64(interval).floor() + 1.0;
+    tokio::time::sleep_until(*EPOCH + interval.mul_f64(ticks)).await;
+}
+
+/// The interval of periodic tasks while they have nothing to do.
+pub(crate) const IDLE_INTERVAL: Duration = Duration::from_secs(4);
+
+/// Sleeps for [`IDLE_INTERVAL`] at most, or until the next multiple of `interval` after `event`.
+pub(crate) async fn next_tick_after(event: impl Future<Output = ()>, interval: Duration) {
+    tokio::select! {
+        () = event => next_tick(interval).await,
+        () = next_tick(IDLE_INTERVAL) => {}
+    }
+}
+
+/// Formats an error and its causes on one line.
+pub fn with_causes(error: &dyn Error) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(inner) = cause {
+        let _ = write!(text, ": {inner}");
+        cause = inner.source();
+    }
+    text
+}
