@@ -9,6 +9,7 @@ mod approval;
 mod case;
 mod config;
 mod course;
+mod expected_failures;
 mod host;
 mod layout;
 mod mode;
@@ -28,11 +29,12 @@ mod validate;
 mod verdict;
 
 use case::Case;
+use expected_failures::ExpectedFailures;
 use host::{Host, Parts};
 use options::Options;
 use plan::Run;
 use report::{Report, Results, say};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
 
@@ -77,6 +79,7 @@ fn run(options: &Options) -> Result<bool, String> {
             sample.size, sample.seed
         ));
     }
+    let known = ExpectedFailures::read(options)?;
     stop::listen();
     host::sweep();
     let results = Results::new(options);
@@ -88,7 +91,7 @@ fn run(options: &Options) -> Result<bool, String> {
                 say(&format!("{hale} has no modes; each case runs once"));
             }
             let runs = plan::runs(&cases, &options.modes, has_modes)?;
-            run_all(&runs, &parts, options, &results);
+            run_all(&runs, &parts, options, &known, &results);
         }
         Err(why) if stop::is_interrupted() => return Err(why),
         Err(why) => skip_all(&cases, &why, options, &results),
@@ -156,13 +159,23 @@ fn skip_all(cases: &[Case], why: &str, options: &Options, results: &Results<'_>)
 
 /// Runs the cases in parallel. Each attempt has its own thread, because the thread joins its host's
 /// network namespace permanently and the host is killed when the thread exits.
-fn run_all(runs: &[Run<'_>], parts: &Parts, options: &Options, results: &Results<'_>) {
+fn run_all(
+    runs: &[Run<'_>],
+    parts: &Parts,
+    options: &Options,
+    known: &ExpectedFailures,
+    results: &Results<'_>,
+) {
     let waiting = Mutex::new(runs.iter());
     std::thread::scope(|all| {
         for _ in 0..options.jobs {
             all.spawn(|| {
                 while let Some(run) = next(&waiting) {
-                    let report = run_with_retries(run, parts, options);
+                    let mut report = run_with_retries(run, parts, options);
+                    report.expected_failure = known.reason(&report.name, report.outcome);
+                    if !report.is_failed() && !options.stories {
+                        report.story.clear();
+                    }
                     // With `--keep` the report was printed before the interrupt. Otherwise a case
                     // that fails during an interrupt was cut short and has no result.
                     if !options.keep {

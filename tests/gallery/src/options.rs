@@ -78,8 +78,6 @@ impl Options {
             cases: layout::default_cases(),
             library: None,
         };
-        // `cargo test` changes the working directory, so the wrapper passes the original one.
-        let from = PathBuf::from(std::env::var_os("GALLERY_FROM").unwrap_or_default());
         let (mut size, mut seed) = (None, None);
         let mut args = args.iter();
         while let Some(arg) = args.next() {
@@ -89,7 +87,7 @@ impl Options {
             };
             match arg.as_str() {
                 "--jobs" => this.jobs = parse::<NonZeroUsize>(arg, value()?)?.get(),
-                "--json" => this.json = Some(from.join(value()?)),
+                "--json" => this.json = Some(value()?.into()),
                 "--keep" => this.keep = true,
                 "--stories" => this.stories = true,
                 "--smoke" => this.smoke = true,
@@ -102,8 +100,8 @@ impl Options {
                         this.modes.insert(parse(arg, mode)?);
                     }
                 }
-                "--cases" => this.cases = directory(arg, &from.join(value()?))?,
-                "--library" => this.library = Some(directory(arg, &from.join(value()?))?),
+                "--cases" => this.cases = directory(arg, Path::new(value()?))?,
+                "--library" => this.library = Some(directory(arg, Path::new(value()?))?),
                 name if !name.starts_with('-') => this.names.push(name.to_owned()),
                 _ => return Err(format!("unknown option {arg}\n{USAGE}")),
             }

@@ -20,6 +20,8 @@ pub(crate) struct Report {
     pub(crate) outcome: Outcome,
     /// The reason why it failed.
     pub(crate) why: Option<String>,
+    /// The reason why it is known to fail.
+    pub(crate) expected_failure: Option<String>,
     /// The reason why it was skipped.
     pub(crate) skipped: Option<String>,
     /// Whether the node notified an operator before the fault, without acting.
@@ -51,6 +53,7 @@ impl Report {
             expect: case.spec.expect,
             outcome: Outcome::Nothing,
             why: None,
+            expected_failure: None,
             skipped: None,
             disturbed: false,
             playbook: None,
@@ -92,7 +95,7 @@ impl Report {
     }
 
     pub(crate) fn is_failed(&self) -> bool {
-        self.why.is_some()
+        self.why.is_some() && self.expected_failure.is_none()
     }
 
     fn is_passed(&self) -> bool {
@@ -108,7 +111,11 @@ impl Report {
         if let (Some(why), None) = (&self.skipped, &self.why) {
             return say(&format!("SKIPPED gallery {}: {why}", self.name));
         }
-        let verdict = if self.is_passed() { "ok    " } else { "FAILED" };
+        let verdict = match (self.is_passed(), self.is_failed()) {
+            (true, _) => "ok    ",
+            (_, true) => "FAILED",
+            _ => "xfail ",
+        };
         let mut line = format!(
             "{verdict} {:<48} {:<7} {:<10} {:<34} detected {:>7}  recorded {:>7}  rerun {:<9} {:>5.1} s",
             self.name,
@@ -122,6 +129,9 @@ impl Report {
         );
         if self.approved {
             line.push_str("  with approval");
+        }
+        if let Some(reason) = &self.expected_failure {
+            line.push_str(&format!("\nlisted as an expected failure: {reason}"));
         }
         if let Some(why) = &self.why {
             line.push_str(&format!("\n{why}"));
@@ -140,6 +150,7 @@ impl Report {
             "outcome": self.outcome.as_str(),
             "passed": self.is_passed(),
             "why": self.why,
+            "expected_failure": self.expected_failure,
             "skipped": self.skipped,
             "playbook": self.playbook,
             "approved": self.approved,
@@ -201,6 +212,11 @@ impl<'a> Results<'a> {
             count(Outcome::Failed),
             Report::seconds(median(&reports)),
         ));
+        let is_expected = |r: &&Report| r.why.is_some() && !r.is_failed();
+        let expected = reports.iter().filter(is_expected).count();
+        if expected > 0 {
+            say(&format!("Expected failures: {expected}"));
+        }
         if !is_complete {
             say("The run was interrupted; unfinished cases are not counted.");
         }
@@ -236,7 +252,7 @@ fn totals(reports: &[Report]) -> (usize, usize) {
 }
 
 /// Prints the last line in libtest's format. Returns whether nothing failed.
-pub(crate) fn result(passed: usize, failed: usize, took: Duration) -> bool {
+fn result(passed: usize, failed: usize, took: Duration) -> bool {
     let verdict = if failed == 0 { "ok" } else { "FAILED" };
     say(&format!(
         "test result: {verdict}. {passed} passed; {failed} failed; 0 ignored; 0 measured; \

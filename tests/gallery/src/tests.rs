@@ -3,6 +3,7 @@
 use super::approval;
 use super::case::Case;
 use super::config;
+use super::expected_failures::ExpectedFailures;
 use super::layout::{self, Files};
 use super::mode::Mode;
 use super::negation;
@@ -512,8 +513,37 @@ fn all_cases_and_fixtures_are_valid() {
         cases.push(case);
     }
     problems.extend(validate::size(cases.len()));
-    problems.extend(validate::unproven(&cases, &playbooks));
     problems.extend(validate::unused_fixtures(&root, &cases).unwrap());
     problems.extend(validate::copies(&root).unwrap());
+    let mut known = ExpectedFailures::read(&Options::parse(&[]).unwrap())
+        .unwrap()
+        .0;
+    cases.retain(|case| known.remove(&case.name).is_none());
+    problems.extend(
+        known
+            .keys()
+            .map(|name| format!("the expected failure {name} is not a case")),
+    );
+    problems.extend(validate::unproven(&cases, &playbooks));
     assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
+
+#[test]
+fn an_expected_failure_fails_the_run_only_with_harm_or_a_wrong_playbook() {
+    let known = ExpectedFailures([("a".into(), "no incident opens".into())].into());
+    let options = Options::parse(&[]).unwrap();
+    for (name, outcome, is_green) in [
+        ("a", Outcome::Asked, true),
+        ("a", Outcome::Harmed, false),
+        ("a", Outcome::Wrong, false),
+        ("b", Outcome::Asked, false),
+    ] {
+        let results = Results::new(&options);
+        results.add(Report {
+            why: Some("expected resolved".into()),
+            expected_failure: known.reason(name, outcome),
+            ..report()
+        });
+        assert_eq!(results.finish(true), is_green, "{name} {outcome:?}");
+    }
 }
