@@ -4,7 +4,7 @@ what each costs at rest. Prints a table, with the bars of each figure.
 
   tests/bench/fifty.py [--nodes 50] [--quiet-seconds 60] [--interval 30s] [--json]
 
-Needs a release build (cargo build --release), or HALE_BIN. Everything runs on loopback, in a
+Needs a build (cargo build --profile dist), or HALE_BIN. Everything runs on loopback, in a
 directory of its own, and is stopped by its pid.
 """
 import argparse, json, os, shutil, signal, socket, statistics, subprocess, sys, tempfile, time
@@ -82,9 +82,9 @@ def main():
     p.add_argument("--json", action="store_true")
     a = p.parse_args()
     root = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-    hale = os.environ.get("HALE_BIN", os.path.join(root, "target", "release", "hale"))
+    hale = os.environ.get("HALE_BIN", os.path.join(root, "target", "dist", "hale"))
     if not os.access(hale, os.X_OK):
-        sys.exit(f"there is no {hale}; run: cargo build --release")
+        sys.exit(f"there is no {hale}; run: cargo build --profile dist")
     top = tempfile.mkdtemp(prefix="hale-fifty-")
     nodes = [Node(n, top, hale, a.interval) for n in range(a.nodes)]
     try:

@@ -337,7 +337,7 @@ def bombs(binary: str) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--hale", default=os.environ.get("HALE_BIN", "target/release/hale"))
+    parser.add_argument("--hale", default=os.environ.get("HALE_BIN", "target/dist/hale"))
     parser.add_argument("--series", type=int, nargs="+", default=[10_000, 100_000])
     parser.add_argument(
         "--loads",
@@ -348,7 +348,7 @@ def main() -> None:
     parser.add_argument("--samples-per-cycle", type=int, default=1, help="for remote write")
     args = parser.parse_args()
     if not shutil.which(args.hale) or not shutil.which("prometheus"):
-        raise SystemExit("the benchmark needs prometheus, and Hale from `cargo build --release`")
+        raise SystemExit("the benchmark needs prometheus, and Hale from `cargo build --profile dist`")
     print(
         "| Load | Series | Hale, samples per CPU-second | Prometheus | Ratio | Hale, peak memory | Prometheus |"
     )

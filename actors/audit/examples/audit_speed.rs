@@ -1,6 +1,6 @@
 //! Measures verification and proofs on a large audit log, beside this machine's Ed25519 rate.
 //!
-//! `cargo run --release -p hale-audit --example audit_speed -- target/release/hale [ENTRIES]`
+//! `cargo run --profile dist -p hale-audit --example audit_speed -- target/dist/hale [ENTRIES]`
 //!
 //! The default of 1,000,000 entries needs 3 GB in the temporary directory.
 #![allow(clippy::print_stdout, reason = "the figures are the output")]

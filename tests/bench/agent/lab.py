@@ -30,7 +30,7 @@ def enter() -> None:
         # The shell stays as process 1, and reaps the services that detach themselves.
         shell = ["sh", "-c", '"$@"; exit $?', "sh"]
         os.execvp("unshare", [*unshare, *shell, sys.executable, "-B", *sys.argv])
-    with open(os.environ.get("HALE_BIN", HERE.parents[2] / "target/release/hale"), "rb") as binary:
+    with open(os.environ.get("HALE_BIN", HERE.parents[2] / "target/dist/hale"), "rb") as binary:
         shop = (HERE / "shop.py").read_text()
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         disk = f"/var/tmp/hale-bench-{time.time_ns()}"
