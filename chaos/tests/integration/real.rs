@@ -1,17 +1,16 @@
-//! A short time of real faults on three hosts, with the release build of `hale`.
+//! A short time of real faults on three hosts.
 
 use hale_hostile::skipped;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const NO_BINARY: &str = "there is no release build of hale";
+const NO_BINARY: &str = "hale is not built; test with --workspace, or set HALE_BIN";
 
 fn hale() -> Option<PathBuf> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent()?;
-    let target = std::env::var_os("CARGO_TARGET_DIR").map_or(root.join("target"), PathBuf::from);
     let given = std::env::var_os("HALE_BIN").map(PathBuf::from);
-    let path = given.unwrap_or_else(|| target.join("release/hale"));
+    let path =
+        given.unwrap_or_else(|| Path::new(env!("CARGO_BIN_EXE_hale-chaos")).with_file_name("hale"));
     path.is_file().then_some(path)
 }
 

@@ -377,7 +377,6 @@ fn flip(path: &Path, at_percent: &[usize]) {
 }
 
 #[test]
-#[ignore = "slow: run with tests/slow"]
 fn a_node_does_not_start_on_damaged_data_and_says_what_to_do() {
     let scratch = Scratch::new();
     let mut node = node(&scratch, "").start();

@@ -202,7 +202,6 @@ fn the_tutorial_runs_as_an_unprivileged_user() {
 }
 
 #[test]
-#[ignore = "slow: run with tests/slow"]
 fn the_playbook_tutorial_runs_as_an_unprivileged_user() {
     let start = tutorial_blocks();
     let page = Page::read(&root().join("docs/playbooks.md"));

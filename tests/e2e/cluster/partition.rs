@@ -1,6 +1,6 @@
 //! Five nodes whose network is cut: only a majority acts, and afterwards there is one chain.
 
-use hale_harness::{Fleet, Network, SETTLED, alone, pause, wait_until};
+use hale_harness::{Fleet, Network, SETTLED, pause, wait_until};
 use serde_json::json;
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -129,7 +129,6 @@ fn a_leader_that_is_not_heard_is_replaced(fleet: &Fleet, network: &Network) {
 #[test]
 fn only_a_majority_acts_and_afterwards_there_is_one_chain() {
     let test = "only_a_majority_acts_and_afterwards_there_is_one_chain";
-    let _alone = alone();
     let Some(network) = Network::of(test, 5) else {
         return;
     };
@@ -145,7 +144,6 @@ fn only_a_majority_acts_and_afterwards_there_is_one_chain() {
 #[test]
 fn a_leader_whose_disk_is_full_gives_up_the_lead_until_there_is_room() {
     let test = "a_leader_whose_disk_is_full_gives_up_the_lead_until_there_is_room";
-    let _alone = alone();
     let mut fleet = Fleet::new(None);
     let Some(disk) = hale_harness::Disk::small(test, &fleet.members[0].data, 80) else {
         return;

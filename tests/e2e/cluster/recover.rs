@@ -1,9 +1,7 @@
 //! A cluster of three loses two voters for good, and then all of its nodes: real processes, killed
 //! with `kill -9`, brought back with `hale recover` and with `hale restore`.
 
-use hale_harness::{
-    Client, Ended, Guarded, Scratch, alone, free_port, hale_command, run, wait_until,
-};
+use hale_harness::{Client, Ended, Guarded, Scratch, free_port, hale_command, run, wait_until};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::net::{SocketAddr, UdpSocket};
@@ -145,7 +143,6 @@ fn founded(scratch: &Scratch) -> Vec<Member> {
 
 #[test]
 fn a_survivor_of_three_goes_on_and_the_others_join_anew() {
-    let _alone = alone();
     let scratch = Scratch::new();
     let mut all = founded(&scratch);
     all[0].freeze_and_thaw();
@@ -212,7 +209,6 @@ fn a_survivor_of_three_goes_on_and_the_others_join_anew() {
 
 #[test]
 fn a_backup_becomes_a_cluster_after_all_nodes_are_lost() {
-    let _alone = alone();
     let scratch = Scratch::new();
     let mut all = founded(&scratch);
     all[0].freeze_and_thaw();

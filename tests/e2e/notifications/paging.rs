@@ -272,7 +272,6 @@ fn a_logged_fault_that_returns_after_its_fix_is_escalated() {
 }
 
 #[test]
-#[ignore = "slow: run with tests/slow"]
 fn a_quiet_log_does_not_withdraw_a_request_or_count_as_a_recovery() {
     let webhook = Webhook::start();
     let ttl = "[executor]\napproval_ttl = \"75s\"\n";

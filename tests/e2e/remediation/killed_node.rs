@@ -127,7 +127,6 @@ fn a_run_that_must_not_be_repeated_runs_no_step_twice_wherever_its_node_is_kille
 }
 
 #[test]
-#[ignore = "slow: run with tests/slow"]
 fn a_run_that_may_be_repeated_is_settled_wherever_its_node_is_killed() {
     for moment in MOMENTS {
         let mut scene = scene(|s| slow(s, true));
@@ -203,7 +202,6 @@ fn a_question_to_a_person_outlives_its_node() {
 }
 
 #[test]
-#[ignore = "slow: run with tests/slow"]
 fn a_node_that_is_killed_over_and_over_keeps_its_chain() {
     let mut scene = scene(|s| slow(s, true));
     let mut entries = 0;

@@ -1,6 +1,6 @@
 //! A node in a cluster of three loses its lease between two steps that change a file.
 
-use hale_harness::{Fleet, Network, Playbook, SETTLED, alone, check, command, wait_until};
+use hale_harness::{Fleet, Network, Playbook, SETTLED, check, command, wait_until};
 use serde_json::{Value, json};
 
 const VICTIM: usize = 2;
@@ -77,7 +77,6 @@ fn assert_rolled_back(fleet: &Fleet, playbook: &str) {
 
 #[test]
 fn a_killed_node_rolls_back_unless_another_run_has_held_the_scope() {
-    let _alone = alone();
     let mut fleet = fleet(None);
     let kill_during = |fleet: &mut Fleet, playbook| {
         run_first_step(fleet, playbook);
@@ -108,7 +107,6 @@ fn a_killed_node_rolls_back_unless_another_run_has_held_the_scope() {
 #[test]
 fn a_node_that_was_cut_off_rolls_back_once_it_reaches_the_majority() {
     let test = "a_node_that_was_cut_off_rolls_back_once_it_reaches_the_majority";
-    let _alone = alone();
     let Some(network) = Network::of(test, 3) else {
         return;
     };

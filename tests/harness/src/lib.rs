@@ -51,5 +51,5 @@ pub use scene::{SOON, Scene, library_names};
 pub use scratch::{Scratch, free_port};
 pub use servers::{Nginx, Redis};
 pub use service::Service;
-pub use wait::{alone, pause, skipped, wait_for, wait_until};
+pub use wait::{pause, skipped, wait_for, wait_until};
 pub use writers::{Writers, assert_written};

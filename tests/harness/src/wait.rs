@@ -1,7 +1,6 @@
 //! Waiting for a condition with a bound, and saying what was not tested.
 
 use std::io::Write;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How often a condition is looked at.
@@ -53,10 +52,4 @@ pub fn skipped(test: &str, why: &str) {
     // The test's name may stand in this line already, without its end.
     let line = format!("\nSKIPPED {test}: {why}\n");
     let _ = std::io::stderr().write_all(line.as_bytes());
-}
-
-/// Held by a test that must not share the machine with others of its file.
-pub fn alone() -> MutexGuard<'static, ()> {
-    static ONE: Mutex<()> = Mutex::new(());
-    ONE.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,7 +6,6 @@ use super::{
     FOREIGN, IDENTITIES, LEDGER, MALFORMED, MEMBERS, OVERSIZED, PACKETS, PROFILES, SESSIONS,
     UNKNOWN, VERSION, runtime,
 };
-use hale_harness::alone;
 use hale_membership::{Contact, Effect, Event, Membership, Profile, Settings, Tuning};
 use hale_model::ledger::{Acquire, Answer, Command, Disposition, EntryKind, Scope, Signed};
 use hale_model::{
@@ -436,7 +435,6 @@ async fn interrupt(liar: &Liar) {
 
 #[test]
 fn a_member_that_lies_is_refused_and_changes_nothing() {
-    let _alone = alone();
     let mut fleet = Fleet::of_three();
     let (cluster, token, nodes) = (fleet.number(), fleet.token(), fleet.nodes());
     let addrs = fleet.hosts.iter().map(|h| h.udp);

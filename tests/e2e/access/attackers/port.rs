@@ -3,7 +3,6 @@
 use super::fleet::Fleet;
 use super::forged::{endpoint, key};
 use super::{FLOOD, HANDSHAKE, runtime};
-use hale_harness::alone;
 use hale_transport::Lane;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex};
@@ -139,7 +138,6 @@ fn begun_handshakes(many: usize) -> Vec<Vec<u8>> {
 
 #[test]
 fn what_comes_to_the_port_from_anywhere_disturbs_nobody() {
-    let _alone = alone();
     let mut fleet = Fleet::of_three();
     let ports: Vec<SocketAddr> = fleet.hosts.iter().map(|h| h.udp).collect();
     let captured = handshake(ports[0]);

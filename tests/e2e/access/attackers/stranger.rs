@@ -3,7 +3,6 @@
 use super::fleet::Fleet;
 use super::forged::{HELLO, endpoint, hello, join, key, say};
 use super::{HANDSHAKE, JOIN, KEY, MALFORMED, OVERSIZED, runtime};
-use hale_harness::alone;
 use hale_membership::join::{Answer, EXPORT_LABEL, JoinToken, Rejection};
 use hale_model::wire;
 use hale_transport::{Lane, Link, Peer};
@@ -29,7 +28,6 @@ async fn knock(cluster: u64, peer: Peer) -> bool {
 
 #[test]
 fn where_there_is_no_token_no_stranger_ends_a_handshake() {
-    let _alone = alone();
     let mut fleet = Fleet::of_one();
     let (cluster, node, addr) = (fleet.number(), fleet.nodes()[0], fleet.hosts[0].udp);
     let peer = Peer { node, addr };
@@ -131,7 +129,6 @@ async fn dawdle(at: SocketAddr, token: &str) {
 
 #[test]
 fn strangers_get_in_with_a_token_and_never_otherwise() {
-    let _alone = alone();
     let mut fleet = Fleet::of_three();
     let (cluster, token, at) = (fleet.number(), fleet.token(), fleet.hosts[1].udp);
     let peer = Peer {
