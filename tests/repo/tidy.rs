@@ -1,11 +1,9 @@
-//! Structural rules of the repository. Each failure says how to comply.
+//! Rules for dependencies, I/O, panics and file sizes.
 
-#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
-
+use crate::sources::{files, read, report, root, shipped, shipped_sources, sources};
 use regex::Regex;
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
 
 /// The workspace crates that each crate may import. Dependencies only point down:
 /// node → {transport, membership, consensus, api, gateway} → actors → {playbooks, host, aws} →
@@ -55,7 +53,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ),
     ("cel", &["playbooks/src/expr.rs", "playbooks/src/expr/"]),
     ("serde_saphyr", &["playbooks/src/"]),
-    ("procfs", &["actors/telemetry/src/sensors/", "actors/host/"]),
+    ("procfs", &["actors/host/"]),
     ("tonic", &["actors/telemetry/src/receivers/http/"]),
     ("syslog_loose", &["actors/telemetry/src/syslog/"]),
     ("instant_distance", &["actors/decision/src/index.rs"]),
@@ -125,135 +123,6 @@ const IMPURE_NAMES: &str = r"\b(tokio|ractor|reqwest)::|std::(fs|net|process|thr
 
 /// A longer file probably has two jobs.
 const MAX_LINES: usize = 700;
-/// The most top-level modules that `node/src` may have.
-const MAX_NODE_MODULES: usize = 14;
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .ancestors()
-        .nth(2)
-        .unwrap()
-        .to_path_buf()
-}
-
-fn files(under: &Path, ending: &str, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(under).unwrap().flatten() {
-        let (path, name) = (entry.path(), entry.file_name());
-        let name = name.to_string_lossy();
-        if path.is_dir() {
-            if !["target", ".git", "node_modules"].contains(&&*name) {
-                files(&path, ending, found);
-            }
-        } else if name.ends_with(ending) {
-            found.push(path);
-        }
-    }
-}
-
-/// Returns the path (relative to the root) and text of every Rust file.
-fn sources() -> Vec<(String, String)> {
-    let mut found = vec![];
-    files(&root(), ".rs", &mut found);
-    found.sort();
-    found
-        .into_iter()
-        .map(|p| {
-            let short = p
-                .strip_prefix(root())
-                .unwrap()
-                .to_string_lossy()
-                .into_owned();
-            (short, read(&p))
-        })
-        .collect()
-}
-
-/// Reads a file that may not be valid UTF-8.
-fn read(path: &Path) -> String {
-    String::from_utf8_lossy(&fs::read(path).unwrap()).into_owned()
-}
-
-/// Returns whether the path is that of a test. [`test_modules`] finds the modules that are declared
-/// under `#[cfg(test)]`.
-fn is_test_file(path: &str) -> bool {
-    path.starts_with("tests/")
-        || path.contains("/tests/")
-        || path.contains("/benches/")
-        || path.contains("/examples/")
-        || path.ends_with("/tests.rs")
-        || path.ends_with("_tests.rs")
-}
-
-/// Returns the modules declared under `#[cfg(test)]`, as paths without `.rs` or `/mod.rs`.
-fn test_modules(sources: &[(String, String)]) -> BTreeSet<String> {
-    let declared =
-        Regex::new(r"#\[cfg\((?:test|any\(test, fuzzing\))\)\]\s*(?:#\[[^\]]*\]\s*)*(?:pub(?:\([^)]*\))? )?mod (\w+);")
-            .unwrap();
-    let mut found = BTreeSet::new();
-    for (path, text) in sources {
-        let is_root = ["mod.rs", "lib.rs", "main.rs"]
-            .iter()
-            .any(|n| path.ends_with(&format!("/{n}")));
-        let dir = if is_root {
-            path.rsplit_once('/').unwrap().0
-        } else {
-            path.trim_end_matches(".rs")
-        };
-        found.extend(
-            declared
-                .captures_iter(text)
-                .map(|c| format!("{dir}/{}", &c[1])),
-        );
-    }
-    found
-}
-
-/// Returns the sources without test files and test modules.
-fn shipped_sources() -> Vec<(String, String)> {
-    let all = sources();
-    let tests = test_modules(&all);
-    let is_shipped = |path: &str| {
-        let module = path.trim_end_matches(".rs").trim_end_matches("/mod");
-        !is_test_file(path)
-            && !tests
-                .iter()
-                .any(|t| module == t || module.starts_with(&format!("{t}/")))
-    };
-    all.into_iter()
-        .filter(|(path, _)| is_shipped(path))
-        .collect()
-}
-
-/// Returns the numbered lines of shipped code, without comments and test modules.
-fn shipped(text: &str) -> Vec<(usize, String)> {
-    let mut out = vec![];
-    let mut lines = text.lines().enumerate().peekable();
-    while let Some((i, line)) = lines.next() {
-        if line.trim_start().starts_with("#[cfg(test)]") {
-            // The item that follows, up to the closing brace at the same depth.
-            let indent = line.len() - line.trim_start().len();
-            let close = format!("{}}}", " ".repeat(indent));
-            for (_, l) in lines.by_ref() {
-                let is_outermost = l.len() - l.trim_start().len() == indent;
-                let ends_string = l.ends_with("\";") || l.ends_with("\"#;");
-                if l == close || (l.ends_with(';') && is_outermost && !ends_string) {
-                    break;
-                }
-            }
-            continue;
-        }
-        let code = match line.find("//") {
-            Some(at) if !line[..at].contains('"') => &line[..at],
-            _ => line,
-        };
-        out.push((i + 1, code.to_owned()));
-    }
-    out
-}
-
-fn report(rule: &str, wrong: &[String]) {
-    assert!(wrong.is_empty(), "{rule}\n  {}\n", wrong.join("\n  "));
-}
 
 #[test]
 fn crate_dependencies_point_down() {
@@ -272,81 +141,6 @@ fn crate_dependencies_point_down() {
     }
     report(
         "use a port that node/daemon/src/pipeline/ supplies instead:",
-        &wrong,
-    );
-}
-
-/// Returns the top-level modules that a file of `node/src` imports, by `crate::` or by enough
-/// `super::` to reach the crate's root.
-fn imported_modules(path: &str, text: &str) -> BTreeSet<String> {
-    let code: Vec<_> = shipped(text).into_iter().map(|(_, line)| line).collect();
-    let code = code.join("\n");
-    let module = path.trim_end_matches(".rs").trim_end_matches("/mod");
-    let depth = module.split('/').count();
-    let to_root = Regex::new(&format!(r"\b(?:crate::|(?:super::){{{depth}}})")).unwrap();
-    let name = Regex::new(r"^\s*(\w+|\*)").unwrap();
-    let mut found = BTreeSet::new();
-    for prefix in to_root.find_iter(&code) {
-        let rest = &code[prefix.end()..];
-        let mut starts = vec![0];
-        let mut nesting = 0;
-        for (at, c) in rest.char_indices() {
-            nesting += i32::from(c == '{') - i32::from(c == '}');
-            if nesting == 0 {
-                break;
-            }
-            if nesting == 1 && matches!(c, '{' | ',') {
-                starts.push(at + 1);
-            }
-        }
-        let names = starts.iter().filter_map(|at| name.captures(&rest[*at..]));
-        found.extend(names.map(|c| c[1].to_owned()));
-    }
-    found
-}
-
-#[test]
-fn imports_are_found_in_every_spelling() {
-    let check = |path, text, expected: &[&str]| {
-        assert_eq!(Vec::from_iter(imported_modules(path, text)), expected);
-    };
-    check("a/b.rs", "let x = crate::cli::run();", &["cli"]);
-    check("a/b.rs", "use crate::{\nb::{c, d},\ne};", &["b", "e"]);
-    check("a/mod.rs", "use super::cli::Out;", &["cli"]);
-    check("a/b.rs", "use super::super::*;", &["*"]);
-    check("a/b.rs", "use super::sibling; // crate::cli", &[]);
-}
-
-#[test]
-fn node_modules_import_only_the_layers_below_them() {
-    // The table in the crate's documentation lists the layers from the top down.
-    let lib = read(&root().join("node/src/lib.rs"));
-    let names = |pattern: &str| -> Vec<String> {
-        let pattern = Regex::new(pattern).unwrap();
-        pattern.captures_iter(&lib).map(|c| c[1].into()).collect()
-    };
-    let layers = names(r"(?m)^//! \| `(\w+)` \|");
-    let declared = BTreeSet::from_iter(names(r"(?m)^(?:pub\S* )?mod (\w+)"));
-    assert_eq!(BTreeSet::from_iter(layers.clone()), declared);
-    assert!(layers.len() <= MAX_NODE_MODULES, "too many: {layers:?}");
-
-    let mut wrong = vec![];
-    for (path, text) in shipped_sources() {
-        let Some(inner) = path.strip_prefix("node/src/") else {
-            continue;
-        };
-        let top = inner.split(['/', '.']).next().unwrap();
-        let Some(layer) = layers.iter().position(|l| l == top) else {
-            continue;
-        };
-        for imported in imported_modules(inner, &text) {
-            if !layers[layer..].contains(&imported) {
-                wrong.push(format!("{path} imports crate::{imported}"));
-            }
-        }
-    }
-    report(
-        "move the item to a lower layer or pass it in; node/src/lib.rs lists the order:",
         &wrong,
     );
 }

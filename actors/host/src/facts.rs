@@ -4,7 +4,7 @@
 //! the fact does not apply, such as `unit` for a service without one, and an error if the answer
 //! is unknown. A [`Facts`] value reads each fact at most once, on first use.
 //!
-//! Facts start programs only through [`Tool`], and `tests/tidy.rs` rejects calls that write. The
+//! Facts start programs only through [`Tool`], and `tests/repo/tidy.rs` rejects calls that write. The
 //! doc comments of the fields are published in `docs/facts.md`.
 
 #[cfg(test)]
