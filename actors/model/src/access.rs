@@ -112,7 +112,7 @@ impl Method {
 /// A part of the fleet. An empty field matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-#[schemars(transform = Optional(&["environments", "services", "tags", "hosts"]))]
+#[schemars(transform = Optional(vec!["environments", "services", "tags", "hosts"]))]
 pub struct Selector {
     /// The host is in one of these environments.
     pub environments: BTreeSet<String>,

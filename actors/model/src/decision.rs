@@ -209,7 +209,7 @@ pub fn format_confidence(confidence: f64) -> String {
 
 /// The chosen playbook with a calibrated confidence and an automation level.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(transform = Optional(&["read_by"]))]
+#[schemars(transform = Optional(vec!["read_by"]))]
 pub struct Decision {
     /// The incident's ID.
     pub incident: IncidentId,

@@ -65,7 +65,8 @@ named_schema!(Fence => "Fence", {
 /// Removes fields from an object's `required` list. This version always sends them, but clients
 /// must also accept responses from older nodes that do not.
 #[derive(Debug, Clone, Copy)]
-pub struct Optional(pub &'static [&'static str]);
+// Not a slice: the derive macro can parse an array only if another crate enables `syn/full`.
+pub struct Optional(pub Vec<&'static str>);
 
 impl Transform for Optional {
     fn transform(&mut self, schema: &mut Schema) {

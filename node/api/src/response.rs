@@ -69,7 +69,7 @@ pub struct Readiness {
 
 /// A summary of the node's state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(transform = Optional(&["mode", "mode_note", "maintenance", "audit", "config", "published", "sources", "services", "incidents_digest", "access_warning"]))]
+#[schemars(transform = Optional(vec!["mode", "mode_note", "maintenance", "audit", "config", "published", "sources", "services", "incidents_digest", "access_warning"]))]
 pub struct Status {
     /// The Hale version.
     pub version: String,
@@ -217,7 +217,7 @@ impl<T> From<Vec<T>> for Gathered<T> {
 
 /// A summary of an incident.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(transform = Optional(&["from_audit_log"]))]
+#[schemars(transform = Optional(vec!["from_audit_log"]))]
 pub struct IncidentRow {
     /// The incident's ID.
     pub id: IncidentId,
@@ -289,7 +289,7 @@ impl IncidentRow {
 
 /// An incident with its decision, execution and outcome.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(transform = Optional(&["recorded"]))]
+#[schemars(transform = Optional(vec!["recorded"]))]
 pub struct IncidentView {
     /// The incident.
     pub incident: Incident,
@@ -326,7 +326,7 @@ pub struct Why {
 
 /// A summary of a playbook.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(transform = Optional(&["impact", "unattended", "steps_needing_approval", "levels"]))]
+#[schemars(transform = Optional(vec!["impact", "unattended", "steps_needing_approval", "levels"]))]
 pub struct PlaybookRow {
     /// The playbook's name.
     pub name: PlaybookName,

@@ -13,7 +13,7 @@ pub const NOTE_SCHEMA: &str = "hale.note.v1";
 /// A playbook's track record on a service since its definition last changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
-#[schemars(transform = Optional(&["went_away", "agreed", "disagreed"]))]
+#[schemars(transform = Optional(vec!["went_away", "agreed", "disagreed"]))]
 pub struct History {
     /// Runs that passed every verification and resolved a real incident.
     pub succeeded: u64,

@@ -55,7 +55,7 @@ pub(crate) struct Baselines {
 
 /// The running executions of the cluster.
 #[derive(Serialize, JsonSchema)]
-#[schemars(transform = Optional(&["silent"]))]
+#[schemars(transform = Optional(vec!["silent"]))]
 pub(crate) struct Executions {
     /// The executions.
     pub(crate) executions: Vec<ExecutionView>,

@@ -55,7 +55,7 @@ pub struct UnhealthyHost {
 
 /// The incidents of the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(transform = Optional(&["silent", "from_audit_log"]))]
+#[schemars(transform = Optional(vec!["silent", "from_audit_log"]))]
 pub struct Incidents {
     /// The incidents, newest first.
     pub incidents: Vec<IncidentRow>,
