@@ -9,7 +9,6 @@ use super::stop;
 use hale_harness::Client;
 use serde_json::Value;
 use std::fs;
-use std::path::Path;
 use std::time::Duration;
 
 /// Allows for a busy machine.

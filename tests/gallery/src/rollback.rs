@@ -9,7 +9,6 @@ use super::node::Node;
 use super::stop;
 use super::verdict::{self, Seen};
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::time::Duration;
 
 /// The host's directory for the altered playbook.

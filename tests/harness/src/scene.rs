@@ -7,7 +7,6 @@ use super::service::Service;
 use super::wait::wait_for;
 use serde_json::Value;
 use std::fmt::Write;
-use std::path::Path;
 use std::time::Duration;
 
 /// How long anything of a small playbook may take on a busy machine.

@@ -3,7 +3,7 @@
 use super::{TIMEOUT, fleet, incident, incidents, installed, reader_and_other, source};
 use hale_harness::{Ended, Guarded, Scratch, free_port, run, wait_until};
 use serde_json::{Value, json};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 /// An API server that keeps 3 s of history, so that any older watch gets a 410.
