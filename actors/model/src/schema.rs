@@ -64,7 +64,7 @@ named_schema!(Fence => "Fence", {
 
 /// Removes fields from an object's `required` list. This version always sends them, but clients
 /// must also accept responses from older nodes that do not.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 // Not a slice: the derive macro can parse an array only if another crate enables `syn/full`.
 pub struct Optional(pub Vec<&'static str>);
 
