@@ -2,28 +2,29 @@
 //! configuration is still watched.
 
 mod check;
-mod checks;
-mod databases;
-mod logs;
 
-pub use checks::*;
-pub use databases::*;
+pub use crate::sources::checks::CheckConfig;
+pub use crate::sources::directories::DirectoryConfig;
+pub use crate::sources::health::HealthConfig;
+pub use crate::sources::logs::LogConfig;
+pub use crate::sources::mysql::MysqlConfig;
+pub use crate::sources::postgres::PostgresConfig;
+pub use crate::sources::redis::RedisConfig;
+pub(crate) use check::{at_most, unique_names};
 pub use hale_host::health::Probe;
-pub use logs::*;
 
 use crate::error::Error;
-use crate::journald::JournalConfig;
-use crate::otlp::config::OtlpConfig;
-use crate::sensors::aws::AwsConfig;
-use crate::sensors::kubernetes::KubernetesConfig;
-use crate::syslog::SyslogConfig;
+use crate::sources::aws::AwsConfig;
+use crate::sources::journal::JournalConfig;
+use crate::sources::kubernetes::KubernetesConfig;
+use crate::sources::otlp::config::OtlpConfig;
+use crate::sources::syslog::SyslogConfig;
 use core::net::SocketAddr;
 use hale_model::ConfigDuration;
 use hale_model::{HostName, ServiceName};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::PathBuf;
 use std::time::Duration;
 
 /// The shortest interval: below it, reading /proc is most of what a host would do.
@@ -58,13 +59,13 @@ pub struct TelemetryConfig {
     /// Where to listen for StatsD: `127.0.0.1:8125`. Off if unset.
     pub statsd: Option<SocketAddr>,
     /// What a StatsD gauge's value with a sign means.
-    pub statsd_dialect: crate::statsd::Dialect,
+    pub statsd_dialect: crate::sources::statsd::Dialect,
     /// The OpenTelemetry receiver. Off if unset.
     pub otlp: Option<OtlpConfig>,
     /// Prometheus endpoints to scrape.
-    pub prometheus: Vec<crate::prometheus::ScrapeConfig>,
+    pub prometheus: Vec<crate::sources::prometheus::ScrapeConfig>,
     /// The Prometheus remote write receiver. Off if unset.
-    pub remote_write: Option<crate::prometheus::RemoteWriteConfig>,
+    pub remote_write: Option<crate::sources::remote_write::RemoteWriteConfig>,
     /// Log files to follow.
     pub logs: Vec<LogConfig>,
     /// The Kubernetes API, which one node reads for the cluster. Off if unset.
@@ -151,17 +152,6 @@ impl ServiceConfig {
 /// Returns what the kernel keeps of a process's name.
 pub fn kernel_name(name: &str) -> std::borrow::Cow<'_, str> {
     String::from_utf8_lossy(&name.as_bytes()[..name.len().min(MAX_COMM_BYTES)])
-}
-
-/// A directory whose size is watched.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct DirectoryConfig {
-    /// Its absolute path.
-    pub path: PathBuf,
-    /// The service that fills it.
-    #[serde(default)]
-    pub service: Option<ServiceName>,
 }
 
 /// How much a host may tell.

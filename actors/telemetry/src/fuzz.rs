@@ -6,13 +6,13 @@
 use crate::config::{LimitsConfig, ServiceConfig};
 use crate::fold::{Folder, MAX_MESSAGE_BYTES, Origin};
 use crate::lines::Splitter;
-use crate::sensors::{Found, kernel, redis};
+use crate::sensors::Found;
+use crate::sources::{journal, kernel, redis, statsd, syslog};
 use crate::system_log::SystemLog;
 use crate::template::MAX_TEMPLATE_BYTES;
-use crate::{journald, log_line, snapshot, statsd, syslog};
+use crate::{log_line, snapshot};
 use hale_hostile::Parser;
-use hale_model::ConfigDuration;
-use hale_model::{HostName, Level, ServiceName, Timestamp, redact};
+use hale_model::{ConfigDuration, HostName, Level, ServiceName, Timestamp, redact};
 
 /// All of them.
 pub const PARSERS: &[Parser] = &[
@@ -26,8 +26,8 @@ pub const PARSERS: &[Parser] = &[
         },
         feed: datagrams,
     },
-    crate::prometheus::fuzz::TEXT,
-    crate::prometheus::fuzz::REMOTE_WRITE,
+    crate::sources::prometheus::fuzz::TEXT,
+    crate::sources::remote_write::fuzz::REMOTE_WRITE,
     Parser {
         name: "log_lines",
         seeds: lines,
@@ -66,12 +66,12 @@ pub const PARSERS: &[Parser] = &[
         },
         feed: answers,
     },
-    crate::sensors::kubernetes::fuzz::PARSER,
-    crate::sensors::aws::fuzz::PARSER,
+    crate::sources::kubernetes::fuzz::PARSER,
+    crate::sources::aws::fuzz::PARSER,
     Parser {
         name: "otlp",
-        seeds: crate::otlp::fuzz::seeds,
-        feed: crate::otlp::fuzz::feed,
+        seeds: crate::sources::otlp::fuzz::seeds,
+        feed: crate::sources::otlp::fuzz::feed,
     },
 ];
 
@@ -130,12 +130,12 @@ fn syslog_stream(bytes: &[u8]) {
 }
 
 fn journal_entry(bytes: &[u8]) {
-    let filter = journald::Filter {
+    let filter = journal::Filter {
         own_process: "hale".into(),
         reads_other_hosts: true,
-        ..journald::Filter::default()
+        ..journal::Filter::default()
     };
-    if let Some(entry) = journald::Entry::parse(&String::from_utf8_lossy(bytes)) {
+    if let Some(entry) = journal::Entry::parse(&String::from_utf8_lossy(bytes)) {
         shared_log(&mut |log| filter.route(&entry, log, Timestamp::default()));
     }
 }
@@ -197,14 +197,14 @@ fn answers(bytes: &[u8]) {
         assert!((100..600).contains(&status));
     }
     let text = String::from_utf8_lossy(bytes);
-    assert!(redis::parse(&text).values().all(|v| v.is_finite()));
-    if let Some((_, message)) = kernel::record(&text) {
+    assert!(redis::sensor::parse(&text).values().all(|v| v.is_finite()));
+    if let Some((_, message)) = kernel::sensor::record(&text) {
         let services = [ServiceConfig {
             name: ServiceName::new("postgresql").unwrap(),
             processes: vec!["postgres".into()],
             unit: None,
         }];
-        let _ = kernel::victim(&message, &services);
+        let _ = kernel::sensor::victim(&message, &services);
     }
     if let Ok(span) = text.parse::<ConfigDuration>() {
         assert_eq!(span.to_string().parse(), Ok(span));

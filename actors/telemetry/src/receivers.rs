@@ -1,8 +1,4 @@
-//! Listeners to which other programs push telemetry. This folder does the I/O; the pure modules
-//! beside it decode and aggregate.
+//! The access control and the HTTP listener that the receivers of all sources share.
 
 pub mod access;
 pub mod http;
-pub mod otlp;
-pub mod remote_write;
-pub mod syslog;

@@ -1,39 +1,15 @@
-//! The sources of a host's telemetry, one file a source. This folder does the I/O; what is read
-//! is parsed and folded by the pure modules beside it.
+//! The types and helpers that the sensors of all sources share.
 
-pub mod aws;
-pub mod checks;
-pub mod directories;
-pub mod health;
-pub mod journal;
-pub mod journald;
-pub mod kernel;
-pub mod kubernetes;
-mod links;
-pub mod logs;
-pub mod mounts;
-pub mod mysql;
-mod open_files;
-pub(crate) mod own_names;
-pub mod postgres;
-pub mod process;
-mod program;
-pub mod prometheus;
-mod reader;
-pub mod redis;
-pub mod running;
-pub mod servers;
-pub mod statsd;
-mod status;
-pub mod system;
+pub(crate) mod program;
+pub(crate) mod reader;
+pub(crate) mod status;
 pub mod top;
 pub mod trial;
-pub mod units;
 pub mod walk;
 
 use crate::limits::Drops;
-use crate::receivers::syslog::Syslog;
-use crate::syslog::Router;
+use crate::sources::syslog::Router;
+use crate::sources::syslog::receiver::Syslog;
 use crate::template;
 use crate::traces::Traces;
 use hale_model::{
@@ -49,7 +25,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Who works takes CPU; only work that goes on for so many seconds can be too much.
-const WORK_LASTS_S: u32 = 30;
+pub(crate) const WORK_LASTS_S: u32 = 30;
 
 /// What one source found in one round.
 #[derive(Debug, Default)]
@@ -87,39 +63,39 @@ pub enum Hint {
 #[derive(Debug)]
 pub enum Source {
     /// CPU, memory, load, pressure, disks, network.
-    System(Box<system::System>),
+    System(Box<crate::sources::system::sensor::System>),
     /// Processes.
-    Process(process::Processes),
+    Process(crate::sources::process::sensor::Processes),
     /// A PostgreSQL server.
-    Postgres(Box<postgres::Postgres>),
+    Postgres(Box<crate::sources::postgres::sensor::Postgres>),
     /// A MariaDB or MySQL server.
-    Mysql(mysql::Mysql),
+    Mysql(crate::sources::mysql::sensor::Mysql),
     /// A Redis server.
-    Redis(redis::Redis),
+    Redis(crate::sources::redis::sensor::Redis),
     /// Metrics received over UDP.
-    Statsd(statsd::Statsd),
+    Statsd(crate::sources::statsd::receiver::Statsd),
     /// OpenTelemetry metrics, logs and traces.
-    Otlp(crate::receivers::otlp::Otlp),
+    Otlp(crate::sources::otlp::receiver::Otlp),
     /// A Prometheus endpoint.
-    Prometheus(Box<prometheus::Scraper>),
+    Prometheus(Box<crate::sources::prometheus::sensor::Scraper>),
     /// Prometheus remote write.
-    RemoteWrite(crate::receivers::remote_write::RemoteWrite),
+    RemoteWrite(crate::sources::remote_write::receiver::RemoteWrite),
     /// Log files.
-    Logs(logs::Logs),
+    Logs(crate::sources::logs::sensor::Logs),
     /// Messages received as syslog.
     Syslog(Syslog),
     /// The systemd journal.
-    Journal(journald::Journald),
+    Journal(crate::sources::journal::sensor::Journald),
     /// Health checks.
-    Health(health::Health),
+    Health(crate::sources::health::sensor::Health),
     /// The operator's own checks.
-    Checks(checks::Checks),
+    Checks(crate::sources::checks::sensor::Checks),
     /// The units of systemd.
-    Units(units::Units),
+    Units(crate::sources::systemd::sensor::Units),
     /// The kernel's messages.
-    Kernel(kernel::Kernel),
+    Kernel(crate::sources::kernel::sensor::Kernel),
     /// The sizes of directories.
-    Directories(directories::Directories),
+    Directories(crate::sources::directories::sensor::Directories),
 }
 
 impl Source {
@@ -136,8 +112,8 @@ impl Source {
             Self::Statsd(_) => "statsd",
             Self::Otlp(_) => "otlp",
             Self::Logs(_) => "logs",
-            Self::Syslog(_) => crate::syslog::SOURCE,
-            Self::Journal(_) => crate::journald::SOURCE,
+            Self::Syslog(_) => crate::sources::syslog::SOURCE,
+            Self::Journal(_) => crate::sources::journal::SOURCE,
             Self::Health(_) => "health",
             Self::Checks(_) => "checks",
             Self::Units(_) => "systemd",

@@ -9,10 +9,12 @@ use super::specs::{self, QUICK, Spec};
 use super::wakers::Waker;
 use super::{Arguments, Reconfigure, Shared, followed};
 use crate::config::TelemetryConfig;
+use crate::discovery::own_names;
 use crate::error::Error;
 use crate::limits::{Drops, Gate};
-use crate::sensors::{Found, Hint, Source, journal, lock, now, own_names};
+use crate::sensors::{Found, Hint, Source, lock, now};
 use crate::snapshot;
+use crate::sources::journal::sensor::recent::Journal;
 use crate::system_log::Duplicates;
 use crate::traces;
 use hale_model::{Batch, Event, Sample, SeriesKey, SourceStatus, Timestamp};
@@ -44,7 +46,7 @@ pub(super) struct Rounds {
     slots: Vec<Slot>,
     running: JoinSet<Found>,
     gate: Gate,
-    journal: journal::Journal,
+    journal: Journal,
     duplicates: Duplicates,
     round: u64,
     /// Jobs that have started since the last batch.
@@ -152,7 +154,7 @@ impl Rounds {
             slots: Vec::new(),
             running: JoinSet::new(),
             gate: Gate::new(config.limits.series),
-            journal: journal::Journal::new(config),
+            journal: Journal::new(config),
             duplicates: Duplicates::default(),
             round: 0,
             jobs: BTreeSet::new(),
@@ -207,7 +209,7 @@ impl Rounds {
         }
         self.interval = config.interval.0;
         self.gate.set_limit(config.limits.series);
-        self.journal = journal::Journal::new(config);
+        self.journal = Journal::new(config);
         Ok(())
     }
 

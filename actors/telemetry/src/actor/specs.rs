@@ -8,20 +8,29 @@ use crate::config::{
     PostgresConfig, RedisConfig, ServiceConfig, TelemetryConfig,
 };
 use crate::error::Error;
-use crate::journald::JournalConfig;
 use crate::metrics::Limits;
-use crate::otlp::config::OtlpConfig;
-use crate::prometheus::{Ownership, RemoteWriteConfig, ScrapeConfig};
-use crate::receivers::otlp::Otlp;
-use crate::receivers::remote_write::RemoteWrite;
-use crate::receivers::syslog::Syslog;
-use crate::sensors::journald::Journald;
-use crate::sensors::prometheus::Scraper;
-use crate::sensors::{
-    Source, checks, directories, health, kernel, lock, logs, mysql, postgres, process, redis,
-    statsd, units,
-};
-use crate::syslog::{Router, SyslogConfig};
+use crate::sensors::{Source, lock};
+use crate::sources::checks::sensor::Checks;
+use crate::sources::directories::sensor::Directories;
+use crate::sources::health::sensor::Health;
+use crate::sources::journal::JournalConfig;
+use crate::sources::journal::sensor::Journald;
+use crate::sources::kernel::sensor::Kernel;
+use crate::sources::logs::sensor::Logs;
+use crate::sources::mysql::sensor::Mysql;
+use crate::sources::otlp::config::OtlpConfig;
+use crate::sources::otlp::receiver::Otlp;
+use crate::sources::postgres::sensor::Postgres;
+use crate::sources::process::sensor::Processes;
+use crate::sources::prometheus::sensor::Scraper;
+use crate::sources::prometheus::{Ownership, ScrapeConfig};
+use crate::sources::redis::sensor::Redis;
+use crate::sources::remote_write::RemoteWriteConfig;
+use crate::sources::remote_write::receiver::RemoteWrite;
+use crate::sources::statsd::receiver::Statsd;
+use crate::sources::syslog::receiver::Syslog;
+use crate::sources::syslog::{Router, SyslogConfig};
+use crate::sources::systemd::sensor::Units;
 use crate::system_log::Services;
 use hale_model::{HostName, ServiceName};
 use std::collections::BTreeSet;
@@ -44,7 +53,7 @@ pub(super) enum Spec {
     Redis(RedisConfig),
     Prometheus(Box<ScrapeConfig>, Duration, Limits, Ownership),
     RemoteWrite(RemoteWriteConfig, Limits, Ownership),
-    Statsd(SocketAddr, usize, crate::statsd::Dialect),
+    Statsd(SocketAddr, usize, crate::sources::statsd::Dialect),
     Otlp(OtlpConfig, LimitsConfig, Vec<HostName>),
     Logs(Vec<LogConfig>, LimitsConfig),
     Syslog(SyslogConfig, LimitsConfig),
@@ -157,7 +166,7 @@ impl Spec {
     pub(super) fn spare(&self) -> Option<Source> {
         match self {
             Self::System => Some(Source::System(Box::default())),
-            Self::Process(services) => Some(Source::Process(process::Processes::new(
+            Self::Process(services) => Some(Source::Process(Processes::new(
                 services.clone(),
                 Arc::default(),
             ))),
@@ -175,16 +184,12 @@ impl Spec {
         let evidence = Arc::clone(&shared.evidence);
         Ok(match self {
             Self::System => Source::System(Box::default()),
-            Self::Process(services) => {
-                Source::Process(process::Processes::new(services.clone(), evidence))
-            }
+            Self::Process(services) => Source::Process(Processes::new(services.clone(), evidence)),
             Self::Postgres(server) => {
-                Source::Postgres(Box::new(postgres::Postgres::new(server.clone(), evidence)))
+                Source::Postgres(Box::new(Postgres::new(server.clone(), evidence)))
             }
-            Self::Mysql(server, interval) => {
-                Source::Mysql(mysql::Mysql::new(server.clone(), *interval))
-            }
-            Self::Redis(server) => Source::Redis(redis::Redis::new(server.clone())),
+            Self::Mysql(server, interval) => Source::Mysql(Mysql::new(server.clone(), *interval)),
+            Self::Redis(server) => Source::Redis(Redis::new(server.clone())),
             Self::Prometheus(target, interval, limits, own) => {
                 let (target, names) = ((**target).clone(), own.clone());
                 Source::Prometheus(Box::new(Scraper::new(target, *interval, *limits, names)))
@@ -193,7 +198,7 @@ impl Spec {
                 Source::RemoteWrite(RemoteWrite::start(config, *limits, own.clone()).await)
             }
             Self::Statsd(address, max_series, dialect) => {
-                let mut statsd = statsd::Statsd::new(*address, *max_series, *dialect);
+                let mut statsd = Statsd::new(*address, *max_series, *dialect);
                 // Listen at once, so that the first interval is not lost. An address in use is
                 // reported in each cycle, and must not keep the node from starting.
                 if let Err(e) = statsd.listen().await {
@@ -207,7 +212,7 @@ impl Spec {
             }
             Self::Logs(configs, limits) => {
                 let positions = log_positions.map(Path::to_owned);
-                let mut logs = logs::Logs::new(configs.clone(), limits.clone(), positions);
+                let mut logs = Logs::new(configs.clone(), limits.clone(), positions);
                 logs.set_router(router);
                 Source::Logs(logs)
             }
@@ -220,22 +225,16 @@ impl Spec {
                 journal.notify(&shared.wake);
                 Source::Journal(journal)
             }
-            Self::Health(configs, interval) => {
-                Source::Health(health::Health::new(configs, *interval)?)
+            Self::Health(configs, interval) => Source::Health(Health::new(configs, *interval)?),
+            Self::Checks(configs, interval) => Source::Checks(Checks::new(configs, *interval)),
+            Self::Units(services, checked, interval) => {
+                Source::Units(Units::new(services.clone(), checked.clone(), *interval))
             }
-            Self::Checks(configs, interval) => {
-                Source::Checks(checks::Checks::new(configs, *interval))
-            }
-            Self::Units(services, checked, interval) => Source::Units(units::Units::new(
-                services.clone(),
-                checked.clone(),
-                *interval,
-            )),
-            Self::Kernel(services) => Source::Kernel(kernel::Kernel::new(services.clone())),
+            Self::Kernel(services) => Source::Kernel(Kernel::new(services.clone())),
             Self::Directories(configs) => {
                 let configured = configs.iter().map(|d| (d.path.clone(), d.service.clone()));
                 lock(&evidence.directories).extend(configured);
-                Source::Directories(directories::Directories::new(configs))
+                Source::Directories(Directories::new(configs))
             }
         })
     }

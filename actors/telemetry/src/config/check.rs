@@ -1,8 +1,10 @@
 //! Validates the configuration beyond its types.
 
-use super::{MIN_INTERVAL, TelemetryConfig, checks, databases, logs};
+use super::{MIN_INTERVAL, TelemetryConfig};
 use crate::error::Error;
+use crate::sources::{checks, directories, health, logs, mysql, postgres, redis};
 use hale_model::ConfigDuration;
+use std::collections::BTreeSet;
 
 /// The most sources of one kind.
 const MAX_SOURCES: usize = 100;
@@ -27,25 +29,21 @@ pub(super) fn all(config: &TelemetryConfig) -> Result<(), Error> {
     }
     counts(config)?;
     config.otlp.iter().try_for_each(|otlp| otlp.validate())?;
-    databases::validate(config)?;
-    crate::prometheus::validate(config)?;
+    redis::config::validate(config)?;
+    postgres::config::validate(config)?;
+    mysql::config::validate(config)?;
+    crate::sources::prometheus::config::validate(config)?;
+    crate::sources::remote_write::config::validate(config)?;
     for (i, log) in config.named_logs().enumerate() {
-        logs::validate(i, log)?;
+        logs::config::validate(i, log)?;
     }
     config.kubernetes.iter().try_for_each(|k| k.validate())?;
     config.aws.iter().try_for_each(|aws| aws.validate())?;
     config.syslog.iter().try_for_each(|s| s.validate())?;
     config.journal.iter().try_for_each(|j| j.validate())?;
-    checks::validate(config)?;
-    for (i, directory) in config.directories.iter().enumerate() {
-        if !directory.path.is_absolute() {
-            return Err(Error::config(
-                format!("directories[{i}].path"),
-                "the path is relative",
-                "an absolute path such as \"/var/spool\"",
-            ));
-        }
-    }
+    health::config::validate(config)?;
+    checks::config::validate(config)?;
+    directories::config::validate(config)?;
     limits(config)
 }
 
@@ -95,6 +93,35 @@ fn limits(config: &TelemetryConfig) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+/// Several servers of a kind need names, or their series would be the same.
+pub(crate) fn unique_names<'a>(
+    field: &str,
+    names: impl Iterator<Item = Option<&'a str>>,
+) -> Result<(), Error> {
+    let mut seen = BTreeSet::new();
+    for (i, name) in names.enumerate() {
+        if !seen.insert(name.unwrap_or_default()) {
+            return Err(Error::config(
+                format!("{field}[{i}].name"),
+                "another server has the same name or is also unnamed",
+                "a unique name for each server, such as name = \"orders\"",
+            ));
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn at_most(field: &str, count: usize, max: usize) -> Result<(), Error> {
+    if count <= max {
+        return Ok(());
+    }
+    Err(Error::config(
+        field,
+        format!("too many entries ({count})"),
+        format!("at most {max}"),
+    ))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Finds the address at which a service accepts clients.
 
-use crate::sensors::running::RunningUnit;
+use super::running::RunningUnit;
 use hale_model::products;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};

@@ -4,6 +4,8 @@ mod inventory;
 
 pub use inventory::{Inventory, Known};
 
+use crate::sources::postgres::discovery::postgres_port;
+use crate::sources::{mysql, postgres};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -174,46 +176,16 @@ impl Server {
         };
         let check = check.map(|check| ("health", check));
         match (self.kind, address) {
-            (Kind::Postgres, _) => vec![("postgres", self.postgres())],
+            (Kind::Postgres, _) => vec![("postgres", postgres::discovery::section(self))],
             (Kind::Redis, Some(address)) => vec![("redis", json!({ "address": address }))],
             (Kind::Mysql, _) => {
                 let check = check.filter(|_| self.client.is_none());
-                check.into_iter().chain([("mysql", self.mysql())]).collect()
+                check
+                    .into_iter()
+                    .chain([("mysql", mysql::discovery::section(self))])
+                    .collect()
             }
             (Kind::Redis | Kind::Nginx, _) => check.into_iter().collect(),
         }
     }
-
-    fn postgres(&self) -> Value {
-        let (port, user) = (self.port(), &self.account);
-        match self.socket().and_then(Path::parent) {
-            Some(directory) => {
-                let host = directory.to_string_lossy();
-                json!({ "host": host, "port": port, "user": user, "peer": true })
-            }
-            None => json!({ "host": self.address().map(|a| a.ip()), "port": port, "user": user }),
-        }
-    }
-
-    fn mysql(&self) -> Value {
-        // The option files can hold root's password, and a server can request the client's files.
-        let mut connect = ["--no-defaults", "--user=root", "--connect-timeout=3"]
-            .map(str::to_owned)
-            .to_vec();
-        connect.push("--loose-local-infile=0".to_owned());
-        match (self.socket(), self.address()) {
-            (Some(socket), _) => connect.push(format!("--socket={}", socket.display())),
-            (None, Some(a)) => {
-                connect.extend([format!("--host={}", a.ip()), format!("--port={}", a.port())]);
-            }
-            (None, None) => {}
-        }
-        let client = self.client.as_deref().unwrap_or(Path::new("mysql"));
-        json!({ "client": client.to_string_lossy(), "connect": connect })
-    }
-}
-
-fn postgres_port(socket: &Path) -> Option<u16> {
-    let name = socket.file_name()?.to_str()?;
-    name.strip_prefix(".s.PGSQL.")?.parse().ok()
 }

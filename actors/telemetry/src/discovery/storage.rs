@@ -1,7 +1,7 @@
 //! Finds where a server stores its data.
 
 use super::nats;
-use crate::sensors::running::RunningUnit;
+use super::running::RunningUnit;
 use hale_model::products;
 use std::path::PathBuf;
 

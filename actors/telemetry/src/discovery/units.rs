@@ -1,7 +1,7 @@
 //! Finds the systemd unit that runs a service, and the software that a unit runs.
 
 use super::addresses::is_local_host;
-use crate::sensors::running::RunningUnit;
+use super::running::RunningUnit;
 use hale_model::products::{self, Product};
 use std::collections::BTreeSet;
 

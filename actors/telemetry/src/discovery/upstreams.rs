@@ -1,7 +1,7 @@
 //! Finds the unit behind a reverse proxy by matching the upstreams in the proxy's configuration
 //! against the sockets of running units.
 
-use crate::sensors::running::RunningUnit;
+use super::running::RunningUnit;
 use hale_host::proxy_config::{Upstream, haproxy_upstreams, nginx_upstreams, read};
 use hale_model::products::{self, Product};
 use std::collections::BTreeSet;

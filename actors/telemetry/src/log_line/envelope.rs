@@ -2,7 +2,7 @@
 
 use super::levels::syslog_level;
 use super::{Format, Options, Parsed, json, plain, postgres};
-use crate::syslog::Message;
+use crate::sources::syslog::Message;
 use hale_model::Level;
 use std::borrow::Cow;
 

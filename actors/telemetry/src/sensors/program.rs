@@ -48,7 +48,7 @@ pub(crate) async fn run(argv: &[String], timeout: Duration) -> Result<ProgramOut
 
 /// Describes an error in a sensor event. Playbook patterns and the ranking model depend on this
 /// wording.
-pub(super) fn event_text(error: Error) -> String {
+pub(crate) fn event_text(error: Error) -> String {
     match error {
         Error::Empty => "there is no program to run".to_owned(),
         Error::Spawn { program, source } if source.kind() == ErrorKind::NotFound => {

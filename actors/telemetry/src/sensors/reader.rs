@@ -9,31 +9,31 @@ use std::time::Duration;
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-pub(super) const MAX_MESSAGE_BYTES: usize = 1024;
+pub(crate) const MAX_MESSAGE_BYTES: usize = 1024;
 /// The limit for a name of a host, an object or a reason. A DNS name fits.
-pub(super) const MAX_NAME_BYTES: usize = 253;
+pub(crate) const MAX_NAME_BYTES: usize = 253;
 
 /// Stores an update in the ledger.
-pub(super) type Commit = Port<Update, Result<(), String>>;
+pub(crate) type Commit = Port<Update, Result<(), String>>;
 
 /// Exponential delays between attempts.
 #[derive(Debug, Default)]
-pub(super) struct Backoff(Duration);
+pub(crate) struct Backoff(Duration);
 
 impl Backoff {
-    pub(super) async fn wait(&mut self) {
+    pub(crate) async fn wait(&mut self) {
         self.0 = (self.0 * 2).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY);
         tokio::time::sleep(self.0).await;
     }
 
-    pub(super) fn reset(&mut self) {
+    pub(crate) fn reset(&mut self) {
         self.0 = Duration::ZERO;
     }
 }
 
 /// Collects what one part of a reader found until the ledger has stored it.
-pub(super) struct Outbox {
-    pub(super) pending: Update,
+pub(crate) struct Outbox {
+    pub(crate) pending: Update,
     upstream: Upstream,
     target: &'static str,
     status: Option<SourceStatus>,
@@ -41,7 +41,7 @@ pub(super) struct Outbox {
 }
 
 impl Outbox {
-    pub(super) fn new(upstream: Upstream, target: &'static str, commit: Commit) -> Self {
+    pub(crate) fn new(upstream: Upstream, target: &'static str, commit: Commit) -> Self {
         Self {
             pending: Update::default(),
             upstream,
@@ -51,21 +51,21 @@ impl Outbox {
         }
     }
 
-    pub(super) fn is_working(&self) -> bool {
+    pub(crate) fn is_working(&self) -> bool {
         let state = self.status.as_ref().map(|status| status.state);
         state == Some(SourceState::Working)
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.pending == Update::default()
     }
 
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.pending.signals.len() >= MAX_SIGNALS_PER_UPDATE
     }
 
     /// Sets the status to working with a remark, or to failing with a cause.
-    pub(super) fn report(&mut self, health: Result<&str, &str>) {
+    pub(crate) fn report(&mut self, health: Result<&str, &str>) {
         let (source, target) = (self.upstream.as_str(), self.target);
         let status = match health {
             Ok(remark) => SourceStatus::working(source, target).with_detail(&text(remark)),
@@ -84,7 +84,7 @@ impl Outbox {
     }
 
     /// Returns once everything pending is stored. The cursor goes with the last signals.
-    pub(super) async fn flush(&mut self) {
+    pub(crate) async fn flush(&mut self) {
         while self.pending.signals.len() > MAX_SIGNALS_PER_UPDATE {
             let signals = self.pending.signals.drain(..MAX_SIGNALS_PER_UPDATE);
             let part = Update {
@@ -113,14 +113,14 @@ impl Outbox {
 }
 
 /// Returns outside text as one redacted line of limited length.
-pub(super) fn text(raw: &str) -> String {
+pub(crate) fn text(raw: &str) -> String {
     let line = redact::text(raw).replace(char::is_control, " ");
     let line = line.trim();
     line[..line.floor_char_boundary(MAX_MESSAGE_BYTES)].to_owned()
 }
 
 /// Returns whether outside text is safe as a name in a key, a URL path or a terminal.
-pub(super) fn is_name(name: &str) -> bool {
+pub(crate) fn is_name(name: &str) -> bool {
     let is_allowed = |b: u8| b.is_ascii_alphanumeric() || b"-_.:".contains(&b);
     name.len() <= MAX_NAME_BYTES
         && name.starts_with(|c: char| c.is_ascii_alphanumeric())
@@ -128,7 +128,7 @@ pub(super) fn is_name(name: &str) -> bool {
 }
 
 /// Parses an HTTP or HTTPS URL that has no credentials and no query.
-pub(super) fn plain_url(text: &str) -> Option<reqwest::Url> {
+pub(crate) fn plain_url(text: &str) -> Option<reqwest::Url> {
     reqwest::Url::parse(text).ok().filter(|url| {
         ["http", "https"].contains(&url.scheme())
             && url.username().is_empty()
@@ -139,7 +139,7 @@ pub(super) fn plain_url(text: &str) -> Option<reqwest::Url> {
 }
 
 /// Starts a client that follows no redirect, because its requests carry credentials.
-pub(super) fn client() -> reqwest::ClientBuilder {
+pub(crate) fn client() -> reqwest::ClientBuilder {
     reqwest::Client::builder()
         .connect_timeout(CONNECT_TIMEOUT)
         .redirect(reqwest::redirect::Policy::none())
@@ -147,12 +147,12 @@ pub(super) fn client() -> reqwest::ClientBuilder {
 }
 
 /// Describes a failed request without its URL, whose query changes with every attempt.
-pub(super) fn cause(error: reqwest::Error) -> String {
+pub(crate) fn cause(error: reqwest::Error) -> String {
     chain(&error.without_url())
 }
 
 /// Reads a body, or returns `None` if it is longer than `max` bytes.
-pub(super) async fn body(
+pub(crate) async fn body(
     mut response: reqwest::Response,
     max: usize,
 ) -> Result<Option<Vec<u8>>, String> {
@@ -167,4 +167,4 @@ pub(super) async fn body(
 }
 
 #[cfg(test)]
-pub(super) mod testing;
+pub(crate) mod testing;

@@ -4,7 +4,7 @@ use hale_model::SourceStatus;
 
 /// Remembers whether a source fails, and logs when it starts to.
 #[derive(Debug, Clone)]
-pub(super) struct Status {
+pub(crate) struct Status {
     name: &'static str,
     target: String,
     failure: Option<String>,
@@ -12,7 +12,7 @@ pub(super) struct Status {
 }
 
 impl Status {
-    pub(super) fn new(name: &'static str, target: &str) -> Self {
+    pub(crate) fn new(name: &'static str, target: &str) -> Self {
         Self {
             name,
             target: target.to_owned(),
@@ -22,7 +22,7 @@ impl Status {
     }
 
     /// Records the cause of a failed read, or `None` after a successful one.
-    pub(super) fn set(&mut self, failure: Option<String>) {
+    pub(crate) fn set(&mut self, failure: Option<String>) {
         let was_working = self.failure.is_none();
         self.failure = failure;
         if was_working && self.failure.is_some() {
@@ -32,7 +32,7 @@ impl Status {
     }
 
     /// Records what is missing from a source that works, or `None` if nothing is.
-    pub(super) fn warn(&mut self, warning: Option<&str>) {
+    pub(crate) fn warn(&mut self, warning: Option<&str>) {
         let was_complete = self.warning.is_none();
         self.warning = warning.map(str::to_owned);
         if was_complete && self.warning.is_some() {
@@ -45,7 +45,7 @@ impl Status {
         }
     }
 
-    pub(super) fn get(&self) -> SourceStatus {
+    pub(crate) fn get(&self) -> SourceStatus {
         match &self.failure {
             Some(cause) => SourceStatus::failing(self.name, &self.target, cause),
             None => SourceStatus::working(self.name, &self.target)

@@ -1,13 +1,13 @@
 //! Reads the databases and logs of a configuration once, without a node.
 
-use super::journald::Journald;
-use super::logs::Logs;
-use super::mysql::Mysql;
-use super::postgres::Postgres;
-use super::redis::Redis;
 use super::{Source, now};
 use crate::config::TelemetryConfig;
-use crate::syslog::Router;
+use crate::sources::journal::sensor::Journald;
+use crate::sources::logs::sensor::Logs;
+use crate::sources::mysql::sensor::Mysql;
+use crate::sources::postgres::sensor::Postgres;
+use crate::sources::redis::sensor::Redis;
+use crate::sources::syslog::Router;
 use hale_model::SourceStatus;
 use std::sync::Arc;
 

@@ -1,6 +1,7 @@
 //! Removes the second report of a line that reaches Hale both through the journal and in another way.
 
-use crate::{journald, log_line, template};
+use crate::sources::journal;
+use crate::{log_line, template};
 use hale_model::{Event, EventSource, ServiceName, Timestamp};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -48,7 +49,7 @@ impl Duplicates {
 }
 
 fn is_followed(event: &Event) -> bool {
-    event.origin.split_once(':').map(|(source, _)| source) == Some(journald::SOURCE)
+    event.origin.split_once(':').map(|(source, _)| source) == Some(journal::SOURCE)
 }
 
 fn key(event: &Event) -> Option<(ServiceName, String)> {

@@ -3,7 +3,7 @@
 use hale_model::{EventSource, Timestamp};
 use hale_telemetry::config::HealthConfig;
 use hale_telemetry::sensors::Found;
-use hale_telemetry::sensors::health::Health;
+use hale_telemetry::sources::health::sensor::Health;
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::os::unix::net::UnixListener;

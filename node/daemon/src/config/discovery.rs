@@ -7,10 +7,10 @@ use hale_model::products::{self, MYSQL_PORT, Product};
 use hale_telemetry::config::{HealthConfig, MysqlConfig, ServiceConfig};
 use hale_telemetry::discovery::addresses::{self, LOCALHOST};
 use hale_telemetry::discovery::instances::{self, DeclaredService};
+use hale_telemetry::discovery::running::RunningUnit;
 use hale_telemetry::discovery::units::{self, ServiceHints};
 use hale_telemetry::discovery::upstreams::{self, Proxy};
 use hale_telemetry::discovery::{monitored, storage};
-use hale_telemetry::sensors::running::RunningUnit;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

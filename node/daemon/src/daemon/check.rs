@@ -39,7 +39,7 @@ pub fn check(config: &Config, library: &Library) -> Result<Vec<Finding>, NodeErr
 fn check_prometheus(telemetry: &hale_telemetry::TelemetryConfig) -> Result<(), ConfigError> {
     for (i, target) in telemetry.prometheus.iter().enumerate() {
         let field = format!("telemetry.prometheus[{i}]");
-        let checked = hale_telemetry::sensors::prometheus::check(target);
+        let checked = hale_telemetry::sources::prometheus::sensor::check(target);
         checked.map_err(|why| ConfigError::Field { field, why })?;
     }
     let field = "telemetry.remote_write".to_owned();

@@ -4,9 +4,9 @@ use crate::config::found::SYSLOG_FILES;
 use crate::config::{Config, TelemetryConfig};
 use crate::storage::data_dir::{self, DataDir};
 use crate::support::now;
+use hale_telemetry::discovery::scan::{self, Candidate};
 use hale_telemetry::discovery::servers::{Inventory, Known};
-use hale_telemetry::sensors::journald;
-use hale_telemetry::sensors::servers::{self, Candidate};
+use hale_telemetry::sources::journal;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -58,12 +58,12 @@ impl Discovery {
 
     /// Finds what runs now and is not part of `configured`.
     pub fn scan(&mut self, configured: &Config) {
-        let candidates = servers::candidates();
+        let candidates = scan::candidates();
         let is_current = |(at, known): &(Instant, Vec<Candidate>)| {
             *known == candidates && at.elapsed() < INSPECTION_INTERVAL
         };
         if !self.inspected.as_ref().is_some_and(is_current) {
-            let mut scan = servers::inspect(&candidates);
+            let mut scan = scan::inspect(&candidates);
             scan.servers.retain(|server| !configured.covers(server));
             let known = &mut self.inventory.servers;
             known.retain(|known| !configured.covers(&known.server));
@@ -118,7 +118,7 @@ impl Discovery {
 
 /// Returns the sections that follow the journal, or else the syslog daemon's file.
 fn system_log(configured: &Config) -> Option<Value> {
-    if journald::is_running() {
+    if journal::sensor::is_running() {
         return Some(json!({ "telemetry": { "journal": { "enabled": true } } }));
     }
     // The daemon that writes the file probably forwards the same lines to the listener.

@@ -8,7 +8,7 @@ use crate::config::{Config, ConfigError};
 use crate::service::INHERITED_MODE;
 use crate::storage::data_dir::{self, DataDir};
 use hale_membership::join::{JoinToken, NotAToken};
-use hale_telemetry::sensors::running::{self, RunningUnit};
+use hale_telemetry::discovery::running::{self, RunningUnit};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -10,7 +10,7 @@ pub(super) use inbox::{Inbox, event};
 
 use super::Dependencies;
 use hale_model::signal::Upstream;
-use hale_telemetry::sensors::{aws, kubernetes};
+use hale_telemetry::sources::{aws, kubernetes};
 use std::net::IpAddr;
 use tokio::task::JoinSet;
 

@@ -2,7 +2,7 @@
 
 use super::{BacktestError, Recorded};
 use crate::offline::recorded::io_error;
-use hale_telemetry::otlp::History;
+use hale_telemetry::sources::otlp::History;
 use serde::de::IgnoredAny;
 use std::fs;
 use std::path::Path;

@@ -7,7 +7,7 @@ use super::{BacktestError, Recorded};
 use client::Client;
 use hale_model::{Sample, SeriesKey, SeriesKind, Timestamp};
 use hale_telemetry::config::Secret;
-use hale_telemetry::prometheus::{Families, Type};
+use hale_telemetry::sources::prometheus::{Families, Type};
 use indicatif::ProgressBar;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};

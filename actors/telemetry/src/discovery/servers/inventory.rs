@@ -2,7 +2,7 @@
 //! that were removed.
 
 use super::Server;
-use crate::sensors::servers::{is_enabled, is_masked};
+use crate::discovery::scan::{is_enabled, is_masked};
 use hale_model::{Timestamp, products};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

@@ -1,0 +1,141 @@
+//! Which units run here now, of which programs they are and where they listen: what an operator need
+//! not write down.
+
+use procfs::net::{TcpNetEntry, TcpState};
+use procfs::process::{FDTarget, Process};
+use std::collections::{BTreeSet, HashMap};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// Time limit for scanning processes. The units found until then are returned.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A systemd service that has processes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RunningUnit {
+    /// Its name: `redis-server.service`.
+    pub name: String,
+    /// The file names of its programs: `redis-server`.
+    pub programs: BTreeSet<String>,
+    /// Where it accepts TCP connections.
+    pub listens: BTreeSet<SocketAddr>,
+    /// Its sockets in the file system.
+    pub sockets: BTreeSet<PathBuf>,
+    /// The directories that its processes work in, but for `/`.
+    pub directories: BTreeSet<PathBuf>,
+    /// How its processes were called: program and arguments.
+    pub commands: BTreeSet<Vec<String>>,
+}
+
+/// The services of systemd that have processes now, as far as this process may see them. None where
+/// systemd does not run: a container's processes may be in a group that is called after its host's unit.
+pub fn running_units() -> Vec<RunningUnit> {
+    if !hale_host::systemd::is_booted() {
+        return vec![];
+    }
+    let began = Instant::now();
+    let listening = listening();
+    let sockets = sockets();
+    let mut units: HashMap<String, RunningUnit> = HashMap::new();
+    let all = procfs::process::all_processes().into_iter().flatten();
+    for process in all.flatten() {
+        if began.elapsed() > SCAN_TIMEOUT {
+            tracing::warn!("unit discovery timed out; some units may be missing");
+            break;
+        }
+        let Some(name) = unit_of(&process) else {
+            continue;
+        };
+        let unit = units.entry(name.clone()).or_default();
+        unit.name = name;
+        unit.programs.extend(program_of(&process));
+        let directory = process.cwd().ok().filter(|d| d != Path::new("/"));
+        unit.directories.extend(directory);
+        unit.commands.extend(process.cmdline());
+        for fd in process.fd().into_iter().flatten().flatten() {
+            if let FDTarget::Socket(inode) = fd.target {
+                unit.listens.extend(listening.get(&inode));
+                unit.sockets.extend(sockets.get(&inode).cloned());
+            }
+        }
+    }
+    units.into_values().collect()
+}
+
+/// The unit that another name stands for: systemd keeps `mysql.service` as a link to `mariadb.service`, and
+/// tells of that one only.
+pub fn behind_alias(unit: &str) -> Option<String> {
+    let places = [
+        "/etc/systemd/system",
+        "/run/systemd/system",
+        "/usr/local/lib/systemd/system",
+        "/usr/lib/systemd/system",
+        "/lib/systemd/system",
+    ];
+    // The first of that name counts; a link to elsewhere is a unit's own file, which lies there.
+    let mut files = places.iter().map(|place| Path::new(place).join(unit));
+    let file = files.find(|file| file.symlink_metadata().is_ok())?;
+    let target = std::fs::read_link(file).ok()?;
+    let place = target.parent()?;
+    if !place.as_os_str().is_empty() && !place.ends_with("systemd/system") {
+        return None;
+    }
+    let name = target.file_name()?.to_str()?;
+    // A masked unit is a link to `/dev/null`, an enabled instance one to its template.
+    let is_unit = name.ends_with(".service") && !name.ends_with("@.service");
+    (is_unit && name != unit).then(|| name.to_owned())
+}
+
+/// Whether this process is a service of this host's systemd, and may have it start others.
+pub fn is_a_unit() -> bool {
+    let may_ask = hale_host::systemd::is_booted() && rustix::process::geteuid().is_root();
+    may_ask && Process::myself().is_ok_and(|own| unit_of(&own).is_some())
+}
+
+/// Returns the listening TCP sockets.
+pub(crate) fn listeners() -> impl Iterator<Item = TcpNetEntry> {
+    let tables = [procfs::net::tcp(), procfs::net::tcp6()];
+    let entries = tables.into_iter().flatten().flatten();
+    entries.filter(|e| e.state == TcpState::Listen)
+}
+
+fn listening() -> HashMap<u64, SocketAddr> {
+    listeners().map(|e| (e.inode, e.local_address)).collect()
+}
+
+pub(crate) fn sockets() -> HashMap<u64, PathBuf> {
+    let entries = procfs::net::unix().into_iter().flatten();
+    let named = entries.filter_map(|e| Some((e.inode, e.path?)));
+    // One that starts with `@` is in no file system.
+    named.filter(|(_, path)| path.is_absolute()).collect()
+}
+
+/// Returns the service that a process is in. A user's own manager is no service of the host.
+pub(crate) fn unit_of_pid(pid: i32) -> Option<String> {
+    hale_host::belonging::unit_of(pid).filter(|unit| !unit.starts_with("user@"))
+}
+
+pub(crate) fn unit_of(process: &Process) -> Option<String> {
+    unit_of_pid(process.pid)
+}
+
+pub(crate) fn program_of(process: &Process) -> Option<String> {
+    let exe = process.exe().ok()?;
+    let name = exe.file_name()?.to_string_lossy().into_owned();
+    // So the kernel says it of a program that was replaced meanwhile.
+    Some(name.strip_suffix(" (deleted)").unwrap_or(&name).to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_listens_is_found_by_its_socket() {
+        let here = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = here.local_addr().unwrap();
+        assert!(listening().values().any(|a| *a == address));
+        running_units();
+    }
+}

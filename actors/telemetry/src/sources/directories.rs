@@ -1,0 +1,6 @@
+//! The sizes of configured directories.
+
+pub(crate) mod config;
+pub mod sensor;
+
+pub use config::DirectoryConfig;

@@ -1,0 +1,3 @@
+//! The kernel's messages: OOM kills, disk errors and hung tasks.
+
+pub mod sensor;

@@ -1,0 +1,7 @@
+//! MariaDB and MySQL servers.
+
+pub(crate) mod config;
+pub(crate) mod discovery;
+pub mod sensor;
+
+pub use config::MysqlConfig;

@@ -1,0 +1,100 @@
+//! The OpenTelemetry protocol (OTLP): decodes export requests, and converts their metrics, logs
+//! and spans to series and events. The receiver and `hale backtest --otlp` share this module.
+
+mod budget;
+pub mod config;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzz;
+mod history;
+mod json;
+mod logs;
+mod messages;
+mod metrics;
+mod points;
+pub mod receiver;
+mod replicas;
+mod resource;
+mod response;
+mod spans;
+#[cfg(test)]
+mod tests;
+
+pub use history::{History, Series};
+pub use logs::Logs;
+pub use metrics::Metrics;
+pub use resource::Provenance;
+pub use response::{Rejected, error_body};
+pub use spans::record as record_spans;
+
+use messages::{LogsRequest, MetricsRequest, TracesRequest};
+
+/// The kind of data in a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Signal {
+    /// Data points.
+    Metrics,
+    /// Log records.
+    Logs,
+    /// Spans.
+    Traces,
+}
+
+/// The encoding of a request and its response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    /// Binary protobuf.
+    Protobuf,
+    /// OTLP/JSON.
+    Json,
+}
+
+/// The reason why a request cannot be decoded.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DecodeError {
+    /// The request is not valid OTLP.
+    #[error("cannot decode the OTLP request: {0}")]
+    Malformed(String),
+    /// The decoded request would exceed the memory limit.
+    #[error("the request has too many elements to decode in memory; send smaller batches")]
+    TooLarge,
+}
+
+/// A decoded export request.
+#[derive(Debug, PartialEq)]
+pub enum Export {
+    /// For [`Metrics::record`].
+    Metrics(MetricsRequest),
+    /// For [`Logs::record`].
+    Logs(LogsRequest),
+    /// For [`record_spans`].
+    Traces(TracesRequest),
+}
+
+impl Export {
+    /// Decodes a request.
+    ///
+    /// # Errors
+    /// Fails if it is malformed, or before decoding if it would need too much memory.
+    pub fn decode(signal: Signal, format: Format, body: &[u8]) -> Result<Self, DecodeError> {
+        match format {
+            Format::Protobuf => budget::check_protobuf(signal, body)?,
+            Format::Json => budget::check_json(body)?,
+        }
+        match signal {
+            Signal::Metrics => parse(format, body).map(Self::Metrics),
+            Signal::Logs => parse(format, body).map(Self::Logs),
+            Signal::Traces => parse(format, body).map(Self::Traces),
+        }
+    }
+}
+
+fn parse<T>(format: Format, body: &[u8]) -> Result<T, DecodeError>
+where
+    T: prost::Message + Default + serde::de::DeserializeOwned,
+{
+    let parsed = match format {
+        Format::Protobuf => T::decode(body).map_err(|e| e.to_string()),
+        Format::Json => json::parse(body).map_err(|e| e.to_string()),
+    };
+    parsed.map_err(DecodeError::Malformed)
+}

@@ -1,0 +1,7 @@
+//! PostgreSQL servers.
+
+pub(crate) mod config;
+pub(crate) mod discovery;
+pub mod sensor;
+
+pub use config::PostgresConfig;

@@ -1,0 +1,3 @@
+//! Process counts by state, and the largest users of CPU and memory.
+
+pub mod sensor;

@@ -1,0 +1,123 @@
+//! The StatsD socket: a task takes datagrams as they come, each round tells what came together.
+
+use super::{Aggregate, Dialect};
+use crate::error::Error;
+use crate::sensors::{Found, chain, event, lock};
+use hale_model::sender::Sender;
+use hale_model::{EventKind, Level, SourceStatus, Timestamp};
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use tokio::net::UdpSocket;
+use tokio::task::JoinHandle;
+
+/// The longest datagram UDP can carry.
+const MAX_DATAGRAM_BYTES: usize = 65_536;
+
+/// The listener.
+#[derive(Debug)]
+pub struct Statsd {
+    address: SocketAddr,
+    aggregate: Arc<Mutex<Aggregate>>,
+    task: Option<JoinHandle<()>>,
+}
+
+impl Statsd {
+    /// A listener on `address` for at most `max_series` series. It binds when it is first read,
+    /// and tries again each round while the address is taken.
+    pub fn new(address: SocketAddr, max_series: usize, dialect: Dialect) -> Self {
+        Self {
+            address,
+            aggregate: Arc::new(Mutex::new(Aggregate::new(max_series).with_dialect(dialect))),
+            task: None,
+        }
+    }
+
+    /// Starts listening, if it does not yet.
+    ///
+    /// # Errors
+    /// If the address can't be bound.
+    pub async fn listen(&mut self) -> Result<(), Error> {
+        if self.task.as_ref().is_some_and(|t| !t.is_finished()) {
+            return Ok(());
+        }
+        let bind = UdpSocket::bind(self.address).await;
+        let socket = bind.map_err(|source| Error::Bind {
+            address: self.address.to_string(),
+            source,
+        })?;
+        self.task = Some(tokio::spawn(receive(socket, Arc::clone(&self.aggregate))));
+        Ok(())
+    }
+
+    /// What came together since the last round.
+    pub async fn read(&mut self, at: Timestamp) -> Found {
+        let mut found = Found::default();
+        let origin = self.address.to_string();
+        let mut status = SourceStatus::working("statsd", &origin);
+        if let Some(gauge) = lock(&self.aggregate).doubtful_gauge() {
+            status = status.with_detail(&format!(
+                "warning: the negative values of {gauge} are taken for changes; set telemetry.statsd_dialect"
+            ));
+        }
+        let is_local = self.address.ip().is_loopback();
+        if !is_local {
+            status = status.with_detail("unauthenticated, so not evidence for an unattended run");
+        }
+        if let Err(e) = self.listen().await {
+            status = SourceStatus::failing("statsd", &origin, &chain(&e));
+            found.events.push(
+                event(
+                    at,
+                    EventKind::ReceiverFailed,
+                    None,
+                    Level::Warning,
+                    &chain(&e),
+                    &origin,
+                )
+                .with("address", origin.as_str()),
+            );
+        }
+        found.status.push(status);
+        let mut aggregate = lock(&self.aggregate);
+        let unknown = aggregate.unknown_checks();
+        found
+            .status
+            .extend(unknown.map(|(name, why)| SourceStatus::failing("statsd", name, why)));
+        let events = aggregate.take_events(at);
+        (found.samples, found.drops) = aggregate.flush();
+        // StatsD has no token, and any local user can send from another's loopback address and port.
+        for sample in &mut found.samples {
+            sample.sender = Sender::Unknown;
+        }
+        // Text from any host must not choose a playbook here. The checks' gauges remain.
+        match is_local {
+            true => found.events.extend(events),
+            false => found.drops.add("statsd_remote_events", events.len() as u64),
+        }
+        found
+    }
+}
+
+impl Drop for Statsd {
+    fn drop(&mut self) {
+        if let Some(task) = &self.task {
+            task.abort();
+        }
+    }
+}
+
+async fn receive(socket: UdpSocket, aggregate: Arc<Mutex<Aggregate>>) {
+    let mut buffer = vec![0; MAX_DATAGRAM_BYTES];
+    loop {
+        match socket.recv(&mut buffer).await {
+            Ok(n) => lock(&aggregate).datagram(&buffer[..n]),
+            // An unconnected socket only fails if the host is in trouble; the next read binds anew.
+            Err(e) => {
+                tracing::warn!(error = %e, "StatsD socket failed; reopening");
+                return;
+            }
+        }
+        // Senders that never pause must not starve the others on this worker.
+        tokio::task::coop::consume_budget().await;
+    }
+}

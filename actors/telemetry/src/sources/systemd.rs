@@ -1,0 +1,3 @@
+//! The state of systemd units.
+
+pub mod sensor;
