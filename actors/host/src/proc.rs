@@ -27,7 +27,7 @@ pub use process::{Limits, Process, ProcessDir, View, of, own};
 pub use procfs::process::{Io, Status};
 
 use crate::{Optional, ReadError};
-use hale_model::products;
+
 use rustix::time::{ClockId, clock_gettime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -255,53 +255,4 @@ pub fn with_descendants(roots: &[i32]) -> Vec<i32> {
 /// Returns the processes of a unit.
 pub fn pids_of(unit: &str) -> Vec<i32> {
     pids().filter(|pid| is_in_unit(*pid, unit)).collect()
-}
-
-/// Returns whether a unit and its program are an application, as opposed to a data store, proxy,
-/// supervisor or other infrastructure that is known by name.
-pub fn is_application(unit: &str, program: &str) -> bool {
-    const RUNTIMES: [&str; 5] = ["java", "php fpm", "celery", "sidekiq", "resque"];
-    const NOT_IN_PRODUCT_TABLE: [&str; 15] = [
-        "beanstalkd",
-        "cron",
-        "crond",
-        "crio",
-        "dbus",
-        "dragonfly",
-        "emqx",
-        "hale",
-        "k3s",
-        "mosquitto",
-        "pm2",
-        "podman",
-        "supervisor",
-        "supervisord",
-        "systemd",
-    ];
-    let is_infrastructure = |name: &str| {
-        let product = products::name_of_program(name).and_then(products::of_service);
-        let first_word = name.split(['-', '.', '@']).next().unwrap_or_default();
-        product.is_some_and(|product| !RUNTIMES.contains(&product.name()))
-            || NOT_IN_PRODUCT_TABLE.contains(&first_word)
-    };
-    !unit.starts_with("user@") && !is_infrastructure(unit) && !is_infrastructure(program)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn infrastructure_is_known_by_its_unit_or_its_program() {
-        assert!(is_application("shop.service", "python3") && is_application("tomcat9", "java"));
-        for (unit, program) in [
-            ("orders-db.service", "postgres"),
-            ("kafka.service", "java"),
-            ("docker.service", "docker-proxy"),
-            ("supervisor.service", "python3"),
-            ("user@1000.service", "node"),
-        ] {
-            assert!(!is_application(unit, program), "{unit}");
-        }
-    }
 }

@@ -2,6 +2,8 @@
 //!
 //! Playbook ranking, host discovery and the executor's guards all read this table.
 
+pub mod roles;
+
 use serde::Deserialize;
 use std::collections::HashMap;
 use std::sync::LazyLock;

@@ -4,6 +4,7 @@ use super::{Facts, Read, blocking, tool};
 use crate::proc::sockets::Connection;
 use crate::proc::usage::{Counters, Resources, percent};
 use crate::proc::{self, data_files, file_locks, requests};
+use hale_model::products::roles;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -154,7 +155,7 @@ impl Process {
             pids: pids.iter().copied().take(MAX_ITEMS).collect(),
             main_pid: main.pid,
             name: main.name.clone(),
-            is_application: proc::is_application(&unit, &main.name),
+            is_application: roles::is_application(&unit, &main.name),
             age_seconds: main.age(proc::uptime()) as u64,
             stopped: in_state('T').take(MAX_ITEMS).collect(),
             is_traced: in_state('t').next().is_some(),

@@ -5,10 +5,10 @@
 
 use super::{Facts, Read, Target, Tool, process, tool};
 use crate::proc::sockets::Connection;
+use hale_model::products::roles::RABBITMQ_PORTS;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-const PORTS: [u16; 4] = [5671, 5672, 61613, 61614];
 const MAX_ITEMS: usize = 32;
 const MAX_WORDS: usize = 200;
 /// What a client may send to open its connection, beyond twice what it receives.
@@ -70,7 +70,8 @@ pub(super) async fn read(facts: &Facts) -> Read<Rabbitmq> {
     let (target, all) = (facts.target(), tool::sockets().await?);
     let is_runtime = |c: &&Connection| c.processes.iter().any(|(name, _)| name == "beam.smp");
     let runtimes = || all.iter().filter(|c| c.is_listening).filter(is_runtime);
-    let is_broker_port = |port: Option<u16>| port.is_some_and(|port| PORTS.contains(&port));
+    let is_broker_port =
+        |port: Option<u16>| port.is_some_and(|port| RABBITMQ_PORTS.contains(&port));
     let is_target =
         target.text("software") == Some("rabbitmq") && runtimes().any(|c| c.is_of(&pids));
     let is_client =

@@ -4,12 +4,11 @@ use super::port::{self, Listener};
 use super::{Facts, Read, Target, blocking};
 use crate::belonging::{self, PidFile};
 use crate::proc;
+use hale_model::products::roles::WEB_PROXIES;
 use hale_model::products::{self, PROXY_PROGRAMS, Product};
 use serde::Serialize;
 use std::time::Duration;
 
-/// Web servers and caches whose responses may come from another server.
-const WEB_PROXIES: [&str; 4] = ["apache", "caddy", "squid", "varnish"];
 const MAX_PIDS: usize = 256;
 /// A process that started this long after a file was written did not write it.
 pub(super) const CLOCK_MARGIN: Duration = Duration::from_secs(2);

@@ -5,7 +5,7 @@ use crate::proc::sockets::Connection;
 use crate::proc::{self, requests};
 use crate::proxy_config::{self, Upstream};
 use futures_util::future::join_all;
-use hale_model::products;
+use hale_model::products::{self, roles};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -105,7 +105,7 @@ async fn server(facts: &Facts, port: u16, all: &[Connection]) -> Result<Server, 
     let unit_of = |(name, pid): (String, i32)| Some((proc::unit_of(pid)?, name));
     let owner = blocking(move || owners.into_iter().find_map(unit_of)).await?;
     let state = match &owner {
-        Some((unit, name)) if proc::is_application(unit, name) => match ask(listener).await {
+        Some((unit, name)) if roles::is_application(unit, name) => match ask(listener).await {
             State::Hung => why_silent(facts, unit).await?,
             state => state,
         },

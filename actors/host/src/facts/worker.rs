@@ -4,7 +4,7 @@ use super::{Facts, Read, blocking, process, tool};
 use crate::proc::sockets::Connection;
 use crate::proc::usage::{self, Wait};
 use crate::proc::{self, requests};
-use hale_model::products;
+use hale_model::products::{self, roles};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,21 +13,6 @@ use tokio::net::TcpStream;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a response must be outstanding, in milliseconds.
 const MIN_WAIT_MS: u64 = 1000;
-
-/// Message brokers: the name, the default ports, and the server's process names.
-const BROKERS: [(&str, &[u16], &[&str]); 6] = [
-    ("rabbitmq", &[5671, 5672, 61613, 61614], &[]),
-    ("nats", &[4222], &["nats-server"]),
-    ("redis", &[6379], &["redis-server", "valkey-server"]),
-    ("mqtt", &[1883, 8883], &["mosquitto"]),
-    ("activemq", &[61616], &[]),
-    ("beanstalkd", &[11300], &["beanstalkd"]),
-];
-/// Default ports, besides those in the product table, of databases, which may take long to
-/// respond, and of log and metric collectors, which never do.
-const PATIENT_PORTS: [u16; 13] = [
-    514, 601, 1433, 1521, 2003, 3307, 5044, 5433, 8123, 12201, 24224, 27018, 27019,
-];
 
 /// The target as a consumer of a queue or spool. Absent if none of its processes runs.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -172,7 +157,7 @@ impl View {
     fn broker_at(&self, port: Option<u16>, server: Option<&Connection>) -> Option<&'static str> {
         let (port, owners) = (port?, server.map_or(&[][..], |c| &c.processes));
         let runs = |names: &[&str]| owners.iter().any(|(name, _)| names.contains(&&**name));
-        let mut known = BROKERS.iter();
+        let mut known = roles::BROKERS.iter();
         let known = known.find(|(_, ports, names)| ports.contains(&port) || runs(names));
         let is_configured = owners.iter().any(|(_, pid)| self.brokers.contains(pid));
         let name = known.map(|(name, ..)| *name);
@@ -205,8 +190,7 @@ impl View {
             let product = products::name_of_program(name).and_then(products::of_service);
             product.is_some_and(products::Product::is_backend)
         };
-        let may_take_long = PATIENT_PORTS.contains(&port)
-            || products::default_listener(port).is_some()
+        let may_take_long = roles::may_respond_late(port)
             || server.is_some_and(|s| s.processes.iter().any(is_data_store));
         let is_outbound = requests::outbound(&self.pids, &self.all).any(|other| other == c);
         let is_outstanding = c.sent_ago >= MIN_WAIT_MS
