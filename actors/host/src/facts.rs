@@ -51,6 +51,7 @@ pub mod worker;
 pub use tool::{Tool, journal};
 
 use crate::Clients;
+use crate::ReadError;
 use futures_util::future::{BoxFuture, join_all};
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -64,7 +65,7 @@ use tokio::sync::OnceCell;
 pub const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A fact's value, `None` if it does not apply, or why it is unknown.
-pub type Read<T> = Result<Option<T>, String>;
+pub type Read<T> = Result<Option<T>, ReadError>;
 
 /// Declares each fact as `name: Type`, where `name` is also its module.
 macro_rules! facts {
@@ -84,7 +85,7 @@ macro_rules! facts {
                     let read = || bounded(Box::pin($name::read(self)));
                     Box::pin(async move {
                         let cached = self.cache.$name.get_or_init(read).await;
-                        cached.as_ref().map(Option::as_ref).map_err(String::clone)
+                        cached.as_ref().map(Option::as_ref).map_err(ReadError::clone)
                     })
                 }
             )*
@@ -92,7 +93,7 @@ macro_rules! facts {
             async fn json(&self, name: &str) -> Read<Value> {
                 match name {
                     $(stringify!($name) => self.$name().await?.map(to_json).transpose(),)*
-                    _ => Err(format!("no such fact; the facts are {}", NAMES.join(", "))),
+                    _ => Err(no_such_fact()),
                 }
             }
         }
@@ -206,26 +207,29 @@ impl Facts {
             match result {
                 Ok(Some(value)) => drop(snapshot.values.insert(name, value)),
                 Ok(None) => {}
-                Err(why) => drop(snapshot.errors.insert(name, why)),
+                Err(why) => drop(snapshot.errors.insert(name, why.to_string())),
             }
         }
         snapshot
     }
 }
 
-async fn bounded<T>(read: BoxFuture<'_, Read<T>>) -> Read<T> {
-    let result = tokio::time::timeout(TIMEOUT, read).await;
-    result.unwrap_or_else(|_| Err(format!("timed out after {} s", TIMEOUT.as_secs())))
+fn no_such_fact() -> ReadError {
+    ReadError::Malformed(format!("no such fact; the facts are {}", NAMES.join(", ")))
 }
 
-fn to_json<T: Serialize>(fact: &T) -> Result<Value, String> {
-    serde_json::to_value(fact).map_err(|e| e.to_string())
+async fn bounded<T>(read: BoxFuture<'_, Read<T>>) -> Read<T> {
+    let result = tokio::time::timeout(TIMEOUT, read).await;
+    result.map_err(|_| ReadError::TimedOut(format!("timed out after {} s", TIMEOUT.as_secs())))?
+}
+
+fn to_json<T: Serialize>(fact: &T) -> Result<Value, ReadError> {
+    serde_json::to_value(fact).map_err(|e| ReadError::Malformed(e.to_string()))
 }
 
 /// Runs file system calls on another thread, so that a hung mount cannot block the node.
 async fn blocking<T: Send + 'static>(
     read: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, String> {
-    let result = tokio::task::spawn_blocking(read).await;
-    result.map_err(|e| format!("internal error: {e}"))
+) -> Result<T, ReadError> {
+    Ok(tokio::task::spawn_blocking(read).await?)
 }

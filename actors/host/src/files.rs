@@ -7,7 +7,8 @@ pub mod log_name;
 pub mod logrotate;
 pub mod open;
 
-use crate::path::{self, Access, Last, Refusal};
+use crate::path::{self, Access, Last};
+use crate::{Optional, ReadError};
 use std::collections::VecDeque;
 use std::fs::Metadata;
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -17,8 +18,6 @@ use std::time::{Duration, Instant, SystemTime};
 /// The limits of one scan.
 const MAX_ENTRIES: usize = 100_000;
 const SCAN_TIMEOUT: Duration = Duration::from_millis(1500);
-/// The limit for one configuration file.
-const MAX_CONFIG_BYTES: usize = 1 << 20;
 
 /// A file's device and inode.
 pub type FileId = (u64, u64);
@@ -30,7 +29,7 @@ pub struct Entry {
     pub path: String,
     /// The entry's own metadata, not that of a link's target.
     pub metadata: Metadata,
-    /// Whether every account that had a say in the scanned path could remove the entry itself.
+    /// Whether every account that controls the scanned path could remove the entry itself.
     /// `path` no longer shows their links, so a clean-up may be given only such entries.
     pub is_removable: bool,
 }
@@ -95,7 +94,8 @@ impl Scan {
             is_complete: true,
         };
         let found = path::resolve(root, Last::Enter);
-        scan.is_complete = !found.as_ref().is_err_and(Refusal::is);
+        let is_unreadable = |e| !ReadError::io(root.display(), e).is_absent();
+        scan.is_complete = !found.as_ref().is_err_and(is_unreadable);
         let Some((top, found)) = found
             .ok()
             .and_then(|f| Some((f.metadata().ok()?.clone(), f)))
@@ -176,12 +176,21 @@ pub fn read_end(path: impl AsRef<Path>, length: usize) -> Option<Vec<u8>> {
     read_at(path, size.saturating_sub(length as u64), length)
 }
 
-/// Returns a configuration file without its `#` comments. It is empty if it cannot be read.
-pub fn read_config(path: impl AsRef<Path>) -> String {
-    let bytes = read_at(path, 0, MAX_CONFIG_BYTES).unwrap_or_default();
-    let text = String::from_utf8_lossy(&bytes);
+/// Returns a configuration file without its `#` comments. A missing file is empty.
+pub fn read_config(path: impl AsRef<Path>) -> Result<String, ReadError> {
+    let text = path::read_to_string(&path).map_err(|e| ReadError::io(path.as_ref().display(), &e));
+    let text = text.optional()?.unwrap_or_default();
     let lines = text.lines().filter_map(|line| line.split('#').next());
-    lines.collect::<Vec<_>>().join("\n")
+    Ok(lines.collect::<Vec<_>>().join("\n"))
+}
+
+/// Returns the regular files that match a pattern, each as [`read_config`] does.
+pub fn read_configs(pattern: &str) -> Result<Vec<String>, ReadError> {
+    let paths = expand(Path::new(pattern)).into_iter();
+    paths
+        .filter(|path| path.is_file())
+        .map(read_config)
+        .collect()
 }
 
 /// Returns the paths that match a pattern with wildcards in its last component, in order.

@@ -4,10 +4,9 @@ mod handshake;
 
 use crate::belonging::{PidFile, PidFileError};
 use crate::http::{self, Trust};
-use crate::proc;
+use crate::{Optional, proc};
 use hale_model::ConfigDuration;
 use hale_model::products::Protocol;
-use procfs::net::ARPEntry;
 use serde::Serialize;
 use std::io;
 use std::net::SocketAddrV4;
@@ -221,11 +220,13 @@ impl Probe {
                 let Some(protocol) = protocol else {
                     return Ok(());
                 };
-                let result = handshake::perform(&mut stream, *protocol).await;
-                result.map_err(|rejection| Failure {
-                    response: Some(rejection.clone()),
-                    ..Failure::new(FailureKind::Rejected, format!("it says `{rejection}`"))
-                })
+                match handshake::rejection(&mut stream, *protocol).await {
+                    None => Ok(()),
+                    Some(rejection) => Err(Failure {
+                        response: Some(rejection.clone()),
+                        ..Failure::new(FailureKind::Rejected, format!("it says `{rejection}`"))
+                    }),
+                }
             }
             Self::Unix(path) => Ok(crate::path::connect(path).await.map(drop)?),
             Self::PidFile(path, unit) => {
@@ -247,8 +248,7 @@ impl Probe {
         let Ok(address) = address.parse::<SocketAddrV4>() else {
             return false;
         };
-        let is_lost = |e: &ARPEntry| e.ip_address == *address.ip() && e.flags.is_empty();
-        procfs::net::arp().unwrap_or_default().iter().any(is_lost)
+        proc::net::is_unresolved_neighbor(*address.ip()) == Ok(true)
     }
 }
 
@@ -356,7 +356,9 @@ fn check_process(pid_file: &Path, unit: Option<&str>) -> Result<(), Failure> {
     use FailureKind as Kind;
     let file = PidFile::read(pid_file)?;
     let belongs = file.check(file.pid(), unit);
-    let (kind, message) = match (proc::read(file.pid()).map(|p| p.state), belongs) {
+    let process = proc::of(file.pid()).stat().optional();
+    let process = process.map_err(|e| Failure::new(Kind::Other, e))?;
+    let (kind, message) = match (process.map(|p| p.state), belongs) {
         (None, _) => (Kind::ProcessGone, "its process is gone"),
         (_, Err(foreign)) => return Err(foreign.into()),
         (Some('Z' | 'X' | 'x'), _) => (Kind::ProcessZombie, "its process is a zombie"),

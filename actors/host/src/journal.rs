@@ -119,6 +119,17 @@ impl Journal {
         Ok(Entry::parse_all(&self.journalctl(query, &format).await?))
     }
 
+    /// Returns the entries that `journalctl` printed, even if it then failed, as it does on a damaged
+    /// file or for an account without access. Fails if it could not run to its end.
+    pub async fn readable_entries(&self, query: &Query, fields: &str) -> Result<Vec<Entry>, Error> {
+        match self.entries(query, fields).await {
+            Err(Error::Failed(output)) if output.exit.is_some() => {
+                Ok(Entry::parse_all(&output.stdout))
+            }
+            other => other,
+        }
+    }
+
     /// Returns the cursor and time of the latest entry in `directory`, or else in the system's
     /// journal, as JSON. Fails if this process may read only its user's entries.
     pub async fn last_entry(&self, directory: Option<&Path>) -> Result<String, Error> {

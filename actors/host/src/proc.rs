@@ -60,7 +60,15 @@ pub fn processes() -> Result<Vec<Process>, ReadError> {
 
 /// Returns those of the processes that still exist.
 pub fn existing(pids: &[i32]) -> Result<Vec<Process>, ReadError> {
-    let read = |pid: &i32| of(*pid).stat().optional().transpose();
+    each(pids, |pid| of(pid).stat())
+}
+
+/// Reads something of each process, and omits those that have exited.
+pub fn each<T>(
+    pids: &[i32],
+    read: impl Fn(i32) -> Result<T, ReadError>,
+) -> Result<Vec<T>, ReadError> {
+    let read = |pid: &i32| read(*pid).optional().transpose();
     pids.iter().filter_map(read).collect()
 }
 
@@ -161,12 +169,6 @@ pub fn written_files() -> BTreeSet<(u64, u64)> {
 /// access mode (proc_pid_fd(5)).
 pub fn is_open_for_writing(fd: &Path) -> bool {
     fs::symlink_metadata(fd).is_ok_and(|m| m.mode() & 0o200 != 0)
-}
-
-/// Returns whether another process has a file open, even for reading.
-pub fn is_open_elsewhere(file: (u64, u64)) -> bool {
-    let own = i32::try_from(std::process::id()).unwrap_or_default();
-    open_files(pids().filter(|pid| *pid != own), |_| true).contains(&file)
 }
 
 fn open_files(

@@ -2,6 +2,7 @@
 //! names the place, or the service's account can write there.
 
 use super::service_account;
+use crate::ReadError;
 use crate::account::Names;
 use crate::facts::Target;
 use crate::facts::tool::Tool;
@@ -60,7 +61,7 @@ impl Places {
     ///
     /// # Errors
     /// If its unit cannot be read.
-    pub async fn of(service: &Target) -> Result<Self, String> {
+    pub async fn of(service: &Target) -> Result<Self, ReadError> {
         let unit = service.text("unit").filter(|_| systemd::is_booted());
         let shown = match unit {
             Some(unit) => show(unit).await?,
@@ -72,9 +73,7 @@ impl Places {
             author: author(account, &service, &shown),
             named: named(&service, &shown),
         };
-        tokio::task::spawn_blocking(find)
-            .await
-            .map_err(|e| e.to_string())
+        Ok(tokio::task::spawn_blocking(find).await?)
     }
 
     /// Checks that a logged path belongs to the service. This blocks.
@@ -120,18 +119,14 @@ impl Places {
     }
 }
 
-async fn show(unit: &str) -> Result<Properties, String> {
+async fn show(unit: &str) -> Result<Properties, ReadError> {
     let directories = DIRECTORY_PROPERTIES.map(|(name, _)| name).join(",");
     let properties = format!(
         "--property=LoadState,User,Group,SupplementaryGroups,{},{directories}",
         PATH_PROPERTIES.join(",")
     );
     let shown = Tool::SystemctlShow.run(&[&properties, "--", unit]).await;
-    Ok(Properties::parse(
-        &shown
-            .map_err(|e| format!("failed to read {unit}: {e}"))?
-            .stdout,
-    ))
+    Ok(Properties::parse(&shown?.stdout))
 }
 
 fn author(account: Option<u32>, service: &Target, shown: &Properties) -> Author {

@@ -17,8 +17,8 @@ async fn eventually(what: &str, condition: impl Fn() -> bool) {
 }
 
 fn is_running(pid: &str) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{}/stat", pid.trim()));
-    stat.is_ok_and(|stat| !stat.contains(") Z "))
+    let process = crate::proc::of(pid.trim().parse().unwrap()).stat();
+    process.is_ok_and(|process| process.is_running())
 }
 
 async fn pid_in(path: &Path) -> String {

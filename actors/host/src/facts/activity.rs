@@ -1,6 +1,7 @@
 //! `facts.activity`: what the target's processes do during a short interval.
 
 use super::{Facts, Read, blocking, process, tool};
+use crate::ReadError;
 use crate::proc::usage::{self, Counters, Wait};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,22 +57,22 @@ pub(super) async fn read(facts: &Facts) -> Read<Activity> {
 }
 
 impl Sample {
-    async fn of(pids: Vec<i32>) -> Result<Self, String> {
+    async fn of(pids: Vec<i32>) -> Result<Self, ReadError> {
         let own: BTreeSet<i32> = pids.iter().copied().collect();
         let connections = tool::sockets().await?.into_iter();
         let open = connections.filter(|c| !c.is_listening && c.is_of(&own));
         let moved = open.map(|c| ((c.local.clone(), c.peer.clone()), c.moved()));
         let moved = moved.collect();
         blocking(move || {
-            let threads = usage::threads(&pids);
-            Self {
-                counters: Counters::of(&pids),
+            let threads = usage::threads(&pids)?;
+            Ok(Self {
+                counters: Counters::of(&pids)?,
                 running: threads.iter().filter(|t| t.wait == Wait::Running).count() as u64,
                 switches: threads.iter().map(|t| t.switches).sum(),
                 moved,
-            }
+            })
         })
-        .await
+        .await?
     }
 }
 

@@ -15,10 +15,11 @@ use super::text::excerpt;
 use super::{Facts, Read, Target, blocking, log, port, tool};
 use crate::belonging::Places;
 use crate::health::FailureKind;
-use crate::proc::requests;
+use crate::proc::{requests, sysctl};
+use crate::{Optional, ReadError};
 use classify::Evidence;
 use serde::Serialize;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::SystemTime;
 
 /// Why the service is failing, according to its unit, health check, port, dependencies and log. It
@@ -165,10 +166,10 @@ impl Cause {
 pub(super) async fn read(facts: &Facts) -> Read<Cause> {
     let mut evidence = observe(facts).await?;
     Box::pin(examine_process(facts, &mut evidence)).await;
+    evidence.drops_connections = blocking(is_conntrack_full).await??;
     let target = facts.target().clone();
     let mut evidence = blocking(move || {
         evidence.full_path = data_paths(&target).find(|path| findings::is_full(path));
-        evidence.drops_connections = is_conntrack_full();
         evidence.findings = findings::all(&evidence, &target);
         evidence
     })
@@ -183,7 +184,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Cause> {
 }
 
 /// Collects the other facts. The log is read after the health check, which may cause an error in it.
-async fn observe(facts: &Facts) -> Result<Evidence, String> {
+async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
     let target = facts.target();
     let now = log::timestamp(SystemTime::now());
     let (health, dependencies, service) =
@@ -273,13 +274,10 @@ fn data_paths(target: &Target) -> impl Iterator<Item = PathBuf> {
 }
 
 /// Returns whether the kernel's connection table is so full that it drops new connections.
-fn is_conntrack_full() -> bool {
-    let read = |name: &str| {
-        let text = std::fs::read_to_string(Path::new("/proc/sys/net/netfilter").join(name));
-        text.ok()?.trim().parse::<u64>().ok()
-    };
-    let sizes = read("nf_conntrack_count").zip(read("nf_conntrack_max"));
-    sizes.is_some_and(|(count, max)| max > 0 && count >= max - max / 20)
+fn is_conntrack_full() -> Result<bool, ReadError> {
+    let read = |name| sysctl::number(&format!("net.netfilter.nf_conntrack_{name}")).if_visible();
+    let sizes = read("count")?.zip(read("max")?);
+    Ok(sizes.is_some_and(|(count, max)| max > 0 && count >= max - max / 20))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 mod handshake;
 
 use super::{Facts, Read, Target, blocking, process, tool};
+use crate::ReadError;
 use crate::files::{self, Scan};
 use crate::tls::x509::X509;
 use futures_util::future::join_all;
@@ -105,10 +106,8 @@ pub(super) async fn read(facts: &Facts) -> Read<Certificate> {
     });
     let results = join_all(fetches).await;
     if results.iter().all(Result::is_err) {
-        return Err(format!(
-            "the TLS handshake with {} timed out",
-            addresses.join(", ")
-        ));
+        let message = format!("the TLS handshake with {} timed out", addresses.join(", "));
+        return Err(ReadError::TimedOut(message));
     }
     let served = results.into_iter().flatten().flatten();
     let Some((address, served)) = served.min_by_key(|(_, served)| served.not_after) else {
@@ -125,7 +124,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Certificate> {
     .await
 }
 
-async fn listening_addresses(facts: &Facts) -> Result<Vec<String>, String> {
+async fn listening_addresses(facts: &Facts) -> Result<Vec<String>, ReadError> {
     let pids = process::pids(facts).await?.into_iter().collect();
     let sockets = tool::sockets().await?;
     let own = sockets

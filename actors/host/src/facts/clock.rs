@@ -38,9 +38,11 @@ pub struct Chrony {
 }
 
 pub(super) async fn read(_: &Facts) -> Read<Clock> {
-    let runs = |name: &&str| {
-        let mut pids = proc::named(name).into_iter();
-        pids.any(|pid| proc::is_running(pid) && proc::is_on_host(pid))
+    let mut all = blocking(proc::processes).await??;
+    all.retain(proc::Process::is_running);
+    let runs = move |name: &&str| {
+        all.iter()
+            .any(|p| p.is_named(name) && proc::is_on_host(p.pid))
     };
     let daemons = blocking(move || DAEMONS.into_iter().filter(runs).collect::<Vec<_>>()).await?;
     let mut chrony = None;

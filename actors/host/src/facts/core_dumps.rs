@@ -5,6 +5,8 @@ use super::{Facts, Read, blocking};
 use crate::files::holds::{self, Hold, Reason};
 use crate::files::open::{self, Handle};
 use crate::files::{self, Entry, Scan, log_name};
+use crate::proc::{self, sysctl};
+use crate::{Optional, ReadError};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -75,24 +77,25 @@ pub(super) async fn read(facts: &Facts) -> Read<CoreDumps> {
     let configured = facts.target().text("coredump_dir").map(str::to_owned);
     blocking(move || {
         let directory = Path::new(&disk.path);
-        let mut dumps = list(directory, locate(directory, configured), &open::all()?);
+        let mut dumps = list(directory, locate(directory, configured)?, &open::all()?);
         dumps.is_significant = disk.is_significant(dumps.bytes);
         Ok(Some(dumps))
     })
     .await?
 }
 
-fn locate(directory: &Path, configured: Option<String>) -> Location {
-    let pattern = std::fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap_or_default();
+fn locate(directory: &Path, configured: Option<String>) -> Result<Location, ReadError> {
+    let pattern = sysctl::read("kernel.core_pattern")
+        .optional()?
+        .unwrap_or_default();
     let mut known = DUMP_DIRECTORIES.into_iter().chain(configured.as_deref());
-    let works_there =
-        |pid| std::fs::read_link(format!("/proc/{pid}/cwd")).is_ok_and(|p| p == directory);
+    let works_there = |pid| Ok(proc::of(pid).cwd().if_visible()?.as_deref() == Some(directory));
     if known.any(|d| directory.starts_with(d)) || Path::new(&pattern).parent() == Some(directory) {
-        Location::DumpDirectory
-    } else if crate::proc::pids().any(works_there) {
-        Location::WorkingDirectory
+        Ok(Location::DumpDirectory)
+    } else if proc::select(works_there)?.is_empty() {
+        Ok(Location::Other)
     } else {
-        Location::Other
+        Ok(Location::WorkingDirectory)
     }
 }
 

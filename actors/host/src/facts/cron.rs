@@ -2,6 +2,7 @@
 
 use super::text::Pattern;
 use super::{Facts, Read, Tool, blocking, journal, unit};
+use crate::Optional;
 use crate::journal::Query;
 use crate::proc;
 use futures_util::future::try_join_all;
@@ -30,7 +31,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Cron> {
         return Ok(None);
     };
     let pid = i32::try_from(unit.main_pid).unwrap_or(0);
-    let main = blocking(move || proc::read(pid)).await?;
+    let main = blocking(move || proc::of(pid).stat().optional()).await??;
     if !main.is_some_and(|process| ["cron", "crond"].contains(&process.name.as_str())) {
         return Ok(None);
     }
@@ -40,10 +41,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Cron> {
         &format!("_PID={pid}"),
         &format!("_SYSTEMD_UNIT={}", unit.name),
     ]);
-    let log = journal()
-        .messages(&query)
-        .await
-        .map_err(|e| e.to_string())?;
+    let log = journal().messages(&query).await?;
     let ignored_users = ignored_users(&log);
     let unknown = try_join_all(ignored_users.iter().map(|user| if_unknown(user))).await?;
     let shown = unit::show(&[&unit.name], "KillMode").await?;

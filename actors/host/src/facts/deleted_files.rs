@@ -79,11 +79,11 @@ fn is_on(handle: &Handle, device: u64) -> bool {
 }
 
 fn describe(handle: &Handle) -> DeletedLog {
-    let name = std::fs::read_to_string(format!("/proc/{}/comm", handle.pid));
+    let process = crate::proc::of(handle.pid);
     DeletedLog {
         path: handle.path.clone(),
         descriptor: handle.link.clone(),
-        process: name.unwrap_or_default().trim().to_owned(),
+        process: process.name().unwrap_or_default(),
         unit: crate::proc::unit_of(handle.pid).unwrap_or_default(),
     }
 }

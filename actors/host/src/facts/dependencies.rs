@@ -4,6 +4,7 @@ use super::text::excerpt;
 use super::unit::{self, Unit};
 use super::{Facts, Read};
 use crate::Properties;
+use crate::ReadError;
 use crate::health::{Attempt, Probe};
 use serde::Serialize;
 use std::time::Duration;
@@ -52,7 +53,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Dependencies> {
     }))
 }
 
-async fn units(facts: &Facts) -> Result<Vec<Dependency>, String> {
+async fn units(facts: &Facts) -> Result<Vec<Dependency>, ReadError> {
     let Some(own) = facts.unit().await? else {
         return Ok(vec![]);
     };

@@ -1,8 +1,10 @@
 //! `facts.disk`: the file system that the target or incident is about.
 
 use super::{Facts, Read, Target, blocking};
+use crate::ReadError;
 use crate::files;
 use crate::path::{self, Last};
+use crate::proc::mounts::{self, Mount};
 use rustix::fs::StatVfsMountFlags;
 use serde::Serialize;
 use std::os::unix::fs::MetadataExt;
@@ -53,7 +55,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Disk> {
     blocking(move || inspect(&target).map(Some)).await?
 }
 
-fn inspect(target: &Target) -> Result<Disk, String> {
+fn inspect(target: &Target) -> Result<Disk, ReadError> {
     let label = |name: &str| target.incident["labels"][name].as_str();
     let choices = [target.text("path"), label("mount"), label("path")];
     let choices = choices
@@ -69,7 +71,7 @@ fn inspect(target: &Target) -> Result<Disk, String> {
         .find(|found| found.missing_components() == 0);
     let existing = existing.map_or_else(|| "/".into(), |found| found.path());
     let stat = rustix::fs::statvfs(&existing);
-    let stat = stat.map_err(|e| format!("failed to read the file system of {path}: {e}"))?;
+    let stat = stat.map_err(|e| ReadError::io(format!("the file system of {path}"), &e.into()))?;
     let device_of = |path: &Path| path.metadata().ok().map(|m| m.dev());
     let device = device_of(&existing);
     let mount = existing
@@ -77,7 +79,6 @@ fn inspect(target: &Target) -> Result<Disk, String> {
         .take_while(|p| device_of(p) == device)
         .last();
     let used = stat.f_blocks.saturating_sub(stat.f_bfree);
-    let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
     let consumers = target.incident["top_consumers"]
         .as_array()
         .into_iter()
@@ -92,7 +93,7 @@ fn inspect(target: &Target) -> Result<Disk, String> {
         inodes_used_percent: percent(stat.f_files.saturating_sub(stat.f_ffree), stat.f_files),
         is_read_only: stat.f_flag.contains(StatVfsMountFlags::RDONLY),
         is_affected: label("mount").is_none_or(|mount| device_of(Path::new(mount)) == device),
-        missing_mount: missing_mount(path, &files::read_config("/etc/fstab"), &mounts),
+        missing_mount: missing_mount(path, &files::read_config("/etc/fstab")?, &mounts::all()?),
         device: device.unwrap_or_default(),
         largest_bytes: directories
             .filter_map(|c| Some(c["amount"].as_f64()? as u64))
@@ -114,9 +115,9 @@ fn mount_points(table: &str) -> impl Iterator<Item = PathBuf> {
     })
 }
 
-fn missing_mount(path: &str, fstab: &str, mounts: &str) -> Option<String> {
+fn missing_mount(path: &str, fstab: &str, mounts: &[Mount]) -> Option<String> {
     let mut above = mount_points(fstab).filter(|point| Path::new(path).starts_with(point));
-    let missing = above.find(|point| !mount_points(mounts).any(|mounted| mounted == *point))?;
+    let missing = above.find(|point| mounts.iter().all(|mount| mount.point != *point))?;
     Some(missing.to_string_lossy().into_owned())
 }
 
@@ -129,7 +130,8 @@ mod tests {
     fn a_mount_is_missing_if_fstab_expects_it_above_the_path() {
         let fstab = "UUID=1 / ext4 defaults 0 1\n/dev/sdb /srv/my\\040data/ xfs defaults\n\
                      /dev/sr0 /media iso9660 ro,noauto 0 0\n";
-        let missing = |path| missing_mount(path, fstab, "/dev/sda1 / ext4 rw,relatime 0 0\n");
+        let mounts = mounts::parse(b"1 1 8:1 / / rw - ext4 /dev/sda1 rw");
+        let missing = |path| missing_mount(path, fstab, &mounts);
         assert_eq!(missing("/srv/my data/a").as_deref(), Some("/srv/my data/"));
         assert_eq!(
             (missing("/srv/my database"), missing("/media/a")),

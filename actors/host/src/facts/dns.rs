@@ -166,7 +166,7 @@ async fn lookup(server: SocketAddr, name: Option<&str>) -> Read<Lookup> {
     if status == Status::NotFound {
         (status, addresses) = query::ask(server, Question::ipv6(name)).await?;
     }
-    let hosts = blocking(|| std::fs::read_to_string("/etc/hosts").unwrap_or_default()).await?;
+    let hosts = blocking(|| crate::files::read_config("/etc/hosts")).await??;
     Ok(Some(Lookup {
         status,
         differs_from_hosts: status != Status::NoResponse && differs(&hosts, name, &addresses),

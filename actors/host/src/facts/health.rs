@@ -3,6 +3,7 @@
 use super::log::timestamp;
 use super::text::excerpt;
 use super::{Facts, Read, Target};
+use crate::ReadError;
 use crate::health::{Attempt, Failure, FailureKind, Probe};
 use futures_util::future::join_all;
 use hale_model::Timestamp;
@@ -103,9 +104,9 @@ impl Check {
         excerpt(address.unwrap_or_default())
     }
 
-    async fn run(&self) -> Result<Health, String> {
+    async fn run(&self) -> Result<Health, ReadError> {
         let address = self.address();
-        let invalid = || format!("`{address}` is not an HTTP or HTTPS URL");
+        let invalid = || ReadError::Malformed(format!("`{address}` is not an HTTP or HTTPS URL"));
         let probe = self.probe().ok_or_else(invalid)?;
         let timeout = self
             .timeout_ms

@@ -1,6 +1,6 @@
 //! `facts.host`: the system that the node runs on.
 
-use super::{Facts, Read, blocking};
+use super::{Facts, Read};
 use serde::Serialize;
 
 /// The host itself. It always applies.
@@ -16,26 +16,9 @@ pub struct Host {
 }
 
 pub(super) async fn read(_: &Facts) -> Read<Host> {
-    let uptime = blocking(|| std::fs::read_to_string("/proc/uptime")).await?;
-    let uptime = uptime.map_err(|e| format!("failed to read /proc/uptime: {e}"))?;
     Ok(Some(Host {
         has_systemd: crate::systemd::is_booted(),
         is_root: rustix::process::geteuid().is_root(),
-        uptime_seconds: uptime_seconds(&uptime).ok_or("failed to parse /proc/uptime")?,
+        uptime_seconds: crate::proc::uptime() as u64,
     }))
-}
-
-fn uptime_seconds(text: &str) -> Option<u64> {
-    text.split_once('.')?.0.parse().ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_uptime_is_the_first_number() {
-        assert_eq!(uptime_seconds("350735.47 234388.90\n"), Some(350_735));
-        assert_eq!(uptime_seconds(""), None);
-    }
 }

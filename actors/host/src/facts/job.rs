@@ -10,6 +10,7 @@ use super::text::{Pattern, excerpt};
 use super::trigger::monotonic_now;
 use super::unit::Unit;
 use super::{Facts, Read, blocking, journal};
+use crate::ReadError;
 use crate::journal::{Entry, Query, UNIT_STARTED, UNIT_STARTING};
 use serde::Serialize;
 use std::time::{Duration, SystemTime};
@@ -163,21 +164,20 @@ impl Run {
     }
 }
 
-async fn last_run(unit: &str) -> Result<Run, String> {
+async fn last_run(unit: &str) -> Result<Run, ReadError> {
     let query = Query::latest(MAX_RUN_ENTRIES).unit(unit);
     let entries = journal()
         .entries(&query, "MESSAGE,MESSAGE_ID,JOB_RESULT,_PID")
         .await;
-    Ok(Run::of(&entries.map_err(|e| e.to_string())?))
+    Ok(Run::of(&entries?))
 }
 
 /// Returns the unit's recent starts and successful ends, newest first.
-async fn history(unit: &str) -> Result<Vec<Entry>, String> {
+async fn history(unit: &str) -> Result<Vec<Entry>, ReadError> {
     let query = Query::latest(MAX_HISTORY_ENTRIES).newest_first_within(HISTORY_PERIOD);
     let unit = format!("UNIT={unit}");
     let query = query.matching(&[&unit, "_PID=1", UNIT_STARTING, UNIT_STARTED]);
-    let entries = journal().entries(&query, "MESSAGE_ID,_PID").await;
-    entries.map_err(|e| e.to_string())
+    Ok(journal().entries(&query, "MESSAGE_ID,_PID").await?)
 }
 
 /// Returns how long each successful run took. `history` is newest first.

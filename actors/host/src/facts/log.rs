@@ -5,6 +5,7 @@ mod files;
 use super::text::{Pattern, excerpt};
 use super::unit::Unit;
 use super::{Facts, Read, Target, blocking, journal};
+use crate::ReadError;
 use crate::journal::Query;
 use hale_model::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -68,17 +69,18 @@ pub(super) async fn read(facts: &Facts) -> Read<Log> {
 }
 
 /// Reads the log now, bypassing the cache: a health check may just have caused new lines.
-pub(super) async fn since_fault(facts: &Facts) -> Result<Log, String> {
+pub(super) async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
     let (target, unit) = (facts.target(), facts.unit().await?);
     let service = facts.service().await?.cloned().unwrap_or_default();
     let now = timestamp(SystemTime::now());
     let started = service.age.map(|age| now.minus(age));
     let since = period_start(unit, started, opened_at(target), now);
     let sources = files::Sources::of(target, &service.names);
-    let (in_files, mut all) = tokio::join!(
+    let (in_files, in_journal) = tokio::join!(
         blocking(move || sources.read(since)),
         journal_lines(unit, since)
     );
+    let mut all = in_journal?;
     all.extend(in_files?.into_iter().flat_map(clean));
     if all.iter().all(|line| line.author != Author::Service)
         && (unit.is_none() || service.is_running)
@@ -115,14 +117,14 @@ fn period_start(
         .max(started.unwrap_or_default())
 }
 
-async fn journal_lines(unit: Option<&Unit>, since: Timestamp) -> Vec<Line> {
+async fn journal_lines(unit: Option<&Unit>, since: Timestamp) -> Result<Vec<Line>, ReadError> {
     let Some(unit) = unit else {
-        return vec![];
+        return Ok(vec![]);
     };
     let query = Query::latest(MAX_LINES).this_boot().unit(&unit.name);
-    let entries = journal().entries(&query, "MESSAGE,_PID").await;
+    let entries = journal().readable_entries(&query, "MESSAGE,_PID").await;
     let mut lines = vec![];
-    for entry in entries.unwrap_or_default() {
+    for entry in entries? {
         let Some(at) = entry.time().filter(|at| *at >= since) else {
             continue;
         };
@@ -137,7 +139,7 @@ async fn journal_lines(unit: Option<&Unit>, since: Timestamp) -> Vec<Line> {
                 .map(|text| Line { at, author, text }),
         );
     }
-    clean(lines)
+    Ok(clean(lines))
 }
 
 /// Returns the incident's log lines, which may have come from syslog or OTLP.

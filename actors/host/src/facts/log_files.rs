@@ -54,7 +54,7 @@ pub(super) async fn read(facts: &Facts) -> Read<LogFiles> {
             Path::new(&disk.path),
             &names,
             &open::all()?,
-            &Retention::of_host(),
+            &Retention::of_host()?,
         );
         logs.is_significant = disk.is_significant(logs.bytes);
         Ok(Some(logs))

@@ -1,6 +1,7 @@
 //! `facts.nats`: a NATS server's own view of its subscribers and streams.
 
 use super::{Facts, Read, process, tool};
+use crate::ReadError;
 use crate::http;
 use serde::Serialize;
 use serde_json::Value;
@@ -82,12 +83,12 @@ async fn page(base: &str, path: &str) -> Option<Value> {
 }
 
 /// The server matches only a literal subject, so each wildcard is replaced by a token.
-async fn subscribers(base: &str, subject: &str) -> Result<u64, String> {
+async fn subscribers(base: &str, subject: &str) -> Result<u64, ReadError> {
     let encoded = subject.replace(['*', '>'], "_").into_bytes();
     let encoded: String = encoded.iter().map(|byte| format!("%{byte:02X}")).collect();
     let page = page(base, &format!("subsz?subs=1&limit=10&test={encoded}")).await;
     let count = page.as_ref().and_then(matching_subscriptions);
-    count.ok_or_else(|| "failed to read the page /subsz".to_owned())
+    count.ok_or_else(|| ReadError::Unreadable("failed to read the page /subsz".into()))
 }
 
 fn matching_subscriptions(page: &Value) -> Option<u64> {

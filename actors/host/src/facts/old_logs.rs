@@ -47,11 +47,11 @@ pub(super) async fn read(facts: &Facts) -> Read<OldLogs> {
         return Ok(None);
     };
     blocking(move || {
-        let mut logs = list(Path::new(&disk.path), &Retention::of_host());
+        let mut logs = list(Path::new(&disk.path), &Retention::of_host()?);
         logs.is_significant = disk.is_significant(logs.bytes);
-        Some(logs)
+        Ok(Some(logs))
     })
-    .await
+    .await?
 }
 
 fn list(directory: &Path, retention: &Retention) -> OldLogs {

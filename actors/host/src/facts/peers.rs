@@ -1,6 +1,7 @@
 //! `facts.peers`: whether the servers that the target sends to accept new connections.
 
 use super::{Facts, Read, tool};
+use crate::ReadError;
 use futures_util::future::join_all;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -43,7 +44,7 @@ fn without_scheme(address: &str) -> String {
 }
 
 impl Peers {
-    pub(super) async fn check(addresses: BTreeSet<String>) -> Result<Self, String> {
+    pub(super) async fn check(addresses: BTreeSet<String>) -> Result<Self, ReadError> {
         let addresses: Vec<String> = addresses.into_iter().take(MAX_PEERS).collect();
         let connect = |address| tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address));
         let streams = join_all(addresses.iter().map(connect)).await.into_iter();

@@ -2,11 +2,10 @@
 
 use super::health::Check;
 use super::{Facts, Read, Target, blocking};
-use crate::proc;
-use procfs::net::{TcpNetEntry, TcpState};
+use crate::proc::{self, net};
+use crate::{Optional, ReadError};
 use serde::Serialize;
 use std::net::{IpAddr, UdpSocket};
-use std::path::PathBuf;
 use std::time::Duration;
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
@@ -44,49 +43,10 @@ pub struct Holder {
     pub unit: Option<String>,
 }
 
-/// The listening sockets of one port.
-pub(super) struct Listener {
-    backlog: u64,
-    addresses: Vec<IpAddr>,
-    /// Their link targets in `/proc/PID/fd`.
-    links: Vec<PathBuf>,
-}
-
-impl Listener {
-    pub(super) fn on(port: u16) -> Option<Self> {
-        let mut sockets = sockets_on(port);
-        sockets.retain(|socket| socket.state == TcpState::Listen);
-        let link = |socket: &TcpNetEntry| format!("socket:[{}]", socket.inode).into();
-        (!sockets.is_empty()).then(|| Self {
-            backlog: sockets.iter().map(|s| u64::from(s.rx_queue)).sum(),
-            addresses: sockets
-                .iter()
-                .map(|s| s.local_address.ip().to_canonical())
-                .collect(),
-            links: sockets.iter().map(link).collect(),
-        })
-    }
-
-    /// Returns the oldest process that has one of the sockets open.
-    pub(super) fn pid(&self) -> Option<i32> {
-        let holders = proc::pids().filter(|pid| self.is_held_by(*pid));
-        holders.min_by_key(|pid| (proc::start_time(*pid), *pid))
-    }
-
-    fn is_held_by(&self, pid: i32) -> bool {
-        let open = std::fs::read_dir(format!("/proc/{pid}/fd"));
-        let mut open = open.into_iter().flatten().flatten();
-        open.any(|fd| std::fs::read_link(fd.path()).is_ok_and(|link| self.links.contains(&link)))
-    }
-}
-
-/// Returns the sockets that keep a server from binding a port, including outgoing connections.
-pub(super) fn sockets_on(port: u16) -> Vec<TcpNetEntry> {
-    let tables = [procfs::net::tcp(), procfs::net::tcp6()];
-    let all = tables.into_iter().flatten().flatten();
-    // A closed connection lingers without an inode.
-    all.filter(|s| s.local_address.port() == port && s.inode != 0)
-        .collect()
+/// Returns the oldest process that has one of the sockets open.
+pub(super) fn oldest_holder(sockets: &[net::TcpSocket]) -> Read<proc::Process> {
+    let holders = proc::existing(&net::holders(sockets)?)?.into_iter();
+    Ok(holders.min_by_key(|p| (p.started_ticks, p.pid)))
 }
 
 /// Returns whether a host name or address refers to this host.
@@ -130,7 +90,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Port> {
         return Ok(None);
     };
     let own = facts.service().await?.map(|service| service.pids.clone());
-    blocking(move || Some(Port::of(number, &own.unwrap_or_default()))).await
+    blocking(move || Port::of(number, &own.unwrap_or_default()).map(Some)).await?
 }
 
 impl Port {
@@ -142,27 +102,33 @@ impl Port {
         self.addresses.iter().any(covers)
     }
 
-    pub(super) fn of(number: u16, own_pids: &[i32]) -> Self {
-        let Some(listener) = Listener::on(number) else {
-            return Self {
-                number,
-                ..Self::default()
-            };
+    pub(super) fn of(number: u16, own_pids: &[i32]) -> Result<Self, ReadError> {
+        let sockets = net::listeners_on(number)?;
+        let mut own = None;
+        for pid in own_pids {
+            if own.is_none() && net::is_holder(*pid, &sockets)? {
+                own = proc::of(*pid).stat().optional()?;
+            }
+        }
+        let is_own = own.is_some();
+        let holder = if is_own {
+            own
+        } else {
+            oldest_holder(&sockets)?
         };
-        let own = own_pids.iter().copied().find(|p| listener.is_held_by(*p));
-        let holder = own.or_else(|| listener.pid()).and_then(proc::read);
-        Self {
+        let addresses = sockets.iter().map(|s| s.local_address.ip().to_canonical());
+        Ok(Self {
             number,
-            is_listening: true,
-            backlog: listener.backlog,
-            addresses: listener.addresses,
-            is_own: own.is_some(),
+            is_listening: !sockets.is_empty(),
+            backlog: sockets.iter().map(|s| u64::from(s.rx_queue)).sum(),
+            addresses: addresses.collect(),
+            is_own,
             holder: holder.map(|process| Holder {
                 pid: process.pid,
                 unit: proc::unit_of(process.pid),
                 name: process.name,
             }),
-        }
+        })
     }
 }
 
@@ -177,13 +143,13 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let _waiting = TcpStream::connect(address).unwrap();
         let own = std::process::id() as i32;
-        let port = Port::of(address.port(), &[own]);
+        let port = Port::of(address.port(), &[own]).unwrap();
         assert_eq!(
             (port.is_listening, port.backlog, port.is_own),
             (true, 1, true)
         );
         assert!(port.covers(None) && !port.covers(Some("127.0.0.9")));
-        let port = Port::of(address.port(), &[]);
+        let port = Port::of(address.port(), &[]).unwrap();
         assert_eq!((port.is_own, port.holder.unwrap().pid), (false, own));
     }
 }

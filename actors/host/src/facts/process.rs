@@ -4,6 +4,7 @@ use super::{Facts, Read, blocking, tool};
 use crate::proc::sockets::Connection;
 use crate::proc::usage::{Counters, Resources, percent};
 use crate::proc::{self, data_files, file_locks, requests};
+use crate::{Optional, ReadError};
 use hale_model::products::roles;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -118,18 +119,20 @@ pub(super) async fn read(facts: &Facts) -> Read<Process> {
     }
     let connections = tool::sockets().await?;
     blocking(move || {
-        let mut process = Process::of(&pids)?;
+        let Some(mut process) = Process::of(&pids)? else {
+            return Ok(None);
+        };
         process.add_connections(&pids.into_iter().collect(), &connections);
-        Some(process)
+        Ok(Some(process))
     })
-    .await
+    .await?
 }
 
 /// Returns all processes of the target.
-pub(super) async fn pids(facts: &Facts) -> Result<Vec<i32>, String> {
+pub(super) async fn pids(facts: &Facts) -> Result<Vec<i32>, ReadError> {
     // `facts.service` omits zombies and lists a limited number.
     match facts.unit().await?.map(|unit| unit.name.clone()) {
-        Some(unit) => blocking(move || proc::pids_of(&unit)).await,
+        Some(unit) => blocking(move || proc::in_unit(&unit)).await?,
         None => Ok(facts
             .service()
             .await?
@@ -138,19 +141,26 @@ pub(super) async fn pids(facts: &Facts) -> Result<Vec<i32>, String> {
 }
 
 impl Process {
-    fn of(pids: &[i32]) -> Option<Self> {
-        let all: Vec<_> = pids.iter().copied().filter_map(proc::read).collect();
-        let main = all.iter().min_by_key(|p| (p.started_ticks, p.pid))?;
+    fn of(pids: &[i32]) -> Read<Self> {
+        let all = proc::existing(pids)?;
+        let Some(main) = all.iter().min_by_key(|p| (p.started_ticks, p.pid)) else {
+            return Ok(None);
+        };
         let in_state = |state| all.iter().filter(move |p| p.state == state).map(|p| p.pid);
-        let held: Vec<_> = pids.iter().copied().map(Resources::of).collect();
+        let held = proc::each(pids, Resources::of)?;
         let each = |value: fn(&Resources) -> u64| held.iter().map(value);
         let files_percent = |r: &Resources| percent(r.open_files, r.open_files_limit);
-        let fullest = held
-            .iter()
-            .max_by_key(|r| (files_percent(r), r.open_files))?;
-        let (counters, unit) = (Counters::of(pids), proc::unit_of(main.pid));
-        let unit = unit.unwrap_or_default();
-        Some(Self {
+        let fullest = held.iter().max_by_key(|r| (files_percent(r), r.open_files));
+        let fullest = fullest.copied().unwrap_or_default();
+        let counters = Counters::of(pids)?;
+        let unit = proc::of(main.pid)
+            .unit()
+            .optional()?
+            .flatten()
+            .unwrap_or_default();
+        let lock = file_locks::waited_for(pids).if_visible()?.flatten();
+        let deleted = proc::each(pids, |pid| data_files::deleted(pid).if_visible())?;
+        Ok(Some(Self {
             count: all.len() as u64,
             pids: pids.iter().copied().take(MAX_ITEMS).collect(),
             main_pid: main.pid,
@@ -159,23 +169,23 @@ impl Process {
             age_seconds: main.age(proc::uptime()) as u64,
             stopped: in_state('T').take(MAX_ITEMS).collect(),
             is_traced: in_state('t').next().is_some(),
-            is_frozen: proc::is_frozen(main.pid),
+            is_frozen: proc::of(main.pid).is_frozen().optional()? == Some(true),
             uninterruptible: in_state('D').count() as u64,
             zombies: in_state('Z').count() as u64,
             threads: each(|r| r.threads).sum(),
-            max_threads: each(|r| r.threads).max()?,
+            max_threads: each(|r| r.threads).max().unwrap_or(0),
             rss_bytes: each(|r| r.rss_bytes).sum(),
-            max_rss_bytes: each(|r| r.rss_bytes).max()?,
-            memory_limit_percent: each(|r| r.memory_limit_percent).max()?,
+            max_rss_bytes: each(|r| r.rss_bytes).max().unwrap_or(0),
+            memory_limit_percent: each(|r| r.memory_limit_percent).max().unwrap_or(0),
             open_files: fullest.open_files,
             open_files_limit: fullest.open_files_limit.unwrap_or(0),
-            open_files_percent: files_percent(fullest),
-            waits_for_file_lock: file_locks::waited_for(pids).is_some(),
-            writes_deleted_file: pids.iter().any(|pid| data_files::deleted(*pid).is_some()),
+            open_files_percent: files_percent(&fullest),
+            waits_for_file_lock: lock.is_some(),
+            writes_deleted_file: deleted.iter().flatten().any(Option::is_some),
             cpu_ms: counters.cpu_ms,
             io_bytes: counters.io_bytes,
             ..Self::default()
-        })
+        }))
     }
 
     fn add_connections(&mut self, pids: &BTreeSet<i32>, all: &[Connection]) {
@@ -233,10 +243,10 @@ mod tests {
     #[test]
     fn this_process_is_described() {
         let own = std::process::id() as i32;
-        let process = Process::of(&[own]).unwrap();
+        let process = Process::of(&[own]).unwrap().unwrap();
         assert_eq!((process.count, process.main_pid), (1, own));
         assert!(process.rss_bytes > 0 && process.open_files >= 3 && process.stopped.is_empty());
-        assert_eq!(Process::of(&[i32::MAX]), None);
+        assert_eq!(Process::of(&[i32::MAX]), Ok(None));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! `rabbitmq.erl`, therefore replaces `list_queues`, `list_channels` and `list_vhosts`.
 
 use super::{Facts, Read, Target, Tool, process, tool};
+use crate::ReadError;
 use crate::proc::sockets::Connection;
 use hale_model::products::roles::RABBITMQ_PORTS;
 use serde::{Deserialize, Serialize};
@@ -85,7 +86,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Rabbitmq> {
     // The first word keeps the argument from looking like an option.
     let words = format!("queues: {}", queue_names(target).join(" "));
     let output = Tool::RabbitmqReport.run(&[&words]).await?;
-    let output = output.checked().map_err(|e| e.to_string())?;
+    let output = output.checked()?;
     parse(&output.stdout, target.text("vhost"), &own).map(Some)
 }
 
@@ -105,10 +106,10 @@ fn queue_names(target: &Target) -> Vec<&str> {
     words.into_iter().take(MAX_WORDS).collect()
 }
 
-fn parse(output: &str, vhost: Option<&str>, own: &[&Connection]) -> Result<Rabbitmq, String> {
+fn parse(output: &str, vhost: Option<&str>, own: &[&Connection]) -> Result<Rabbitmq, ReadError> {
     let line = output.lines().find(|line| line.starts_with('{'));
     let mut report: Report = serde_json::from_str(line.unwrap_or_default())
-        .map_err(|e| format!("failed to parse the output of rabbitmqctl: {e}"))?;
+        .map_err(|e| ReadError::malformed("the output of rabbitmqctl", e))?;
     let is_own = |channel: &&Channel| {
         let client = channel.name.split(' ').next();
         own.iter().any(|c| client == Some(&c.local))

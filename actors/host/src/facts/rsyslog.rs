@@ -2,7 +2,8 @@
 
 use super::peers::Peers;
 use super::{Facts, Read, blocking, journal};
-use crate::files::{self, expand, read_config};
+use crate::ReadError;
+use crate::files::{self, read_config, read_configs};
 use crate::journal::Query;
 use regex::Regex;
 use serde::Serialize;
@@ -32,7 +33,7 @@ pub struct Rsyslog {
 }
 
 pub(super) async fn read(facts: &Facts) -> Read<Rsyslog> {
-    let Some(config) = blocking(configuration).await? else {
+    let Some(config) = blocking(configuration).await?? else {
         return Ok(None);
     };
     let unit = facts.target().text("unit").unwrap_or("rsyslog.service");
@@ -42,8 +43,8 @@ pub(super) async fn read(facts: &Facts) -> Read<Rsyslog> {
     let messages = journal().messages(&query).await.unwrap_or_default();
     let destinations = Peers::check(destinations(&config)).await?;
     blocking(move || {
-        let bound = std::fs::read_to_string("/proc/net/unix").unwrap_or_default();
-        let is_bound = |path: &String| bound.lines().any(|l| l.ends_with(&format!(" {path}")));
+        let bound = crate::proc::net::unix_paths()?;
+        let is_bound = |path: &String| bound.values().any(|bound| bound == Path::new(path));
         let sockets = captures(
             r#"(?:\bsocket\s*=\s*"|addunixlistensocket\s+)(/[^"\s]+)"#,
             &config,
@@ -51,25 +52,23 @@ pub(super) async fn read(facts: &Facts) -> Read<Rsyslog> {
         let deleted = sockets
             .into_iter()
             .filter(|path| is_bound(path) && !Path::new(path).exists());
-        Some(Rsyslog {
+        Ok(Some(Rsyslog {
             deleted_sockets: deleted.take(MAX_SOCKETS).collect(),
             is_suspended: is_suspended(messages.lines()).or_else(is_suspended_in_log) == Some(true),
             destinations,
             has_volatile_queue: has_volatile_queue(&config),
-            has_damaged_queue: has_damaged_queue(),
-        })
+            has_damaged_queue: has_damaged_queue()?,
+        }))
     })
-    .await
+    .await?
 }
 
-fn configuration() -> Option<String> {
-    let included = expand(Path::new("/etc/rsyslog.d/*.conf"))
-        .into_iter()
-        .map(read_config);
-    let all = included.chain([read_config(CONFIG)]);
-    Path::new(CONFIG)
-        .exists()
-        .then(|| all.collect::<Vec<_>>().join("\n"))
+fn configuration() -> Read<String> {
+    if !Path::new(CONFIG).exists() {
+        return Ok(None);
+    }
+    let included = read_configs("/etc/rsyslog.d/*.conf")?.join("\n");
+    Ok(Some(included + "\n" + &read_config(CONFIG)?))
 }
 
 /// Returns the first group of each match, ignoring case.
@@ -125,18 +124,11 @@ fn is_suspended_in_log() -> Option<bool> {
 }
 
 /// A complete index has 3 objects: the queue, and the streams that write and read it.
-fn has_damaged_queue() -> bool {
-    let patterns = ["/var/spool/rsyslog/*.qi", "/var/lib/rsyslog/*.qi"];
-    let mut indexes = patterns
-        .iter()
-        .flat_map(|pattern| expand(Path::new(pattern)));
-    indexes.any(|path| {
-        read_config(path)
-            .lines()
-            .filter(|line| *line == ">End")
-            .count()
-            < 3
-    })
+fn has_damaged_queue() -> Result<bool, ReadError> {
+    let mut indexes = read_configs("/var/spool/rsyslog/*.qi")?;
+    indexes.extend(read_configs("/var/lib/rsyslog/*.qi")?);
+    let objects = |index: &str| index.lines().filter(|line| *line == ">End").count();
+    Ok(indexes.iter().any(|index| objects(index) < 3))
 }
 
 #[cfg(test)]

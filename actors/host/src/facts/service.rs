@@ -1,9 +1,9 @@
 //! `facts.service`: which software the service is, and whether it runs.
 
-use super::port::{self, Listener};
-use super::{Facts, Read, Target, blocking};
+use super::{Facts, Read, Target, blocking, port};
+use crate::ReadError;
 use crate::belonging::{self, PidFile};
-use crate::proc;
+use crate::proc::{self, net};
 use hale_model::products::roles::WEB_PROXIES;
 use hale_model::products::{self, PROXY_PROGRAMS, Product};
 use serde::Serialize;
@@ -50,24 +50,29 @@ pub(super) async fn read(facts: &Facts) -> Read<Service> {
     let name = unit.map(|unit| unit.name.clone());
     let pid_file = target.text("pid_file").map(str::to_owned);
     let mut service = blocking(move || {
-        let listener = port.and_then(Listener::on);
-        let mut pids = match name {
-            Some(unit) => proc::pids_of(&unit),
-            None => pids_without_unit(pid_file, listener.as_ref()),
-        };
-        pids.retain(|pid| proc::is_running(*pid));
-        let is_paused =
-            |p: &i32| proc::is_suspended(*p) || proc::is_debugged(*p) || proc::is_frozen(*p);
-        let is_running = !pids.is_empty() || listener.is_some();
-        Service {
-            is_running,
-            is_suspended: !pids.is_empty() && pids.iter().all(is_paused),
-            age: pids.iter().filter_map(|pid| proc::age(*pid)).max(),
-            pids: pids.into_iter().take(MAX_PIDS).collect(),
+        let listeners = port.map_or(Ok(vec![]), net::listeners_on)?;
+        let mut all = proc::existing(&match name {
+            Some(unit) => proc::in_unit(&unit)?,
+            None => pids_without_unit(pid_file, &listeners)?,
+        })?;
+        all.retain(proc::Process::is_running);
+        let active: Vec<i32> = all
+            .iter()
+            .filter(|p| p.is_active())
+            .map(|p| p.pid)
+            .collect();
+        let frozen = proc::each(&active, |pid| proc::of(pid).is_frozen())?;
+        Ok::<_, ReadError>(Service {
+            is_running: !all.is_empty() || !listeners.is_empty(),
+            is_suspended: !all.is_empty()
+                && frozen.len() == active.len()
+                && !frozen.contains(&false),
+            age: all.iter().map(proc::Process::elapsed).max(),
+            pids: all.iter().map(|p| p.pid).take(MAX_PIDS).collect(),
             ..identity
-        }
+        })
     })
-    .await?;
+    .await??;
     service.can_restart = target.settings.contains_key("restart_command");
     if let Some(unit) = unit {
         service.can_restart = unit.load_state != "not-found";
@@ -112,17 +117,18 @@ fn identify(target: &Target) -> Service {
     }
 }
 
-fn pids_without_unit(pid_file: Option<String>, listener: Option<&Listener>) -> Vec<i32> {
+fn pids_without_unit(
+    pid_file: Option<String>,
+    listeners: &[net::TcpSocket],
+) -> Result<Vec<i32>, ReadError> {
     // A process that started after the file was written only reuses the ID.
     let is_current =
         |file: &PidFile| proc::age(file.pid()).is_some_and(|age| age + CLOCK_MARGIN >= file.age());
     let file = pid_file
         .and_then(|path| PidFile::read(path).ok())
         .filter(is_current);
-    belonging::without_unit(
-        file.as_ref(),
-        Vec::from_iter(listener.and_then(Listener::pid)),
-    )
+    let holder = port::oldest_holder(listeners)?.map(|p| p.pid);
+    belonging::without_unit(file.as_ref(), Vec::from_iter(holder))
 }
 
 #[cfg(test)]

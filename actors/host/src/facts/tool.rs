@@ -1,5 +1,6 @@
 //! The only programs that facts run. Each has a fixed subcommand that changes nothing.
 
+use crate::ReadError;
 use crate::config_test::ConfigTest;
 use crate::{Journal, Output, Runner};
 
@@ -39,7 +40,7 @@ impl Tool {
     ///
     /// # Errors
     /// If it cannot be started or times out. Any exit status is a result.
-    pub async fn run(self, arguments: &[&str]) -> Result<Output, String> {
+    pub async fn run(self, arguments: &[&str]) -> Result<Output, ReadError> {
         let words = self.prefix().iter().chain(arguments);
         let mut argv: Vec<String> = words.map(|word| (*word).to_owned()).collect();
         if self == Self::ChronyConfig {
@@ -47,9 +48,9 @@ impl Tool {
                 argv,
                 ..ConfigTest::default()
             };
-            argv = Box::pin(test.prepare())
-                .await
-                .map_err(|e| e.to_string())?
+            let prepared = Box::pin(test.prepare()).await;
+            argv = prepared
+                .map_err(|e| ReadError::Unreadable(e.to_string()))?
                 .argv;
         }
         // Erlang finds its cookie through `HOME`.
@@ -57,7 +58,7 @@ impl Tool {
             Self::RabbitmqReport => runner().env(crate::command::inherited_env()),
             _ => runner(),
         };
-        runner.run(&argv).await.map_err(|e| e.to_string())
+        Ok(runner.run(&argv).await?)
     }
 }
 
@@ -67,9 +68,8 @@ pub fn journal() -> Journal {
 }
 
 /// Returns the host's TCP and UNIX sockets.
-pub(super) async fn sockets() -> Result<Vec<crate::proc::sockets::Connection>, String> {
-    let all = crate::proc::sockets::all(runner()).await;
-    all.ok_or_else(|| "failed to list the sockets with `ss`".to_owned())
+pub(super) async fn sockets() -> Result<Vec<crate::proc::sockets::Connection>, ReadError> {
+    crate::proc::sockets::all(runner()).await
 }
 
 /// Returns the runner for the read-only queries of [`crate::unit`].

@@ -6,6 +6,7 @@ pub(super) use history::History;
 
 use super::text::excerpt;
 use super::{Facts, Read, Tool, tool};
+use crate::ReadError;
 use crate::unit::{attribution, intentionally_stopped, last_run, settle_delay, start_blocker};
 use crate::{Properties, proc, systemd};
 use serde::Serialize;
@@ -152,7 +153,7 @@ impl Unit {
     }
 
     /// Adds what only matters for a unit that is down.
-    async fn examine_stop(&mut self) -> Result<(), String> {
+    async fn examine_stop(&mut self) -> Result<(), ReadError> {
         let (name, shown, runner) = (&self.name, &self.shown, tool::runner());
         let stopped_by = async {
             let (verbs, stem) = (
@@ -195,7 +196,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Unit> {
     let mut unit = Unit::of(shown, Duration::try_from(now).unwrap_or_default());
     let is_young = unit.uptime_seconds < last_run::STARTUP_PERIOD.as_secs();
     if unit.is_down() || is_young && unit.restarts > 0 {
-        unit.history = History::read(&unit.name).await;
+        unit.history = History::read(&unit.name).await?;
         unit.is_crash_looping = unit.history.is_crash_looping();
     }
     if unit.is_down() {
@@ -204,7 +205,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Unit> {
     Ok(Some(unit))
 }
 
-async fn show_own(name: &str) -> Result<Properties, String> {
+async fn show_own(name: &str) -> Result<Properties, ReadError> {
     let properties = [
         PROPERTIES,
         last_run::PROPERTIES,
@@ -212,13 +213,14 @@ async fn show_own(name: &str) -> Result<Properties, String> {
         intentionally_stopped::PROPERTIES,
     ];
     let shown = show(&[name], &properties.join(",")).await?.pop();
-    shown.ok_or_else(|| format!("systemd reports nothing about `{name}`"))
+    shown.ok_or_else(|| ReadError::Unreadable(format!("systemd reports nothing about `{name}`")))
 }
 
 /// Returns the comma-separated properties of each unit.
-pub(super) async fn show(units: &[&str], properties: &str) -> Result<Vec<Properties>, String> {
+pub(super) async fn show(units: &[&str], properties: &str) -> Result<Vec<Properties>, ReadError> {
     if let Some(pattern) = units.iter().find(|unit| unit.contains(['*', '?', '['])) {
-        return Err(format!("`{pattern}` is a pattern; name a single unit"));
+        let message = format!("`{pattern}` is a pattern; name a single unit");
+        return Err(ReadError::Malformed(message));
     }
     // Without a unit, `systemctl show` would describe the manager.
     if units.is_empty() {
@@ -227,12 +229,10 @@ pub(super) async fn show(units: &[&str], properties: &str) -> Result<Vec<Propert
     let properties = format!("--property={properties}");
     let arguments = [&[properties.as_str(), "--"], units].concat();
     let output = Tool::SystemctlShow.run(&arguments).await?.checked();
-    Ok(Properties::parse_all(
-        &output.map_err(|e| e.to_string())?.stdout,
-    ))
+    Ok(Properties::parse_all(&output?.stdout))
 }
 
-async fn running_conflicts(shown: &Properties) -> Result<Vec<String>, String> {
+async fn running_conflicts(shown: &Properties) -> Result<Vec<String>, ReadError> {
     let others = shown.list("Conflicts").chain(shown.list("ConflictedBy"));
     let mut others: Vec<&str> = others.filter(|unit| unit.ends_with(".service")).collect();
     others.sort_unstable();

@@ -1,6 +1,7 @@
 //! `facts.upstreams`: the servers on this host behind a proxy, and which of them hang.
 
 use super::{Facts, Read, Target, blocking, tool};
+use crate::ReadError;
 use crate::proc::sockets::Connection;
 use crate::proc::{self, requests};
 use crate::proxy_config::{self, Upstream};
@@ -95,7 +96,7 @@ fn config_path(target: &Target) -> Option<PathBuf> {
     configured.or(default).map(PathBuf::from)
 }
 
-async fn server(facts: &Facts, port: u16, all: &[Connection]) -> Result<Server, String> {
+async fn server(facts: &Facts, port: u16, all: &[Connection]) -> Result<Server, ReadError> {
     let mut listeners = all.iter().filter(|c| c.is_listening);
     let Some(listener) = listeners.find(|c| c.port() == Some(port)) else {
         let (unit, state) = (None, State::Down);
@@ -140,7 +141,7 @@ async fn ask(listener: &Connection) -> State {
     }
 }
 
-async fn why_silent(facts: &Facts, unit: &str) -> Result<State, String> {
+async fn why_silent(facts: &Facts, unit: &str) -> Result<State, ReadError> {
     let facts = facts.about(Target {
         settings: [("unit".to_owned(), unit.into())].into_iter().collect(),
         ..Target::default()

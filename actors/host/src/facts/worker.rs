@@ -1,6 +1,7 @@
 //! `facts.worker`: what a background worker waits for, and how it is connected to its broker.
 
 use super::{Facts, Read, blocking, process, tool};
+use crate::ReadError;
 use crate::proc::sockets::Connection;
 use crate::proc::usage::{self, Wait};
 use crate::proc::{self, requests};
@@ -79,17 +80,17 @@ pub(super) async fn read(facts: &Facts) -> Read<Worker> {
     let all = tool::sockets().await?;
     let broker_unit = facts.target().text("broker_unit").map(str::to_owned);
     let mut worker = blocking(move || {
-        let waits = usage::threads(&pids).into_iter().map(|thread| thread.wait);
-        let frozen = pids.iter().any(|pid| proc::is_frozen(*pid));
+        let waits = usage::threads(&pids)?.into_iter().map(|thread| thread.wait);
+        let frozen = proc::each(&pids, |pid| proc::of(pid).is_frozen())?.contains(&true);
         let waits: Vec<_> = waits.chain(frozen.then_some(Wait::Stopped)).collect();
         let view = View {
             pids: pids.into_iter().collect(),
-            brokers: broker_unit.map_or_else(Vec::new, |unit| proc::pids_of(&unit)),
+            brokers: broker_unit.map_or(Ok(vec![]), |unit| proc::in_unit(&unit))?,
             all,
         };
-        view.worker(&waits, is_working)
+        Ok::<_, ReadError>(view.worker(&waits, is_working))
     })
-    .await?;
+    .await??;
     if let Some(request) = &mut worker.request {
         let connect = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(&request.peer));
         request.peer_is_available &= matches!(connect.await, Ok(Ok(_)));

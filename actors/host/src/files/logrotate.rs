@@ -1,7 +1,7 @@
-//! Reads how long the administrator has told logrotate to keep each log.
+//! Reads how long logrotate is configured to keep each log.
 
-use super::{expand, read_config};
-use std::path::Path;
+use super::{read_config, read_configs};
+use crate::ReadError;
 
 /// The retention settings of one block, or the global ones.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -39,12 +39,10 @@ pub struct Retention(Vec<Rule>);
 
 impl Retention {
     /// Reads the host's configuration.
-    pub fn of_host() -> Self {
-        let mut text = read_config("/etc/logrotate.conf");
-        for path in expand(Path::new("/etc/logrotate.d/*")) {
-            text = text + "\n" + &read_config(path);
-        }
-        Self::parse(&text)
+    pub fn of_host() -> Result<Self, ReadError> {
+        let main = read_config("/etc/logrotate.conf")?;
+        let included = read_configs("/etc/logrotate.d/*")?.join("\n");
+        Ok(Self::parse(&format!("{main}\n{included}")))
     }
 
     /// Parses configuration without comments.

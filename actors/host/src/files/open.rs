@@ -2,8 +2,9 @@
 
 use super::holds::{self, Reason};
 use super::{FileId, log_name};
+use crate::proc::{self, Descriptor};
+use crate::{Optional, ReadError};
 use rustix::fs::OFlags;
-use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
 
@@ -30,29 +31,21 @@ pub struct Handle {
 }
 
 impl Handle {
-    fn read(pid: i32, fd: &str) -> Option<Self> {
-        let link = format!("/proc/{pid}/fd/{fd}");
-        let path = fs::read_link(&link).ok()?.to_string_lossy().into_owned();
-        let metadata = path.starts_with('/').then(|| fs::metadata(&link).ok())??;
-        let info = metadata
-            .is_file()
-            .then(|| format!("/proc/{pid}/fdinfo/{fd}"))?;
-        let info = fs::read_to_string(info).ok()?;
-        let field = |name| {
-            info.lines()
-                .find_map(|l| l.strip_prefix(name))
-                .map(str::trim)
+    fn read(pid: i32, fd: &Descriptor) -> Result<Option<Self>, ReadError> {
+        let Some(metadata) = fd.regular_file()? else {
+            return Ok(None);
         };
-        Some(Self {
+        let path = fd.target.to_string_lossy();
+        Ok(fd.info().if_visible()?.map(|info| Self {
             pid,
-            link,
+            link: fd.link().display().to_string(),
             path: path.trim_end_matches(" (deleted)").to_owned(),
             id: (metadata.dev(), metadata.ino()),
             bytes: metadata.blocks().saturating_mul(512),
             is_deleted: metadata.nlink() == 0,
-            unread_bytes: metadata.len().saturating_sub(field("pos:")?.parse().ok()?),
-            flags: OFlags::from_bits_retain(u32::from_str_radix(field("flags:")?, 8).ok()?),
-        })
+            unread_bytes: metadata.len().saturating_sub(info.position),
+            flags: info.flags,
+        }))
     }
 
     /// Returns whether the process can write through it.
@@ -70,10 +63,10 @@ impl Handle {
         self.flags.contains(OFlags::RDWR) && !self.flags.contains(OFlags::APPEND)
     }
 
-    /// Returns whether the process has a terminal, as an operator's programs do.
+    /// Returns whether the process may have a terminal, as an operator's programs do.
     pub fn is_interactive(&self) -> bool {
-        let stat = procfs::process::Process::new(self.pid).and_then(|p| p.stat());
-        stat.is_ok_and(|stat| stat.tty_nr != 0)
+        let process = proc::of(self.pid).stat();
+        process.map_or_else(|error| !error.is_absent(), |process| process.has_terminal)
     }
 
     /// Returns why a deleted file must not be emptied, or `None` for a log that is only written.
@@ -92,20 +85,18 @@ impl Handle {
 /// Returns the open files of some processes.
 ///
 /// # Errors
-/// If the list takes too long. A partial one could not show that a file is unused.
-pub fn of(pids: impl IntoIterator<Item = i32>) -> Result<Vec<Handle>, String> {
+/// If a read fails or the list takes too long. A partial list cannot show that a file is unused.
+pub fn of(pids: impl IntoIterator<Item = i32>) -> Result<Vec<Handle>, ReadError> {
     let deadline = Instant::now() + LIST_TIMEOUT;
     let mut handles = vec![];
     for pid in pids {
-        for fd in fs::read_dir(format!("/proc/{pid}/fd"))
-            .into_iter()
-            .flatten()
-            .flatten()
-        {
+        for fd in proc::of(pid).descriptors().if_visible()?.iter().flatten() {
             if Instant::now() > deadline {
-                return Err("timed out listing the open files".into());
+                return Err(ReadError::TimedOut(
+                    "timed out listing the open files".into(),
+                ));
             }
-            handles.extend(Handle::read(pid, &fd.file_name().to_string_lossy()));
+            handles.extend(Handle::read(pid, fd)?);
         }
     }
     Ok(handles)
@@ -115,17 +106,19 @@ pub fn of(pids: impl IntoIterator<Item = i32>) -> Result<Vec<Handle>, String> {
 ///
 /// # Errors
 /// As for [`of`].
-pub fn all() -> Result<Vec<Handle>, String> {
-    of(crate::proc::pids().filter(|pid| u32::try_from(*pid) != Ok(std::process::id())))
+pub fn all() -> Result<Vec<Handle>, ReadError> {
+    let pids = proc::list()?.into_iter();
+    of(pids.filter(|pid| u32::try_from(*pid) != Ok(std::process::id())))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::files::create;
+    use std::fs;
 
     #[test]
-    fn only_a_deleted_log_that_nobody_reads_may_be_emptied() {
+    fn only_a_deleted_log_without_a_reader_may_be_emptied() {
         let root = tempfile::tempdir().unwrap();
         let hold = |name: &str, is_read: bool| {
             let path = create(root.path(), name, b"line\n", 0);

@@ -31,8 +31,8 @@ fn rejections(protocol: Protocol) -> &'static [&'static str] {
 }
 
 /// Performs the handshake on an open connection. A server that closes the connection without a
-/// response may expect TLS, and counts as healthy. The error is the line with the rejection.
-pub(super) async fn perform(stream: &mut TcpStream, protocol: Protocol) -> Result<(), String> {
+/// response may expect TLS, and counts as healthy. Returns the line with the rejection.
+pub(super) async fn rejection(stream: &mut TcpStream, protocol: Protocol) -> Option<String> {
     // The server may have closed the connection after a rejection, which is still readable.
     let _ = stream.write_all(request(protocol)).await;
     let mut response = Vec::with_capacity(MAX_RESPONSE_BYTES);
@@ -54,20 +54,18 @@ pub(super) async fn perform(stream: &mut TcpStream, protocol: Protocol) -> Resul
             Ok(n) => response.extend_from_slice(&chunk[..n]),
         }
     }
-    check_response(&response, protocol)
+    find_rejection(&response, protocol)
 }
 
-fn check_response(response: &[u8], protocol: Protocol) -> Result<(), String> {
+fn find_rejection(response: &[u8], protocol: Protocol) -> Option<String> {
     let response = String::from_utf8_lossy(response);
     let is_rejection = |line: &&str| {
         rejections(protocol)
             .iter()
             .any(|phrase| line.contains(phrase))
     };
-    match response.lines().find(is_rejection) {
-        Some(line) => Err(line.trim_start_matches('-').to_owned()),
-        None => Ok(()),
-    }
+    let line = response.lines().find(is_rejection)?;
+    Some(line.trim_start_matches('-').to_owned())
 }
 
 #[cfg(test)]
@@ -77,17 +75,17 @@ mod tests {
 
     #[test]
     fn only_a_rejection_fails_the_check() {
-        let redis = |response: &str| check_response(response.as_bytes(), Protocol::Redis);
-        assert_eq!(redis("+PONG\r\n"), Ok(()));
-        assert_eq!(redis("-NOAUTH Authentication required.\r\n"), Ok(()));
-        assert_eq!(redis("-LOADING Redis is loading\r\n"), Ok(()));
-        assert_eq!(redis(""), Ok(()));
+        let redis = |response: &str| find_rejection(response.as_bytes(), Protocol::Redis);
+        assert_eq!(redis("+PONG\r\n"), None);
+        assert_eq!(redis("-NOAUTH Authentication required.\r\n"), None);
+        assert_eq!(redis("-LOADING Redis is loading\r\n"), None);
+        assert_eq!(redis(""), None);
         let full = redis("-ERR max number of clients reached\r\n");
-        assert_eq!(full.unwrap_err(), "ERR max number of clients reached");
+        assert_eq!(full.unwrap(), "ERR max number of clients reached");
         let nats = b"INFO {\"server_id\":\"N\"}\r\n-ERR 'maximum connections exceeded'\r\n";
-        let nats = check_response(nats, Protocol::Nats).unwrap_err();
+        let nats = find_rejection(nats, Protocol::Nats).unwrap();
         assert_eq!(nats, "ERR 'maximum connections exceeded'");
-        assert_eq!(check_response(&[0xff; 300], Protocol::Memcached), Ok(()));
+        assert_eq!(find_rejection(&[0xff; 300], Protocol::Memcached), None);
     }
 
     #[tokio::test]
@@ -101,7 +99,7 @@ mod tests {
         });
         let mut stream = TcpStream::connect(address).await.unwrap();
         server.await.unwrap();
-        let error = perform(&mut stream, Protocol::Memcached).await.unwrap_err();
+        let error = rejection(&mut stream, Protocol::Memcached).await.unwrap();
         assert!(error.contains("Too many open connections"));
     }
 }

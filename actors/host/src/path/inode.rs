@@ -5,7 +5,6 @@ use rustix::fs::{CWD, Mode, OFlags, getxattr, openat};
 use std::ffi::OsStr;
 use std::fs::{File, Metadata};
 use std::io;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -60,7 +59,7 @@ impl Inode {
 
     /// Returns a path that leads to this file for as long as it is held.
     pub(super) fn pinned_path(&self) -> PathBuf {
-        format!("/proc/self/fd/{}", self.file.as_raw_fd()).into()
+        crate::proc::fd_link(&self.file)
     }
 
     /// Returns this file and the directories above it, innermost first.

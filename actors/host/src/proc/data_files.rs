@@ -1,6 +1,7 @@
 //! Finds the data files that a process has open for writing.
 
-use std::fs::{self, Metadata};
+use crate::{Optional, ReadError};
+use std::fs::Metadata;
 use std::time::Duration;
 
 /// The suffix that the kernel appends to the name of a deleted file (proc_pid_fd(5)).
@@ -17,14 +18,14 @@ const SCRATCH: [&str; 9] = [
 const LOGS: [&str; 5] = ["_log", "-log", "/log/", "/logs/", ".err"];
 
 /// Returns a deleted data file that a process still has open for writing.
-pub fn deleted(pid: i32) -> Option<String> {
-    let kept = written(pid).filter(|(file, found)| keeps_data(file) && found.len() > 0);
+pub fn deleted(pid: i32) -> Result<Option<String>, ReadError> {
+    let kept = written(pid)?.filter(|(file, found)| keeps_data(file) && found.len() > 0);
     let mut gone = kept.filter_map(|(file, _)| file.strip_suffix(DELETED).map(str::to_owned));
-    gone.next()
+    Ok(gone.next())
 }
 
 /// Returns a data file that a process has modified recently.
-pub fn changing(pid: i32) -> Option<String> {
+pub fn changing(pid: i32) -> Result<Option<String>, ReadError> {
     let is_log = |file: &str| {
         let name = file.to_ascii_lowercase();
         LOGS.iter().any(|part| name.contains(part))
@@ -33,20 +34,19 @@ pub fn changing(pid: i32) -> Option<String> {
         let changed = found.modified().ok().and_then(|at| at.elapsed().ok());
         found.len() > 0 && changed.is_some_and(|since| since <= MAX_MODIFICATION_AGE)
     };
-    let kept = written(pid).filter(|(file, _)| keeps_data(file) && !file.ends_with(DELETED));
+    let kept = written(pid)?.filter(|(file, _)| keeps_data(file) && !file.ends_with(DELETED));
     let mut changing = kept.filter(|(file, found)| !is_log(file) && is_changing(found));
-    changing.next().map(|(file, _)| file)
+    Ok(changing.next().map(|(file, _)| file))
 }
 
 /// Returns the regular files that a process has open for writing.
-fn written(pid: i32) -> impl Iterator<Item = (String, Metadata)> {
-    let open = fs::read_dir(format!("/proc/{pid}/fd"));
-    let open = open.into_iter().flatten().flatten().map(|fd| fd.path());
-    open.filter_map(|fd| {
-        let file = fs::read_link(&fd).ok()?.to_str()?.to_owned();
-        let found = fs::metadata(&fd).ok().filter(Metadata::is_file)?;
-        super::is_open_for_writing(&fd).then_some((file, found))
-    })
+fn written(pid: i32) -> Result<impl Iterator<Item = (String, Metadata)>, ReadError> {
+    let mut files = vec![];
+    for fd in super::of(pid).descriptors().optional()?.iter().flatten() {
+        let found = fd.regular_file()?.filter(|_| fd.is_writable());
+        files.extend(fd.target.to_str().map(str::to_owned).zip(found));
+    }
+    Ok(files.into_iter())
 }
 
 fn keeps_data(file: &str) -> bool {
@@ -60,6 +60,7 @@ fn keeps_data(file: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
 
     #[test]
     fn only_persistent_files_count_as_data() {
@@ -84,6 +85,7 @@ mod tests {
         let name = path.to_str().unwrap();
         let found = || {
             written(own)
+                .unwrap()
                 .map(|(file, _)| file)
                 .find(|f| f.starts_with(name))
         };

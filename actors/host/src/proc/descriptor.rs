@@ -1,8 +1,9 @@
 //! Reads an open descriptor of a process (proc_pid_fd(5), proc_pid_fdinfo(5)).
 
 use super::{ProcessDir, file};
-use crate::ReadError;
+use crate::{Optional, ReadError};
 use rustix::fs::OFlags;
+use rustix::io::Errno;
 use std::fs::{self, Metadata};
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::MetadataExt;
@@ -49,6 +50,24 @@ impl Descriptor {
     /// Reads the metadata of the open file.
     pub fn metadata(&self) -> Result<Metadata, ReadError> {
         file::metadata(&self.link().to_string_lossy())
+    }
+
+    /// Reads the metadata if this is still open and a regular file. A stale or disconnected mount
+    /// has no files; otherwise it would fail every scan of the host.
+    pub fn regular_file(&self) -> Result<Option<Metadata>, ReadError> {
+        let is_dead = |e: &std::io::Error| {
+            matches!(
+                Errno::from_io_error(e),
+                Some(Errno::STALE | Errno::NOTCONN | Errno::IO)
+            )
+        };
+        match self.target.is_absolute().then(|| fs::metadata(self.link())) {
+            Some(Ok(found)) if found.is_file() => Ok(Some(found)),
+            Some(Err(e)) if !is_dead(&e) => {
+                Err(ReadError::io(self.link().display(), &e)).if_visible()
+            }
+            _ => Ok(None),
+        }
     }
 
     /// Returns whether it is still open, and for writing. The link has the access mode.

@@ -23,7 +23,11 @@ pub(super) fn parsed<T: FromRead>(path: &str) -> Result<T, ReadError> {
 }
 
 pub(super) fn link(path: &str) -> Result<PathBuf, ReadError> {
-    fs::read_link(path).map_err(|e| ReadError::io(path, &e))
+    match fs::read_link(path) {
+        // Any user can open a file whose path is too long to show. The link still leads to it.
+        Err(e) if e.kind() == std::io::ErrorKind::InvalidFilename => Ok(path.into()),
+        target => target.map_err(|e| ReadError::io(path, &e)),
+    }
 }
 
 pub(super) fn metadata(path: &str) -> Result<fs::Metadata, ReadError> {

@@ -5,8 +5,11 @@ pub use procfs::net::{TcpNetEntry as TcpSocket, TcpState};
 use super::{Descriptor, file};
 use crate::{Optional, ReadError};
 use std::collections::HashMap;
-use std::net::{IpAddr, Ipv6Addr};
-use std::path::PathBuf;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::path::{Path, PathBuf};
+
+/// The flags of a listening UNIX socket.
+const ACCEPTS: &str = "00010000";
 
 /// Returns the TCP sockets in every state.
 pub fn tcp() -> Result<Vec<TcpSocket>, ReadError> {
@@ -47,12 +50,28 @@ pub fn holders(sockets: &[TcpSocket]) -> Result<Vec<i32>, ReadError> {
 
 /// Returns the paths to which UNIX sockets are bound, by inode. Abstract sockets are omitted.
 pub fn unix_paths() -> Result<HashMap<u64, PathBuf>, ReadError> {
+    unix_paths_with(|_| true)
+}
+
+/// Returns whether a UNIX socket listens at a path.
+pub fn has_unix_listener(path: &Path) -> Result<bool, ReadError> {
+    let real = path
+        .canonicalize()
+        .map_err(|e| ReadError::io(path.display(), &e));
+    let Some(real) = real.optional()? else {
+        return Ok(false);
+    };
+    let mut bound = unix_paths_with(|flags| flags == ACCEPTS)?.into_values();
+    Ok(bound.any(|path| path.canonicalize().is_ok_and(|path| path == real)))
+}
+
+fn unix_paths_with(has_flags: fn(&str) -> bool) -> Result<HashMap<u64, PathBuf>, ReadError> {
     // `procfs` cuts a path at a space, and rejects the whole table if one has a newline.
     let parse = |line: &str| {
         let (fields, path) = line.split_at(line.find(" /")? + 1);
         let mut fields = fields.split_ascii_whitespace();
-        let inode = fields.nth(6)?.parse().ok()?;
-        fields.next().is_none().then(|| (inode, path.into()))
+        let (flags, inode) = (fields.nth(3)?, fields.nth(2)?.parse().ok()?);
+        (has_flags(flags) && fields.next().is_none()).then(|| (inode, path.into()))
     };
     let table = file::text("/proc/net/unix")?;
     Ok(table.lines().filter_map(parse).collect())
@@ -77,6 +96,14 @@ fn parse_addresses(fib_trie: &str, if_inet6: &str) -> Vec<IpAddr> {
     all
 }
 
+/// Returns whether ARP has failed to resolve an address.
+pub fn is_unresolved_neighbor(address: Ipv4Addr) -> Result<bool, ReadError> {
+    let table = procfs::net::arp().map_err(|e| ReadError::procfs("the ARP table", e))?;
+    Ok(table
+        .iter()
+        .any(|e| e.ip_address == address && e.flags.is_empty()))
+}
+
 /// Returns whether an interface is administratively up (`IFF_UP`).
 pub fn is_interface_up(name: &str) -> Result<bool, ReadError> {
     let path = format!("/sys/class/net/{name}/flags");
@@ -94,7 +121,8 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let paths = ["a b", "c\nd"].map(|name| directory.path().join(name));
         let _bound = paths.each_ref().map(|p| UnixListener::bind(p).unwrap());
-        assert!(unix_paths().unwrap().values().any(|path| *path == paths[0]));
+        assert_eq!(has_unix_listener(&paths[0]), Ok(true));
+        assert_eq!(has_unix_listener(directory.path()), Ok(false));
     }
 
     #[test]

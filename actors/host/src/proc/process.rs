@@ -43,6 +43,11 @@ impl Process {
         self.pid <= 2 || self.is_kernel_thread || self.pid == std::process::id() as i32
     }
 
+    /// Returns whether it has this name, as far as the kernel keeps it.
+    pub fn is_named(&self, name: &str) -> bool {
+        self.name.chars().eq(name.chars().take(15))
+    }
+
     /// Returns whether it has not exited.
     pub fn is_running(&self) -> bool {
         !matches!(self.state, 'Z' | 'X')
@@ -71,6 +76,11 @@ impl Process {
     /// Returns its start time, measured from boot.
     pub fn start_time(&self) -> Duration {
         Duration::from_millis(milliseconds(self.started_ticks))
+    }
+
+    /// Returns how long it has been running.
+    pub fn elapsed(&self) -> Duration {
+        Duration::try_from_secs_f64(self.age(super::uptime())).unwrap_or_default()
     }
 
     /// Returns its age in seconds, given the host's [`uptime`](super::uptime).
@@ -160,7 +170,7 @@ impl ProcessDir {
 
     /// Reads its I/O counters, which include children that have exited.
     pub fn io(self) -> Result<Io, ReadError> {
-        file::parsed(&self.path("io"))
+        self.unless_exited(file::parsed(&self.path("io")))
     }
 
     /// Reads its soft limits.
@@ -237,9 +247,19 @@ impl ProcessDir {
 
     /// Reads at most `limit` descriptors, in the order of their numbers.
     pub fn first_descriptors(self, limit: usize) -> Result<Vec<Descriptor>, ReadError> {
-        let numbers = file::numbers(&self.path("fd"))?.into_iter().take(limit);
+        let numbers = self.unless_exited(file::numbers(&self.path("fd")))?;
         let read = |number| self.descriptor(number).optional().transpose();
-        numbers.filter_map(read).collect()
+        self.unless_exited(numbers.into_iter().take(limit).filter_map(read).collect())
+    }
+
+    /// The kernel denies access to some files of a process that has exited.
+    fn unless_exited<T>(self, result: Result<T, ReadError>) -> Result<T, ReadError> {
+        match result {
+            Err(ReadError::Denied(why)) if !self.stat()?.is_running() => {
+                Err(ReadError::Absent(why))
+            }
+            other => other,
+        }
     }
 
     /// Counts its descriptors.

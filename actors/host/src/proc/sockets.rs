@@ -1,6 +1,7 @@
-//! Lists connections with ss(8).
+//! Lists connections with ss(8). The tables of [`super::net`] have neither their traffic nor the
+//! peers of UNIX sockets.
 
-use crate::{Output, Runner};
+use crate::{Output, ReadError, Runner};
 use hale_model::products::PROXY_PROGRAMS;
 use std::collections::BTreeSet;
 
@@ -42,8 +43,8 @@ pub struct Connection {
     pub unacked: u64,
 }
 
-/// Returns all TCP and UNIX connections; `None` if the list is unavailable or incomplete.
-pub async fn all(runner: Runner) -> Option<Vec<Connection>> {
+/// Returns all TCP and UNIX connections. An incomplete list is an error.
+pub async fn all(runner: Runner) -> Result<Vec<Connection>, ReadError> {
     let argv = [
         "ss",
         "--tcp",
@@ -61,8 +62,11 @@ pub async fn all(runner: Runner) -> Option<Vec<Connection>> {
         "listening",
     ];
     let runner = runner.max_output_bytes(MAX_OUTPUT_BYTES);
-    let output = runner.run(&argv).await.and_then(Output::checked).ok()?;
-    (output.dropped_bytes == 0).then(|| output.stdout.lines().filter_map(parse).collect())
+    let output = runner.run(&argv).await.and_then(Output::checked)?;
+    match output.dropped_bytes {
+        0 => Ok(output.stdout.lines().filter_map(parse).collect()),
+        _ => Err(ReadError::Unreadable("too many sockets to list".into())),
+    }
 }
 
 impl Connection {

@@ -1,13 +1,10 @@
 //! Reads what a process has used so far, its limits, and what its threads wait for.
 
-use std::fs;
+use super::file;
+use crate::{Optional, ReadError};
 
 /// The most threads of one process that are read.
 const MAX_THREADS: usize = 4096;
-
-fn text(pid: i32, file: &str) -> String {
-    fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default()
-}
 
 /// Reads `name: 123` from a file in `/proc`; 0 if it is absent.
 pub fn field(text: &str, name: &str) -> u64 {
@@ -17,12 +14,6 @@ pub fn field(text: &str, name: &str) -> u64 {
     value
         .and_then(|v| v.split_whitespace().next()?.parse().ok())
         .unwrap_or(0)
-}
-
-/// Reads a soft limit from `/proc/PID/limits`; `None` if there is no limit.
-fn soft_limit(limits: &str, name: &str) -> Option<u64> {
-    let values = limits.lines().find_map(|line| line.strip_prefix(name))?;
-    values.split_whitespace().next()?.parse().ok()
 }
 
 /// Returns `part` as a whole percentage of a limit; 0 without a limit.
@@ -43,16 +34,17 @@ pub struct Counters {
 }
 
 impl Counters {
-    /// Sums the counters of these processes.
-    pub fn of(pids: &[i32]) -> Self {
+    /// Sums the counters of these processes. Only root sees the I/O of other users.
+    pub fn of(pids: &[i32]) -> Result<Self, ReadError> {
         let mut sum = Self::default();
-        for pid in pids {
-            let io = text(*pid, "io");
-            sum.cpu_ms += super::cpu_ms(*pid);
-            sum.io_bytes += field(&io, "rchar") + field(&io, "wchar");
-            sum.disk_bytes += field(&io, "read_bytes") + field(&io, "write_bytes");
+        for process in super::existing(pids)? {
+            sum.cpu_ms += process.cpu_ms();
+            if let Some(io) = super::of(process.pid).io().if_visible()? {
+                sum.io_bytes += io.rchar + io.wchar;
+                sum.disk_bytes += io.read_bytes + io.write_bytes;
+            }
         }
-        sum
+        Ok(sum)
     }
 }
 
@@ -73,25 +65,18 @@ pub struct Resources {
 
 impl Resources {
     /// Reads the resources of a process.
-    pub fn of(pid: i32) -> Self {
-        let open = fs::read_dir(format!("/proc/{pid}/fd"));
-        Self {
-            open_files: open.map_or(0, |entries| entries.count() as u64),
-            ..Self::parse(&text(pid, "status"), &text(pid, "limits"))
-        }
-    }
-
-    fn parse(status: &str, limits: &str) -> Self {
-        let bytes = |name| field(status, name).saturating_mul(1024);
-        let used = |name, limit| percent(bytes(name), soft_limit(limits, limit));
-        Self {
-            threads: field(status, "Threads"),
-            rss_bytes: bytes("VmRSS"),
-            memory_limit_percent: used("VmSize", "Max address space")
-                .max(used("VmData", "Max data size")),
-            open_files: 0,
-            open_files_limit: soft_limit(limits, "Max open files"),
-        }
+    pub fn of(pid: i32) -> Result<Self, ReadError> {
+        let process = super::of(pid);
+        let (status, limits) = (process.status()?, process.limits()?);
+        let bytes = |kib: Option<u64>| kib.unwrap_or(0).saturating_mul(1024);
+        Ok(Self {
+            threads: status.threads,
+            rss_bytes: bytes(status.vmrss),
+            memory_limit_percent: percent(bytes(status.vmsize), limits.address_space_bytes)
+                .max(percent(bytes(status.vmdata), limits.data_bytes)),
+            open_files: process.descriptor_count().if_visible()?.unwrap_or(0),
+            open_files_limit: limits.open_files,
+        })
     }
 }
 
@@ -120,22 +105,30 @@ pub struct Thread {
 }
 
 /// Returns the threads of these processes that have not exited.
-pub fn threads(pids: &[i32]) -> Vec<Thread> {
-    let of_process = |pid: &i32| {
-        let tasks = fs::read_dir(format!("/proc/{pid}/task"));
-        tasks.into_iter().flatten().flatten().take(MAX_THREADS)
-    };
-    let thread = |task: fs::DirEntry| {
-        let read = |file| fs::read_to_string(task.path().join(file)).unwrap_or_default();
-        parse_thread(&read("status"), &read("wchan"), &read("syscall"))
-    };
-    pids.iter()
-        .flat_map(of_process)
-        .filter_map(thread)
-        .collect()
+pub fn threads(pids: &[i32]) -> Result<Vec<Thread>, ReadError> {
+    let all = super::each(pids, |pid| {
+        let mut ids = super::of(pid).thread_ids()?;
+        ids.truncate(MAX_THREADS);
+        super::each(&ids, |id| thread(pid, id))
+    })?;
+    Ok(all.into_iter().flatten().flatten().collect())
 }
 
-fn parse_thread(status: &str, channel: &str, syscall: &str) -> Option<Thread> {
+fn thread(pid: i32, id: i32) -> Result<Option<Thread>, ReadError> {
+    let path = |name: &str| super::of(pid).path(&format!("task/{id}/{name}"));
+    let read = |name| {
+        file::text(&path(name))
+            .if_visible()
+            .map(Option::unwrap_or_default)
+    };
+    let status: super::Status = file::parsed(&path("status"))?;
+    let switches = status.voluntary_ctxt_switches.unwrap_or(0)
+        + status.nonvoluntary_ctxt_switches.unwrap_or(0);
+    let wait = wait_of(&status.state, &read("wchan")?, &read("syscall")?);
+    Ok(wait.map(|wait| Thread { wait, switches }))
+}
+
+fn wait_of(state: &str, channel: &str, syscall: &str) -> Option<Wait> {
     const SLEEPS: [&str; 8] = [
         "futex",
         "nanosleep",
@@ -146,54 +139,54 @@ fn parse_thread(status: &str, channel: &str, syscall: &str) -> Option<Thread> {
         "wait_for_partner",
         "do_wait",
     ];
-    let state = status.lines().find_map(|l| l.strip_prefix("State:"))?;
     // The timeout is the fourth argument of futex(2).
     let has_timeout = syscall.split(' ').nth(4).is_some_and(|at| at != "0x0");
-    let wait = match state.trim_start().chars().next()? {
+    Some(match state.chars().next()? {
         'Z' | 'X' => return None,
         'R' | 'D' => Wait::Running,
         'T' | 't' => Wait::Stopped,
         _ if channel.contains("futex") && !has_timeout => Wait::Lock,
         _ if SLEEPS.iter().any(|name| channel.contains(name)) => Wait::Sleep,
         _ => Wait::Input,
-    };
-    let switches = ["voluntary_ctxt_switches", "nonvoluntary_ctxt_switches"];
-    Some(Thread {
-        wait,
-        switches: switches.iter().map(|name| field(status, name)).sum(),
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const STATUS: &str = "Name:\tpython3\nState:\tS (sleeping)\nVmSize:\t   16384 kB\n\
-        VmRSS:\t    9216 kB\nVmData:\t    4912 kB\nThreads:\t2\n\
-        voluntary_ctxt_switches:\t3\nnonvoluntary_ctxt_switches:\t14\n";
+    use rustix::process::{Pid, Resource, Rlimit, prlimit};
+    use std::io::{Read, Write};
+    use std::process::{Command, Stdio};
 
     #[test]
     fn resources_are_compared_with_the_soft_limits() {
-        let limits = "\
-Limit                     Soft Limit           Hard Limit           Units     
-Max data size             unlimited            unlimited            bytes     
-Max open files            1024                 524288               files     
-Max address space         20971520             41943040             bytes     
-";
-        let expected = Resources {
-            threads: 2,
-            rss_bytes: 9 << 20,
-            memory_limit_percent: 80,
-            open_files: 0,
-            open_files_limit: Some(1024),
-        };
-        assert_eq!(Resources::parse(STATUS, limits), expected);
-        assert_eq!(Resources::parse("", ""), Resources::default());
+        let mut cat = Command::new("cat");
+        let mut cat = cat
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        cat.stdin.as_ref().unwrap().write_all(b"x").unwrap();
+        cat.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        let pid = cat.id() as i32;
+        let size = crate::proc::of(pid).status().unwrap().vmsize.unwrap() * 1024;
+        let (current, maximum) = (Some(size * 2), Some(size * 4));
+        prlimit(
+            Pid::from_raw(pid),
+            Resource::As,
+            Rlimit { current, maximum },
+        )
+        .unwrap();
+        let used = Resources::of(pid).unwrap();
+        assert_eq!((used.threads, used.memory_limit_percent), (1, 50));
+        assert_eq!(threads(&[pid]).unwrap().len(), 1);
+        cat.wait().unwrap();
+        assert_eq!(threads(&[pid]), Ok(vec![]));
     }
 
     #[test]
     fn only_a_lock_wait_without_a_timeout_can_be_a_deadlock() {
-        let wait = |channel, syscall| parse_thread(STATUS, channel, syscall).unwrap().wait;
+        let wait = |channel, syscall| wait_of("S (sleeping)", channel, syscall).unwrap();
         let untimed = "202 0x2a41c0 0x189 0x0 0x0 0x0 0xffffffff 0x7ffd4b1c 0x7f2a3f16";
         let timed = "202 0x2a41c0 0x89 0x0 0x7ffd4b20 0x0 0xffffffff 0x7ffd4b1c 0x7f2a3f16";
         assert_eq!(wait("futex_wait_queue", untimed), Wait::Lock);
@@ -201,7 +194,6 @@ Max address space         20971520             41943040             bytes
         assert_eq!(wait("hrtimer_nanosleep", ""), Wait::Sleep);
         assert_eq!(wait("ep_poll", ""), Wait::Input);
         assert_eq!(wait("0", ""), Wait::Input);
-        assert_eq!(parse_thread(STATUS, "", "").unwrap().switches, 17);
-        assert_eq!(parse_thread("State:\tZ (zombie)\n", "", ""), None);
+        assert_eq!(wait_of("Z (zombie)", "", ""), None);
     }
 }

@@ -10,9 +10,9 @@ use crate::address;
 use crate::belonging::Places;
 use crate::facts::Target;
 use crate::facts::log::{Author, Line};
-use crate::facts::port::{self, Listener};
+use crate::facts::port;
 use crate::facts::text::excerpt;
-use crate::proc;
+use crate::proc::{self, net};
 use crate::unit::start_blocker;
 use hale_model::Timestamp;
 use hale_model::products::{self, Product};
@@ -29,8 +29,6 @@ const DATING_ERROR: Duration = Duration::from_secs(1);
 /// A running service that has repeated an error this recently still has it.
 const RECENT: Duration = Duration::from_secs(5);
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
-/// The flag of a listening socket in `/proc/net/unix`.
-const ACCEPTS: &str = "00010000";
 
 /// A cause that the service has reported.
 #[derive(Debug, Clone, PartialEq)]
@@ -230,10 +228,12 @@ fn space_holds(cause: &Cause, target: &Target) -> Option<bool> {
 }
 
 fn port_holds(number: u16, evidence: &Evidence) -> Option<bool> {
-    if evidence.service.is_running && port::Port::of(number, &evidence.service.pids).is_own {
+    if evidence.service.is_running && port::Port::of(number, &evidence.service.pids).ok()?.is_own {
         return Some(false);
     }
-    Some(!port::sockets_on(number).is_empty())
+    // An outgoing connection also occupies a port. A closed one lingers without an inode.
+    let occupies = |s: &net::TcpSocket| s.local_address.port() == number && s.inode != 0;
+    Some(net::tcp().ok()?.iter().any(occupies))
 }
 
 fn peer_holds(peer: Option<&str>, evidence: &Evidence) -> Option<bool> {
@@ -247,32 +247,22 @@ fn peer_holds(peer: Option<&str>, evidence: &Evidence) -> Option<bool> {
             .then_some(!evidence.dependencies.all_up);
     };
     if peer.starts_with('/') {
-        return Some(!is_unix_listener(Path::new(peer)));
+        return Some(!net::has_unix_listener(Path::new(peer)).ok()?);
     }
     let (host, number) = address::split(peer)?;
     let is_local = host == "localhost" || host.parse().is_ok_and(port::is_own_address);
-    is_local.then(|| Listener::on(number).is_none())
-}
-
-fn is_unix_listener(path: &Path) -> bool {
-    let Ok(path) = path.canonicalize() else {
-        return false;
-    };
-    let table = std::fs::read_to_string("/proc/net/unix").unwrap_or_default();
-    table.lines().any(|line| {
-        let mut fields = line.split_ascii_whitespace();
-        let is_it = |bound: &str| Path::new(bound).canonicalize().is_ok_and(|p| p == path);
-        fields.nth(3) == Some(ACCEPTS) && fields.nth(3).is_some_and(is_it)
-    })
+    Some(
+        is_local
+            .then(|| net::listeners_on(number))?
+            .ok()?
+            .is_empty(),
+    )
 }
 
 fn runs_a_database() -> bool {
     let product =
         |process: &proc::Process| Product::by_name(products::name_of_program(&process.name)?);
-    proc::all()
-        .iter()
-        .filter_map(product)
-        .any(Product::is_backend)
+    proc::processes().is_ok_and(|all| all.iter().filter_map(product).any(Product::is_backend))
 }
 
 /// Clears the failed name lookups that succeed now. Only a failed start qualifies, because no client

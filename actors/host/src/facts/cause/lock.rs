@@ -2,10 +2,11 @@
 
 use super::classify::Evidence;
 use super::{Cause, Kind};
-use crate::facts::Target;
 use crate::facts::service::CLOCK_MARGIN;
 use crate::facts::text::Pattern;
-use crate::{account, proc};
+use crate::facts::{Read, Target};
+use crate::files::open;
+use crate::{Optional, ReadError, account, proc};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -100,53 +101,67 @@ fn objection(path: &Path, found: &Metadata, evidence: &Evidence) -> Option<Strin
         "can be examined only by root"
     } else if rustix::fs::statfs(path).is_ok_and(is_shared) {
         "is on a file system that other hosts share"
-    } else if proc::is_open_elsewhere((found.dev(), found.ino())) {
-        "is open in a running process"
     } else {
-        let age = found.modified().ok().and_then(|at| at.elapsed().ok());
-        let holder = pid.filter(|pid| may_hold(*pid, age.unwrap_or_default(), evidence));
-        let holder = holder.or_else(|| other_instance(evidence))?;
-        return Some(format!("may belong to process {holder}"));
+        let unknown = |error| Some(format!("may be in use: {error}"));
+        return use_by_process(found, pid, evidence).unwrap_or_else(unknown);
     };
     Some(why.into())
 }
 
+/// Describes how a process may be using a file, which names `pid`.
+fn use_by_process(found: &Metadata, pid: Option<i32>, evidence: &Evidence) -> Read<String> {
+    let id = (found.dev(), found.ino());
+    if open::all()?.iter().any(|handle| handle.id == id) {
+        return Ok(Some("is open in a running process".into()));
+    }
+    let age = found.modified().ok().and_then(|at| at.elapsed().ok());
+    let age = age.unwrap_or_default();
+    let holder = match pid {
+        Some(pid) if may_hold(pid, age, evidence).optional()? == Some(true) => Some(pid),
+        _ => other_instance(evidence)?,
+    };
+    Ok(holder.map(|holder| format!("may belong to process {holder}")))
+}
+
 /// Returns whether the process that a file names may have written it. After a crash or a reboot, the
 /// kernel gives its ID to an unrelated process.
-fn may_hold(pid: i32, file_age: Duration, evidence: &Evidence) -> bool {
-    let Some(age) = proc::age(pid).filter(|_| proc::is_running(pid)) else {
-        return false;
-    };
-    let unit = proc::unit_of(pid);
-    let description = format!(
-        "{} {}",
-        unit.as_deref().unwrap_or_default(),
-        proc::cmdline(pid)
-    );
+fn may_hold(pid: i32, file_age: Duration, evidence: &Evidence) -> Result<bool, ReadError> {
+    let process = proc::of(pid).stat()?;
+    if !process.is_running() {
+        return Ok(false);
+    }
+    let (age, unit) = (process.elapsed(), proc::of(pid).unit()?);
+    let cmdline = proc::of(pid).cmdline()?;
+    let description = format!("{} {cmdline}", unit.as_deref().unwrap_or_default());
     let is_named = |name: &String| description.contains(name.as_str());
     if evidence.service.names.iter().any(is_named) {
-        return true;
+        return Ok(true);
     }
     // The main process of another installed service, which was running well before the file appeared.
     let is_installed = |unit: String| !Path::new("/run/systemd/transient").join(unit).exists();
-    let is_daemon = proc::parent(pid) == Some(1) && unit.is_some_and(is_installed);
+    let is_daemon = process.parent == 1 && unit.is_some_and(is_installed);
     let is_unrelated = is_daemon && age > file_age + CLOCK_MARGIN;
-    !(is_unrelated || age + CLOCK_MARGIN < file_age)
+    Ok(!(is_unrelated || age + CLOCK_MARGIN < file_age))
 }
 
 /// Returns a process that the unit has left behind, or that runs its command outside of it.
-fn other_instance(evidence: &Evidence) -> Option<i32> {
-    let unit = evidence.unit.as_ref()?;
+fn other_instance(evidence: &Evidence) -> Read<i32> {
+    let Some(unit) = &evidence.unit else {
+        return Ok(None);
+    };
     let command = unit.shown.get("ExecStart").split_once("argv[]=");
     let command = command.and_then(|(_, rest)| rest.split(" ; ").next());
-    let is_instance = |pid: &i32| match proc::is_in_unit(*pid, &unit.name) {
-        // A younger process is systemd's next attempt.
-        true => proc::age(*pid) > Some(CLOCK_MARGIN),
-        false => command.is_some_and(|command| proc::cmdline(*pid).ends_with(command)),
+    let is_instance = |pid| {
+        let process = proc::of(pid);
+        let is_match = match (process.is_in_unit(&unit.name)?, command) {
+            // A younger process is systemd's next attempt.
+            (true, _) => process.stat()?.elapsed() > CLOCK_MARGIN,
+            (false, Some(command)) => process.cmdline()?.ends_with(command),
+            (false, None) => false,
+        };
+        Ok(is_match && process.stat()?.is_running())
     };
-    proc::pids()
-        .filter(is_instance)
-        .find(|pid| proc::is_running(*pid))
+    Ok(proc::select(is_instance)?.first().copied())
 }
 
 #[cfg(test)]

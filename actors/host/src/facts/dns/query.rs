@@ -1,5 +1,6 @@
 //! Sends one DNS query over UDP (RFC 1035, section 4).
 
+use crate::ReadError;
 use serde::Serialize;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -49,13 +50,15 @@ impl<'a> Question<'a> {
         Self(name, TYPE_AAAA, CLASS_INTERNET)
     }
 
-    fn encode(self) -> Result<Vec<u8>, String> {
+    fn encode(self) -> Result<Vec<u8>, ReadError> {
         let Self(name, kind, class) = self;
         // Recursion is desired, and there is one question.
         let mut message = [&ID[..], &[1, 0, 0, 1, 0, 0, 0, 0, 0, 0]].concat();
         for label in name.trim_end_matches('.').split('.') {
             if !(1..=MAX_LABEL_BYTES).contains(&label.len()) {
-                return Err(format!("`{name}` is not a valid DNS name"));
+                return Err(ReadError::Malformed(format!(
+                    "`{name}` is not a valid DNS name"
+                )));
             }
             message.push(label.len() as u8);
             message.extend(label.as_bytes());
@@ -69,9 +72,9 @@ impl<'a> Question<'a> {
 pub(super) async fn ask(
     server: SocketAddr,
     question: Question<'_>,
-) -> Result<(Status, Vec<IpAddr>), String> {
+) -> Result<(Status, Vec<IpAddr>), ReadError> {
     let message = question.encode()?;
-    let failed = |e| format!("failed to query {server}: {e}");
+    let failed = |e| ReadError::Unreadable(format!("failed to query {server}: {e}"));
     let socket = UdpSocket::bind((server.ip(), 0)).await.map_err(failed)?;
     socket.connect(server).await.map_err(failed)?;
     let mut response = vec![0; 1500];
@@ -164,6 +167,9 @@ mod tests {
         let (answer, ()) = tokio::join!(ask(address, Question::ipv4("www.example.")), serve);
         assert_eq!(answer, Ok((Status::Resolved, vec![[10, 0, 0, 5].into()])));
         let invalid = ask(address, Question::ipv4("a..b")).await;
-        assert_eq!(invalid, Err("`a..b` is not a valid DNS name".into()));
+        assert_eq!(
+            invalid.unwrap_err().to_string(),
+            "`a..b` is not a valid DNS name"
+        );
     }
 }

@@ -1,6 +1,7 @@
 //! Tests whether the server or path that made a job fail is available again.
 
 use super::Failure;
+use crate::ReadError;
 use crate::belonging::Places;
 use crate::facts::text::Pattern;
 use crate::facts::{Target, blocking};
@@ -46,7 +47,7 @@ pub(super) async fn examine(
     line: &str,
     started: Option<SystemTime>,
     target: &Target,
-) -> Result<Blocker, String> {
+) -> Result<Blocker, ReadError> {
     if !may_probe(failure, line, target).await? {
         return Ok(Blocker::Unknown);
     }
@@ -69,7 +70,7 @@ pub(super) async fn examine(
 }
 
 /// Returns false if a line names a path that the job's account could not probe itself.
-async fn may_probe(failure: Failure, line: &str, target: &Target) -> Result<bool, String> {
+async fn may_probe(failure: Failure, line: &str, target: &Target) -> Result<bool, ReadError> {
     let (pattern, access) = match failure {
         Failure::Unreachable => (&UNIX_SOCKET, Access::Connect),
         Failure::MissingFile => (&PATH, Access::Read),

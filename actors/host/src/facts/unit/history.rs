@@ -1,5 +1,6 @@
 //! A unit's latest runs, from systemd's messages in the journal.
 
+use crate::ReadError;
 use crate::facts::journal;
 use crate::journal::{Entry, Query};
 use hale_model::Timestamp;
@@ -24,12 +25,12 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// Returns the history of this boot; an empty one if the journal is unreadable.
-    pub(super) async fn read(unit: &str) -> Self {
+    /// Returns the history of this boot.
+    pub(super) async fn read(unit: &str) -> Result<Self, ReadError> {
         let matches = ["_PID=1", &format!("UNIT={unit}")];
         let query = Query::latest(MAX_ENTRIES).this_boot().matching(&matches);
-        let entries = journal().entries(&query, "MESSAGE,JOB_TYPE").await;
-        Self::of(&entries.unwrap_or_default())
+        let entries = journal().readable_entries(&query, "MESSAGE,JOB_TYPE").await;
+        Ok(Self::of(&entries?))
     }
 
     fn of(entries: &[Entry]) -> Self {
