@@ -53,6 +53,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ),
     ("cel", &["playbooks/src/expr.rs", "playbooks/src/expr/"]),
     ("serde_saphyr", &["playbooks/src/"]),
+    ("x509_cert", &["actors/host/src/tls/x509.rs"]),
     ("procfs", &["actors/host/"]),
     ("tonic", &["actors/telemetry/src/receivers/http/"]),
     ("syslog_loose", &["actors/telemetry/src/sources/syslog/"]),

@@ -121,7 +121,7 @@ impl Verifier {
     ) -> Result<(), Error> {
         let der = CertificateDer::from(&leaf.der[..]);
         let is_pinned = self.roots.contains(&der);
-        if !is_pinned && !leaf.is_version_1() {
+        if !is_pinned && !leaf.is_version_1 {
             let mut roots = rustls::RootCertStore::empty();
             roots.add_parsable_certificates(self.roots.iter().cloned());
             let (leaf, all) = (ParsedCertificate::try_from(&der)?, self.algorithms.all);

@@ -3,9 +3,11 @@
 use hale_model::Timestamp;
 use rustls::pki_types::SignatureVerificationAlgorithm;
 use std::net::IpAddr;
-
-const COMMON_NAME: &[u8] = &[0x55, 4, 3];
-const SUBJECT_ALT_NAME: &[u8] = &[0x55, 29, 17];
+use x509_cert::der::asn1::{AnyRef, BitStringRef};
+use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
+use x509_cert::der::{self, Decode, Encode};
+use x509_cert::ext::pkix::{SubjectAltName, name::GeneralName};
+use x509_cert::{Certificate, TbsCertificate, Version, time::Time};
 
 /// A parsed certificate. Its signature has not been checked.
 #[derive(Debug, Clone, PartialEq)]
@@ -19,72 +21,24 @@ pub(crate) struct X509 {
     pub(crate) not_after: Timestamp,
     /// The alternative names, or else the common name.
     pub(crate) names: Vec<String>,
-}
-
-/// A DER value.
-#[derive(Clone, Copy)]
-struct Value<'a> {
-    tag: u8,
-    content: &'a [u8],
-    encoded: &'a [u8],
-}
-
-/// Returns the values in `input`, up to the first that is malformed.
-fn values(mut input: &[u8]) -> impl Iterator<Item = Value<'_>> {
-    std::iter::from_fn(move || {
-        let (start, length) = match *input.get(1)? {
-            short @ 0..=0x7f => (2, usize::from(short)),
-            long @ 0x81..=0x83 => {
-                let start = 2 + usize::from(long & 0x7f);
-                let bytes = input.get(2..start)?.iter();
-                (start, bytes.fold(0, |n, byte| n << 8 | usize::from(*byte)))
-            }
-            _ => return None,
-        };
-        let (encoded, rest) = input.split_at_checked(start + length)?;
-        input = rest;
-        Some(Value {
-            tag: *encoded.first()?,
-            content: encoded.get(start..)?,
-            encoded,
-        })
-    })
-}
-
-/// Returns the last element of a sequence whose first is the object identifier `id`.
-fn with_id<'a>(sequence: Value<'a>, id: &[u8]) -> Option<&'a [u8]> {
-    let mut parts = values(sequence.content);
-    (parts.next()?.content == id).then_some(parts.last()?.content)
+    /// Whether it has version 1, and so no extensions.
+    pub(crate) is_version_1: bool,
 }
 
 impl X509 {
     pub(crate) fn parse(der: &[u8]) -> Option<Self> {
-        let body = values(values(der).next()?.content).next()?;
-        // The version is optional. The serial number and the signature algorithm follow it.
-        let mut fields = values(body.content).skip_while(|v| v.tag == 0xa0).skip(2);
-        let (issuer, validity) = (fields.next()?, fields.next()?);
-        let (subject, public_key) = (fields.next()?, fields.next()?);
-        let extensions = fields.find(|field| field.tag == 0xa3);
-        let mut names = extensions.and_then(alternative_names).unwrap_or_default();
-        if names.is_empty() {
-            let attributes = values(subject.content).flat_map(|set| values(set.content));
-            names.extend(attributes.filter_map(|a| with_id(a, COMMON_NAME)).map(text));
-        }
-        let mut times = values(validity.content).map(time);
+        let body = Certificate::from_der(der).ok()?.tbs_certificate;
+        let time = |at: Time| Timestamp::from_secs(at.to_unix_duration().as_secs().cast_signed());
         Some(Self {
             der: der.to_vec(),
-            issuer: issuer.encoded.to_vec(),
-            public_key: public_key.encoded.to_vec(),
-            not_before: times.next()??,
-            not_after: times.next()??,
-            names,
+            issuer: body.issuer.to_der().ok()?,
+            public_key: body.subject_public_key_info.to_der().ok()?,
+            not_before: time(body.validity.not_before),
+            not_after: time(body.validity.not_after),
+            // Without a name it passes no check of the host name, but still serves for encryption.
+            names: names(&body).unwrap_or_default(),
+            is_version_1: body.version == Version::V1,
         })
-    }
-
-    /// Returns whether it has version 1, and so no extensions.
-    pub(crate) fn is_version_1(&self) -> bool {
-        let first = || values(values(values(&self.der).next()?.content).next()?.content).next();
-        first().is_some_and(|field| field.tag != 0xa0)
     }
 
     /// Returns whether the key of `issuer` signed it.
@@ -94,17 +48,16 @@ impl X509 {
         algorithms: &[&dyn SignatureVerificationAlgorithm],
     ) -> bool {
         let verify = || {
-            let mut parts = values(values(&self.der).next()?.content);
-            let (body, algorithm, signature) = (parts.next()?, parts.next()?, parts.next()?);
-            let mut parts = values(values(&issuer.public_key).next()?.content);
-            let (key_algorithm, key) = (parts.next()?, parts.next()?);
-            // A bit string starts with the number of its unused bits.
-            let key = key.content.strip_prefix(&[0])?;
-            let signature = signature.content.strip_prefix(&[0])?;
+            // The signature covers the original bytes, which a parsed body may not reproduce.
+            let [body, algorithm, signature] = <[AnyRef<'_>; 3]>::from_der(&self.der).ok()?;
+            let [key_algorithm, key] = <[AnyRef<'_>; 2]>::from_der(&issuer.public_key).ok()?;
+            let key = BitStringRef::try_from(key).ok()?.as_bytes()?;
+            let signature = BitStringRef::try_from(signature).ok()?.as_bytes()?;
+            let body = body.to_der().ok()?;
             let verifies = |a: &&dyn SignatureVerificationAlgorithm| {
-                a.signature_alg_id().as_ref() == algorithm.content
-                    && a.public_key_alg_id().as_ref() == key_algorithm.content
-                    && a.verify_signature(key, body.encoded, signature).is_ok()
+                a.signature_alg_id().as_ref() == algorithm.value()
+                    && a.public_key_alg_id().as_ref() == key_algorithm.value()
+                    && a.verify_signature(key, &body, signature).is_ok()
             };
             Some(algorithms.iter().any(verifies))
         };
@@ -122,19 +75,28 @@ impl X509 {
     }
 }
 
-fn alternative_names(extensions: Value<'_>) -> Option<Vec<String>> {
-    let mut extensions = values(values(extensions.content).next()?.content);
-    let list = extensions.find_map(|extension| with_id(extension, SUBJECT_ALT_NAME))?;
-    let names = values(values(list).next()?.content).filter_map(|name| match name.tag {
-        0x82 => Some(text(name.content)),
-        0x87 => {
-            let v4 = <[u8; 4]>::try_from(name.content).map(IpAddr::from);
-            let address = v4.or(<[u8; 16]>::try_from(name.content).map(IpAddr::from));
+fn names(body: &TbsCertificate) -> der::Result<Vec<String>> {
+    let alternatives = body.get::<SubjectAltName>()?;
+    let alternatives = alternatives.iter().flat_map(|(_, names)| &names.0);
+    let mut names: Vec<String> = alternatives.filter_map(host_name).collect();
+    if names.is_empty() {
+        let attributes = body.subject.0.iter().flat_map(|set| set.0.iter());
+        let common = attributes.filter(|attribute| attribute.oid == COMMON_NAME);
+        names.extend(common.map(|attribute| text(attribute.value.value())));
+    }
+    Ok(names)
+}
+
+fn host_name(name: &GeneralName) -> Option<String> {
+    match name {
+        GeneralName::DnsName(name) => Some(text(name.as_bytes())),
+        GeneralName::IpAddress(octets) => {
+            let v4 = <[u8; 4]>::try_from(octets.as_bytes()).map(IpAddr::from);
+            let address = v4.or(<[u8; 16]>::try_from(octets.as_bytes()).map(IpAddr::from));
             address.ok().map(|address| address.to_string())
         }
         _ => None,
-    });
-    Some(names.collect())
+    }
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -143,20 +105,6 @@ fn text(bytes: &[u8]) -> String {
         .chars()
         .take(253)
         .collect()
-}
-
-/// Parses a `UTCTime`, which lacks the century, or a `GeneralizedTime`.
-fn time(value: Value<'_>) -> Option<Timestamp> {
-    let digits = std::str::from_utf8(value.content).ok()?;
-    let century = match (value.tag, digits < "50") {
-        (0x17, true) => "20",
-        (0x17, false) => "19",
-        _ => "",
-    };
-    let digits = format!("{century}{digits}");
-    format!("{}T{}", digits.get(..8)?, digits.get(8..)?)
-        .parse()
-        .ok()
 }
 
 #[cfg(test)]
@@ -171,11 +119,14 @@ mod tests {
     }
 
     #[test]
-    fn names_and_both_forms_of_time_are_read() {
+    fn names_signatures_and_both_forms_of_time_are_read() {
         let old = X509::parse(&der(include_str!("../facts/certificate/samples/old.pem"))).unwrap();
         let new = X509::parse(&der(include_str!("../facts/certificate/samples/new.pem"))).unwrap();
         let days = |c: &X509| c.not_after.since(c.not_before).as_secs() / 86_400;
         assert_eq!((days(&old), days(&new)), (1, 36_500));
+        let provider = rustls::crypto::aws_lc_rs::default_provider();
+        let algorithms = provider.signature_verification_algorithms.all;
+        assert!(old.is_signed_by(&old, algorithms) && !old.is_signed_by(&new, algorithms));
         assert_eq!(old.names, ["shop.example", "www.shop.example"]);
         assert!(new.covers("www.shop.example") && new.covers("127.0.0.1"));
         assert!(!new.covers("shop.example") && !new.covers("a.b.shop.example"));
