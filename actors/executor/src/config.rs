@@ -59,6 +59,7 @@ impl ExecutorConfig {
             databases: self.databases.clone(),
             monitored: self.monitored.clone(),
             passwords: self.passwords.clone(),
+            protected: self.protected.clone(),
             services: self.services.clone(),
         }
     }

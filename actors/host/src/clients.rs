@@ -29,6 +29,8 @@ pub struct Settings {
     pub monitored: Monitored,
     /// The name of the secret that holds each Redis service's password.
     pub passwords: BTreeMap<ServiceName, String>,
+    /// The directories that facts never offer for cleanup.
+    pub protected: Vec<std::path::PathBuf>,
     /// The settings of each service.
     pub services: BTreeMap<ServiceName, BTreeMap<String, Value>>,
 }
@@ -46,7 +48,7 @@ pub struct Monitored {
 pub struct Clients {
     /// The PostgreSQL databases.
     pub postgres: postgres::Databases,
-    settings: Settings,
+    pub(crate) settings: Settings,
     secrets: Secrets,
 }
 

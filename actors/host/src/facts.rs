@@ -199,6 +199,10 @@ impl Facts {
         Self::new(target, Arc::clone(&self.clients))
     }
 
+    fn protected(&self) -> Vec<std::path::PathBuf> {
+        self.clients.settings.protected.clone()
+    }
+
     /// Reads the named facts concurrently, in at most [`TIMEOUT`].
     pub async fn snapshot(&self, names: &[String]) -> Snapshot {
         let results = join_all(names.iter().map(|name| self.json(name))).await;

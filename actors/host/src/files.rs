@@ -6,6 +6,7 @@ pub mod holds;
 pub mod log_name;
 pub mod logrotate;
 pub mod open;
+pub mod protection;
 
 use crate::path::{self, Access, Last};
 use crate::{Optional, ReadError};

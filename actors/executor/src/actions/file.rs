@@ -11,6 +11,7 @@ use super::attempt::blocking;
 use super::targets::{Allowance, Files, file_time, note_unapproved};
 use super::{Stop, Tried, process};
 use crate::run::ActionResult;
+use hale_host::files::protection;
 use hale_host::path::Access;
 use hale_model::targets::StepTargets;
 use hale_model::{StepStatus, Timestamp};
@@ -62,10 +63,15 @@ impl Selection {
         protected: &[PathBuf],
         stop: &Stop,
     ) -> Result<Walked, String> {
-        match self {
+        let mut walked = match self {
             Self::List(paths) => listed::find(paths, operation, protected),
             Self::Glob(glob) => walk::walk(glob, access(operation), protected, stop),
+        }?;
+        if *operation != FileOperation::Stat {
+            let is_protected = |file: &mut Found| protection::of(&file.path, protected).is_some();
+            walked.skipped += walked.files.extract_if(.., is_protected).count();
         }
+        Ok(walked)
     }
 }
 
@@ -124,7 +130,8 @@ struct Done {
 
 pub(super) async fn run(wanted: Wanted, protected: &[PathBuf], stop: Stop) -> Tried {
     if wanted.operation == FileOperation::Release {
-        let done = tokio::task::spawn_blocking(move || listed::release(&wanted)).await;
+        let protected = protected.to_vec();
+        let done = tokio::task::spawn_blocking(move || listed::release(&wanted, &protected)).await;
         let (done, skipped) = done.map_err(|e| format!("the file operation failed: {e}"))??;
         return Ok(tell(done, skipped, false));
     }

@@ -4,12 +4,12 @@ use super::log_files::MAX_FILES;
 use super::{Facts, Read, blocking};
 use crate::files::holds::{self, Hold, Reason};
 use crate::files::open::{self, Handle};
-use crate::files::{self, Entry, Scan, log_name};
+use crate::files::{self, Entry, Scan, log_name, protection};
 use crate::proc::{self, sysctl};
 use crate::{Optional, ReadError};
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 const MIN_BYTES: u64 = 64 << 10;
 const NAMES: &str = "core,core.*,core-*,*.core,*.crash,*.dmp";
@@ -75,9 +75,15 @@ pub(super) async fn read(facts: &Facts) -> Read<CoreDumps> {
         return Ok(None);
     };
     let configured = facts.target().text("coredump_dir").map(str::to_owned);
+    let protected = facts.protected();
     blocking(move || {
         let directory = Path::new(&disk.path);
-        let mut dumps = list(directory, locate(directory, configured)?, &open::all()?);
+        let mut dumps = list(
+            directory,
+            locate(directory, configured)?,
+            &open::all()?,
+            &protected,
+        );
         dumps.is_significant = disk.is_significant(dumps.bytes);
         Ok(Some(dumps))
     })
@@ -99,7 +105,7 @@ fn locate(directory: &Path, configured: Option<String>) -> Result<Location, Read
     }
 }
 
-fn list(directory: &Path, location: Location, open: &[Handle]) -> CoreDumps {
+fn list(directory: &Path, location: Location, open: &[Handle], protected: &[PathBuf]) -> CoreDumps {
     let (scan, below) = (Scan::of(directory, 1), Scan::of(directory, 2));
     let is_complete = scan.is_complete && below.is_complete;
     let mut dumps: Vec<&Entry> = scan
@@ -112,6 +118,11 @@ fn list(directory: &Path, location: Location, open: &[Handle]) -> CoreDumps {
         .iter()
         .find(|dump| is_open(dump) || dump.was_read_recently());
     let hold = examined.map(|dump| Hold::new(&dump.path, Reason::InUse));
+    let hold = hold.or_else(|| {
+        dumps
+            .iter()
+            .find_map(|d| protection::of(&d.path, protected))
+    });
     let hold = hold.or_else(|| holds::of_directory(directory, &below.entries));
     let mut seen: BTreeMap<String, u64> = BTreeMap::new();
     let mut files = vec![];
@@ -168,13 +179,13 @@ mod tests {
         let oldest = file("core.shop.1000.7d1f.12.1798000000.zst", 3);
         file("core.mail.0.7d1f.13.1798000001.zst", 2);
         file("core.shop.1000.7d1f.14.1798000002.zst", 1);
-        let dumps = list(root.path(), Location::DumpDirectory, &[]).files;
+        let dumps = list(root.path(), Location::DumpDirectory, &[], &[]).files;
         let found: Vec<_> = dumps.iter().map(|d| (d.age_hours, d.newer)).collect();
         assert_eq!(found, [(72, 1), (48, 0), (24, 0)]);
 
         let _debugger = std::fs::File::open(&oldest).unwrap();
         let open = open::of([std::process::id() as i32]).unwrap();
-        let dumps = list(root.path(), Location::DumpDirectory, &open);
+        let dumps = list(root.path(), Location::DumpDirectory, &open, &[]);
         assert_eq!(
             (dumps.files, dumps.hold),
             (vec![], Some(Hold::new(&oldest, Reason::InUse)))
@@ -188,7 +199,7 @@ mod tests {
         let dump = create(root.path(), "core.4711", &elf(4), 2);
         create(root.path(), "core", &elf(3), 2);
         create(root.path(), "core.saved", &elf(4), 2);
-        let dumps = list(root.path(), Location::WorkingDirectory, &[]).files;
+        let dumps = list(root.path(), Location::WorkingDirectory, &[], &[]).files;
         assert_eq!(dumps.iter().map(|d| &d.path).collect::<Vec<_>>(), [&dump]);
     }
 }

@@ -43,6 +43,7 @@ pub(super) async fn read(facts: &Facts) -> Read<DeletedFiles> {
     let Some(disk) = facts.disk().await?.cloned() else {
         return Ok(None);
     };
+    let protected = facts.protected();
     blocking(move || {
         let mut all = open::all()?;
         all.retain(|h| h.is_deleted && h.bytes >= MIN_BYTES && is_on(h, disk.device));
@@ -53,7 +54,7 @@ pub(super) async fn read(facts: &Facts) -> Read<DeletedFiles> {
             .filter(|handle| seen.insert(handle.id))
             .take(MAX_FILES)
         {
-            match handle.hold(&all) {
+            match handle.hold(&all, &protected) {
                 Some(reason) => files.holds.push(Hold::new(&handle.path, reason)),
                 None if handle.writes() => {
                     files.bytes += handle.bytes;

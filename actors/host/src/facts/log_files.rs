@@ -4,10 +4,10 @@ use super::{Facts, Read, blocking};
 use crate::files::holds::{self, Hold, Reason};
 use crate::files::logrotate::Retention;
 use crate::files::open::{self, Handle};
-use crate::files::{Entry, Scan, log_name};
+use crate::files::{Entry, Scan, log_name, protection};
 use serde::Serialize;
 use std::cmp::Reverse;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The limits of the lists of files, and of the reasons to keep files.
 pub(super) const MAX_FILES: usize = 200;
@@ -49,12 +49,14 @@ pub(super) async fn read(facts: &Facts) -> Read<LogFiles> {
         .text("log_names")
         .unwrap_or(log_name::USUAL)
         .to_owned();
+    let protected = facts.protected();
     blocking(move || {
         let mut logs = list(
             Path::new(&disk.path),
             &names,
             &open::all()?,
             &Retention::of_host()?,
+            &protected,
         );
         logs.is_significant = disk.is_significant(logs.bytes);
         Ok(Some(logs))
@@ -62,7 +64,13 @@ pub(super) async fn read(facts: &Facts) -> Read<LogFiles> {
     .await?
 }
 
-fn list(directory: &Path, names: &str, open: &[Handle], retention: &Retention) -> LogFiles {
+fn list(
+    directory: &Path,
+    names: &str,
+    open: &[Handle],
+    retention: &Retention,
+    protected: &[PathBuf],
+) -> LogFiles {
     let scan = Scan::of(directory, 2);
     let below = Scan::of(directory, 4);
     let hold = holds::of_directory(directory, &scan.entries);
@@ -82,7 +90,8 @@ fn list(directory: &Path, names: &str, open: &[Handle], retention: &Retention) -
     files.sort_by_key(|file| Reverse(file.bytes()));
     for file in files.into_iter().take(MAX_FILES) {
         let handles: Vec<&Handle> = open.iter().filter(|h| h.id == file.id()).collect();
-        if let Some(reason) = reason_to_keep(file, &handles, retention) {
+        let explicit = protection::of(&file.path, protected).map(|hold| hold.reason);
+        if let Some(reason) = explicit.or_else(|| reason_to_keep(file, &handles, retention)) {
             logs.holds.push(Hold::new(&file.path, reason));
             continue;
         }
@@ -153,6 +162,7 @@ mod tests {
                 log_name::USUAL,
                 &open,
                 &Retention::parse(&rule),
+                &[],
             )
         };
 

@@ -4,10 +4,10 @@ use super::log_files::{MAX_FILES, MAX_HOLDS};
 use super::{Facts, Read, blocking};
 use crate::files::holds::{self, Hold, Reason};
 use crate::files::logrotate::Retention;
-use crate::files::{Entry, Scan, log_name};
+use crate::files::{Entry, Scan, log_name, protection};
 use serde::Serialize;
 use std::cmp::Reverse;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 const MIN_AGE_DAYS: u64 = 15;
 /// Deleting a log that logrotate keeps for longer would override the administrator's policy.
@@ -46,15 +46,16 @@ pub(super) async fn read(facts: &Facts) -> Read<OldLogs> {
     let Some(disk) = facts.disk().await?.cloned() else {
         return Ok(None);
     };
+    let protected = facts.protected();
     blocking(move || {
-        let mut logs = list(Path::new(&disk.path), &Retention::of_host()?);
+        let mut logs = list(Path::new(&disk.path), &Retention::of_host()?, &protected);
         logs.is_significant = disk.is_significant(logs.bytes);
         Ok(Some(logs))
     })
     .await?
 }
 
-fn list(directory: &Path, retention: &Retention) -> OldLogs {
+fn list(directory: &Path, retention: &Retention, protected: &[PathBuf]) -> OldLogs {
     let scan = Scan::of(directory, 3);
     let age_days = |file: &Entry| file.age_seconds() / 86_400;
     let old = scan
@@ -77,7 +78,9 @@ fn list(directory: &Path, retention: &Retention) -> OldLogs {
         return logs;
     }
     for (file, log) in old {
-        let reason = holds::by_name(log)
+        let reason = protection::of(&file.path, protected)
+            .map(|hold| hold.reason)
+            .or(holds::by_name(log))
             .or(holds::may_be_required(log).then_some(Reason::Records))
             .or((retention.days(log) > MAX_RETENTION_DAYS).then_some(Reason::Retention));
         if let Some(reason) = reason {
@@ -100,6 +103,17 @@ mod tests {
     use std::fs::{File, FileTimes};
 
     #[test]
+    fn protected_logs_are_not_offered() {
+        let root = tempfile::tempdir().unwrap();
+        let [.., free] =
+            ["a", "b", "c"].map(|d| create(&root.path().join(d), "x.log.2.gz", b"x", 40));
+        create(root.path(), "a/.hale-keep", b"", 0);
+        let logs = list(root.path(), &Retention::default(), &[root.path().join("b")]);
+        assert_eq!((logs.files.len(), logs.holds.len()), (1, 2));
+        assert_eq!(logs.files[0].path, free);
+    }
+
+    #[test]
     fn old_compressed_logs_are_listed_until_one_is_read() {
         let root = tempfile::tempdir().unwrap();
         let file = |name, age_days| create(root.path(), name, b"x", age_days);
@@ -107,7 +121,7 @@ mod tests {
         file("shop.log.2.gz", 14);
         file("dump.sql.1.gz", 40);
         file("auth.log.9.gz", 40);
-        let logs = list(root.path(), &Retention::default());
+        let logs = list(root.path(), &Retention::default(), &[]);
         assert_eq!(
             logs.files,
             [OldLog {
@@ -119,7 +133,7 @@ mod tests {
 
         let now = FileTimes::new().set_accessed(std::time::SystemTime::now());
         File::open(&path).unwrap().set_times(now).unwrap();
-        let logs = list(root.path(), &Retention::default());
+        let logs = list(root.path(), &Retention::default(), &[]);
         assert_eq!(
             (logs.files, logs.holds),
             (vec![], vec![Hold::new(&path, Reason::InUse)])

@@ -1,5 +1,5 @@
-//! Finds reasons to keep a file that otherwise looks disposable. A false alarm only leaves the
-//! cleanup to an operator, so the patterns are broad.
+//! Guesses from names and content that a file must be kept. This is only an additional veto beside
+//! [`super::protection`]. A false alarm leaves the cleanup to an operator, so the patterns are broad.
 
 use super::{Entry, Scan, read_at, read_end};
 use regex::RegexSet;
@@ -16,7 +16,7 @@ const SAMPLE_BYTES: usize = 16 << 10;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Reason {
-    /// A name or a note asks to keep it.
+    /// It is protected, or a name or a note asks to keep it.
     OnHold,
     /// It records who did what.
     AuditTrail,
@@ -122,7 +122,7 @@ pub fn of_data_store(entries: &[Entry]) -> Option<Hold> {
     Some(Hold::new(&file.path, Reason::NotALog))
 }
 
-/// Returns what a log's path alone says against changing it.
+/// Returns a reason to keep a log, judging by its path alone.
 pub fn by_name(path: &str) -> Option<Reason> {
     let is_system_log = ["syslog", "messages", "maillog"].contains(&super::name(path));
     if path.to_ascii_lowercase().contains("audit") {
@@ -149,7 +149,7 @@ pub fn may_be_required(path: &str) -> bool {
     matches(Pattern::Records, path) || matches(Pattern::Archive, path)
 }
 
-/// Returns what the content of an uncompressed log says against changing it.
+/// Returns a reason to keep an uncompressed log, judging by its content.
 pub fn by_content(path: &str, is_open: bool) -> Option<Reason> {
     let (Some(start), Some(end)) = (read_at(path, 0, SAMPLE_BYTES), read_end(path, 1000)) else {
         return Some(Reason::NotALog);

@@ -1,11 +1,12 @@
 //! Lists the regular files that processes have open.
 
 use super::holds::{self, Reason};
-use super::{FileId, log_name};
+use super::{FileId, log_name, protection};
 use crate::proc::{self, Descriptor};
 use crate::{Optional, ReadError};
 use rustix::fs::OFlags;
 use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -70,12 +71,14 @@ impl Handle {
     }
 
     /// Returns why a deleted file must not be emptied, or `None` for a log that is only written.
-    pub fn hold(&self, all: &[Self]) -> Option<Reason> {
+    pub fn hold(&self, all: &[Self], protected: &[PathBuf]) -> Option<Reason> {
         let needs_it = |h: &Self| h.reads() && (h.writes() || h.unread_bytes > 0);
         if !log_name::is_any_log(&self.path) || holds::is_in_data_directory(&self.path) {
             Some(Reason::NotALog)
         } else if all.iter().any(|h| h.id == self.id && needs_it(h)) {
             Some(Reason::InUse)
+        } else if let Some(hold) = protection::of(&self.path, protected) {
+            Some(hold.reason)
         } else {
             holds::by_name(&self.path)
         }
@@ -128,10 +131,11 @@ mod tests {
             let all = of([std::process::id() as i32]).unwrap();
             let handle = all.iter().find(|h| h.path == path && h.writes()).unwrap();
             assert!(handle.is_deleted && !handle.reads());
-            handle.hold(&all)
+            handle.hold(&all, &[root.path().join("b")])
         };
         assert_eq!(hold("shop.log", false), None);
         assert_eq!(hold("shop.log", true), Some(Reason::InUse));
+        assert_eq!(hold("b/shop.log", false), Some(Reason::OnHold));
         assert_eq!(hold("audit.log", false), Some(Reason::AuditTrail));
         assert_eq!(hold("000012.log", false), Some(Reason::NotALog));
         assert_eq!(hold("recording.wav", false), Some(Reason::NotALog));

@@ -56,7 +56,7 @@ pub(super) fn find(
 
 /// Empties the listed descriptors that still belong to deleted logs that may be emptied. Also
 /// returns how many were skipped.
-pub(super) fn release(wanted: &Wanted) -> Result<(Done, usize), String> {
+pub(super) fn release(wanted: &Wanted, protected: &[PathBuf]) -> Result<(Done, usize), String> {
     let links = links(wanted);
     if links.len() > wanted.limit as usize {
         let (count, limit) = (links.len(), wanted.limit);
@@ -71,7 +71,7 @@ pub(super) fn release(wanted: &Wanted) -> Result<(Done, usize), String> {
     let large = listed.filter(|h| wanted.min_bytes.is_none_or(|min| h.bytes >= min));
     let mut done = Done::default();
     let mut allowance = Allowance::new(wanted.approved.as_ref());
-    for handle in large.filter(|handle| handle.hold(&all).is_none()) {
+    for handle in large.filter(|handle| handle.hold(&all, protected).is_none()) {
         if allowance.take(Path::new(&handle.path), Timestamp::from_secs(0)) {
             done.note(handle.path.clone().into(), empty(handle));
         }

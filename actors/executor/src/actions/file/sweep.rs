@@ -6,6 +6,7 @@ use crate::actions::attempt::blocking;
 use crate::actions::targets::{Allowance, Files, file_time, note_unapproved};
 use crate::actions::{Attempt, Stop, Tools, Tried, inspect, now, text};
 use crate::run::ActionResult;
+use hale_host::files::protection;
 use hale_host::path::{Access, Resolved};
 use hale_model::targets::{FileSet, path_label};
 use hale_model::{StepStatus, Timestamp};
@@ -146,6 +147,9 @@ impl Sweep<'_> {
     /// Sweeps `levels` levels of a directory. Only a condition that cannot be evaluated is an error.
     fn visit(&mut self, directory: &Resolved, levels: usize) -> Result<(), String> {
         let base = directory.path();
+        if protection::of(&base, self.protected).is_some() {
+            return Ok(());
+        }
         let entries = directory
             .entries()
             .inspect_err(|e| self.note_failure(&base, e));
