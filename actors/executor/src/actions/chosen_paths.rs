@@ -99,7 +99,7 @@ fn check_sources(
     let mut everyone = Control::default();
     sources.values().for_each(|authors| everyone.merge(authors));
     let vouches = |(file, authors): (&PathBuf, &Control)| {
-        let text = files::read_config(file);
+        let text = files::read_config(file).unwrap_or_default();
         let mut words = text.split(|c: char| !c.is_alphanumeric() && !"/._-@+".contains(c));
         words.any(|word| Path::new(word) == path) && check_named(chosen, authors, path).is_ok()
     };

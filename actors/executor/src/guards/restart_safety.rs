@@ -106,7 +106,7 @@ pub(crate) async fn blocked_on(unit: &str, stop: Stop) -> Option<BTreeSet<String
     if own_pids.is_empty() {
         return Some(BTreeSet::new());
     }
-    let connections = sockets::all(command::runner(&stop)).await?;
+    let connections = sockets::all(command::runner(&stop)).await.ok()?;
     let mut found = requests::unresponsive_peers(&own_pids, &connections);
     if found.is_empty()
         && let Some(user) = postgres_locks::locked_by(unit, stop).await
@@ -128,7 +128,7 @@ pub(crate) async fn requests(own_pids: &BTreeSet<i32>, stop: Stop) -> requests::
 /// cannot be listed.
 pub(crate) async fn client_bytes_per_second(unit: &str, stop: Stop) -> Option<u64> {
     let own_pids: BTreeSet<i32> = pids_of(unit).into_iter().collect();
-    let before = sockets::all(command::runner(&stop)).await?;
+    let before = sockets::all(command::runner(&stop)).await.ok()?;
     if requests::clients(&own_pids, &before).next().is_none() {
         return Some(0);
     }
@@ -136,7 +136,7 @@ pub(crate) async fn client_bytes_per_second(unit: &str, stop: Stop) -> Option<u6
     Some(requests::moved(
         &own_pids,
         &before,
-        &sockets::all(command::runner(&stop)).await?,
+        &sockets::all(command::runner(&stop)).await.ok()?,
     ))
 }
 
@@ -147,7 +147,12 @@ pub(crate) async fn migrating_file(unit: &str, incident_age: Duration) -> Option
     let is_new =
         |pid: &i32| process::age(*pid).is_none_or(|age| age <= incident_age + STARTUP_MARGIN);
     let own_pids = own_pids.iter().all(is_new).then_some(own_pids)?;
-    blocking(move || own_pids.into_iter().find_map(data_files::changing)).await
+    blocking(move || {
+        own_pids
+            .into_iter()
+            .find_map(|pid| data_files::changing(pid).ok()?)
+    })
+    .await
 }
 
 fn find_objection(own_pids: &[i32]) -> Option<Objection> {
@@ -158,7 +163,11 @@ fn find_objection(own_pids: &[i32]) -> Option<Objection> {
             .map(process::cmdline)
             .find(|line| copies(line))
     };
-    let unsaved = || own_pids.iter().find_map(|pid| data_files::deleted(*pid));
+    let unsaved = || {
+        own_pids
+            .iter()
+            .find_map(|pid| data_files::deleted(*pid).ok()?)
+    };
     let debugged = own_pids
         .iter()
         .copied()
@@ -167,7 +176,11 @@ fn find_objection(own_pids: &[i32]) -> Option<Objection> {
         .map(Objection::Debugged)
         .or_else(|| copied().map(Objection::Copied))
         .or_else(|| unsaved().map(Objection::Unsaved))
-        .or_else(|| file_locks::waited_for(own_pids).map(Objection::Locked))
+        .or_else(|| {
+            file_locks::waited_for(own_pids)
+                .ok()?
+                .map(Objection::Locked)
+        })
 }
 
 /// Returns whether a command line copies files. A copy daemon only waits for clients.

@@ -143,7 +143,7 @@ impl Guards<'_> {
             listeners.extend(listed.split("pid=").skip(1).filter_map(pid));
         }
         let read = move || PidFile::read(file?).ok();
-        blocking(move || belonging::without_unit(read().as_ref(), listeners))
+        blocking(move || belonging::without_unit(read().as_ref(), listeners).unwrap_or_default())
             .await
             .unwrap_or_default()
     }

@@ -43,6 +43,21 @@ fn age(path: &Path, seconds: u64) {
 }
 
 #[tokio::test]
+async fn files_below_a_marker_are_skipped() {
+    let dir = tempfile::tempdir().unwrap();
+    let at = |name: &str| dir.path().join(name);
+    fs::create_dir_all(at("a/b")).unwrap();
+    for name in ["a/.hale-keep", "a/b/x.log", "x.log"] {
+        fs::write(at(name), "line\n").unwrap();
+    }
+    for operation in [truncate(0, None), FileOperation::Delete] {
+        let r = done(at("**"), operation).await;
+        assert_eq!((number(&r, "count"), number(&r, "left_alone")), (1, 2));
+    }
+    assert_eq!(fs::read(at("a/b/x.log")).unwrap(), b"line\n");
+}
+
+#[tokio::test]
 async fn a_log_is_cut_in_place_to_its_last_whole_lines_while_its_writer_goes_on() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("app.log");

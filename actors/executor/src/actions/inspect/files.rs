@@ -39,7 +39,7 @@ pub(super) fn list(
         protected,
         skip: prepare(step.skip.as_ref(), env)?,
         open: if requested.contains("is_open") {
-            open::all()?
+            open::all().map_err(String::from)?
         } else {
             vec![]
         },

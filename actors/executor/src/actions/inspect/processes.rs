@@ -28,7 +28,7 @@ pub(super) fn list(items: &mut Collector<'_>) -> Result<(), End> {
             let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
             fields.nth(number - 3)?.parse().ok()
         };
-        let resources = Resources::of(pid);
+        let resources = Resources::of(pid).unwrap_or_default();
         for (name, value) in [
             ("parent", json!(process.parent)),
             ("state", json!(process.state)),
@@ -56,7 +56,7 @@ pub(super) fn list(items: &mut Collector<'_>) -> Result<(), End> {
 
 pub(super) fn open_files(items: &mut Collector<'_>) -> Result<(), End> {
     let users = Names::of_users();
-    for handle in open::all()? {
+    for handle in open::all().map_err(String::from)? {
         if items.matches(&handle.path)
             && let Some(mut item) = identity(handle.pid, &users)
         {

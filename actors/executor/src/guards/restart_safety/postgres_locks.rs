@@ -48,7 +48,7 @@ pub(super) async fn locked_by(unit: &str, stop: Stop) -> Option<String> {
         // after it.
         let (mut own_pids, mut all) = (
             super::pids_of(unit),
-            sockets::all(command::runner(&stop)).await?,
+            sockets::all(command::runner(&stop)).await.ok()?,
         );
         let blocked = blocked(stop.clone()).await;
         if blocked.is_empty() {
@@ -59,7 +59,7 @@ pub(super) async fn locked_by(unit: &str, stop: Stop) -> Option<String> {
             continue;
         }
         waited = true;
-        all.extend(sockets::all(command::runner(&stop)).await?);
+        all.extend(sockets::all(command::runner(&stop)).await.ok()?);
         own_pids.extend(super::pids_of(unit));
         if let Some(user) = holder(&blocked, &own_pids.into_iter().collect(), &all) {
             return Some(user);

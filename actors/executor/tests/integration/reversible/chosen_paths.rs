@@ -185,7 +185,13 @@ async fn a_path_from_a_file_leads_only_where_its_author_could_go() {
 #[tokio::test]
 async fn a_sweep_keeps_to_its_depth_its_condition_and_its_tree() {
     let (site, outside) = (Site::new(), Site::new());
-    for name in ["a/b/deep", "empty/soon", "node/key", "spared/file"] {
+    for name in [
+        "a/b/deep",
+        "empty/soon",
+        "marked/.hale-keep",
+        "node/key",
+        "spared/file",
+    ] {
         fs::create_dir_all(site.path(name).parent().unwrap()).unwrap();
         fs::write(site.path(name), "").unwrap();
     }
