@@ -30,7 +30,7 @@ pub struct Entry {
     pub path: String,
     /// The entry's own metadata, not that of a link's target.
     pub metadata: Metadata,
-    /// Whether every account that controls the scanned path could remove the entry itself.
+    /// Whether every account that influenced the scanned path could remove the entry itself.
     /// `path` no longer shows their links, so a clean-up may be given only such entries.
     pub is_removable: bool,
 }

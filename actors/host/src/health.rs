@@ -195,7 +195,7 @@ impl Probe {
     /// # Errors
     /// If the check fails.
     pub async fn run(&self, attempt: Attempt) -> Result<(), Failure> {
-        match tokio::time::timeout(attempt.timeout, self.ask(attempt)).await {
+        match tokio::time::timeout(attempt.timeout, self.check(attempt)).await {
             Ok(result) => result,
             Err(_) if self.has_no_neighbor() => {
                 Err(Failure::new(FailureKind::NoRoute, "no route to host"))
@@ -207,14 +207,14 @@ impl Probe {
         }
     }
 
-    async fn ask(&self, attempt: Attempt) -> Result<(), Failure> {
+    async fn check(&self, attempt: Attempt) -> Result<(), Failure> {
         match self {
             Self::Http {
                 address,
                 host,
                 path,
-            } => ask_http(address, host, path, attempt).await,
-            Self::Https(url) => ask_https(url, attempt).await,
+            } => check_http(address, host, path, attempt).await,
+            Self::Https(url) => check_https(url, attempt).await,
             Self::Tcp(address, protocol) => {
                 let mut stream = TcpStream::connect(address).await?;
                 let Some(protocol) = protocol else {
@@ -263,7 +263,12 @@ fn unexpected(status: u16, attempt: Attempt) -> Option<Failure> {
     })
 }
 
-async fn ask_http(address: &str, host: &str, path: &str, attempt: Attempt) -> Result<(), Failure> {
+async fn check_http(
+    address: &str,
+    host: &str,
+    path: &str,
+    attempt: Attempt,
+) -> Result<(), Failure> {
     let mut stream = TcpStream::connect(address).await?;
     let headers = "User-Agent: hale\r\nAccept: */*\r\nConnection: close";
     let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n{headers}\r\n\r\n");
@@ -286,7 +291,7 @@ async fn ask_http(address: &str, host: &str, path: &str, attempt: Attempt) -> Re
     Err(failure)
 }
 
-async fn ask_https(url: &str, attempt: Attempt) -> Result<(), Failure> {
+async fn check_https(url: &str, attempt: Attempt) -> Result<(), Failure> {
     let url = Url::parse(url).map_err(|e| https_failure(e.to_string()))?;
     // The caller's timeout expires first.
     let timeout = attempt.timeout * 2;

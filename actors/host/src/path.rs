@@ -1,7 +1,7 @@
 //! The one way to open a path that another account may control.
 //!
 //! The node runs as root in directories that service accounts can write to. [`resolve`] therefore
-//! opens one component at a time, by descriptor, and records every account that had a say in where
+//! opens one component at a time, by descriptor, and records every account that influenced where
 //! the path leads. The result may be used only for what each of those accounts could do itself.
 //! `docs/safety.md` has the rules. Every function blocks.
 

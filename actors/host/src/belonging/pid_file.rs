@@ -89,7 +89,7 @@ impl PidFile {
     /// Checks that a process which was found through this file belongs to the service.
     ///
     /// # Errors
-    /// If an account had a say in the file, and the process is neither its own nor in `unit`.
+    /// If an account influenced the file, and the process is neither its own nor in `unit`.
     pub fn check(&self, pid: i32, unit: Option<&str>) -> Result<(), PidFileError> {
         let is_own = |uid| account_of(pid) == Some(uid);
         if self.authors.is_root_alone()

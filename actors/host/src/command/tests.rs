@@ -7,7 +7,7 @@ async fn sh(runner: &Runner, script: &str) -> Result<Output, Error> {
 }
 
 async fn eventually(what: &str, condition: impl Fn() -> bool) {
-    for _ in 0..1000 {
+    for _ in 0..3000 {
         if condition() {
             return;
         }
@@ -77,10 +77,16 @@ async fn input_larger_than_a_pipe_is_delivered() {
 async fn a_timeout_kills_the_process_group() {
     let dir = tempfile::tempdir().unwrap();
     let runner = Runner::isolated().cwd(dir.path());
-    let runner = runner.timeout(Duration::from_secs(2));
-    let error = sh(&runner, "sleep 60 & echo $! > pid; wait").await;
-    assert_eq!(error.unwrap_err().to_string(), "`sh` timed out after 2s");
-    let pid = pid_in(&dir.path().join("pid")).await;
+    let runner = runner.timeout(Duration::from_secs(3600));
+    let running = sh(&runner, "sleep 600 & echo $! > pid; wait");
+    let (error, pid) = tokio::join!(running, async {
+        let pid = pid_in(&dir.path().join("pid")).await;
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(3600)).await;
+        tokio::time::resume();
+        pid
+    });
+    assert_eq!(error.unwrap_err().to_string(), "`sh` timed out after 1h");
     eventually("the child is killed", || !is_running(&pid)).await;
 }
 

@@ -74,7 +74,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Dns> {
     let server = SocketAddr::new(used.unwrap_or(reachable(first)), PORT);
     let is_unbound = (sockets.iter().flat_map(|s| &s.processes)).any(|(name, _)| name == "unbound");
     let (version, upstream, lookup) = tokio::join!(
-        query::ask(server, Question::VERSION),
+        query::send(server, Question::VERSION),
         upstream(is_unbound),
         lookup(server, facts.target().text("dns_probe_name")),
     );
@@ -162,9 +162,9 @@ async fn lookup(server: SocketAddr, name: Option<&str>) -> Read<Lookup> {
     let Some(name) = name else {
         return Ok(None);
     };
-    let (mut status, mut addresses) = query::ask(server, Question::ipv4(name)).await?;
+    let (mut status, mut addresses) = query::send(server, Question::ipv4(name)).await?;
     if status == Status::NotFound {
-        (status, addresses) = query::ask(server, Question::ipv6(name)).await?;
+        (status, addresses) = query::send(server, Question::ipv6(name)).await?;
     }
     let hosts = blocking(|| crate::files::read_config("/etc/hosts")).await??;
     Ok(Some(Lookup {

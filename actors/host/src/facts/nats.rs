@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unreadable_page_does_not_mean_that_nobody_subscribes() {
+    fn an_unreadable_page_does_not_mean_that_there_are_no_subscribers() {
         let one = r#"{"num_subscriptions": 44, "subscriptions_list": [{"subject": "orders"}]}"#;
         assert_eq!(matching_subscriptions(&json(one)), Some(1));
         let none = json(r#"{"num_subscriptions": 43, "total": 0}"#);

@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_are_told_from_peers_and_idle_ones_from_active_ones() {
+    fn clients_are_distinguished_from_peers_and_idle_ones_from_active_ones() {
         let all = [
             "LISTEN 3 128 0.0.0.0:80 0.0.0.0:* USERS",
             "ESTAB 0 0 10.0.0.1:80 10.0.0.2:40000 USERS bytes_received:9 lastrcv:300",

@@ -61,7 +61,7 @@ pub enum State {
     Blocked,
     /// It does nothing, and does not respond.
     Hung,
-    /// It was not asked, or could not be reached.
+    /// It was not probed, or could not be reached.
     Unknown,
 }
 
@@ -106,7 +106,7 @@ async fn server(facts: &Facts, port: u16, all: &[Connection]) -> Result<Server, 
     let unit_of = |(name, pid): (String, i32)| Some((proc::unit_of(pid)?, name));
     let owner = blocking(move || owners.into_iter().find_map(unit_of)).await?;
     let state = match &owner {
-        Some((unit, name)) if roles::is_application(unit, name) => match ask(listener).await {
+        Some((unit, name)) if roles::is_application(unit, name) => match probe(listener).await {
             State::Hung => why_silent(facts, unit).await?,
             state => state,
         },
@@ -118,7 +118,7 @@ async fn server(facts: &Facts, port: u16, all: &[Connection]) -> Result<Server, 
 
 /// Sends a request and closes the sending side, so that a server of another protocol, such as
 /// FastCGI, does not wait for more.
-async fn ask(listener: &Connection) -> State {
+async fn probe(listener: &Connection) -> State {
     let host = match listener.local.starts_with("[::1]") {
         true => "::1",
         false => "127.0.0.1",
@@ -184,7 +184,7 @@ mod tests {
             let (mut stream, _) = socket.accept().await.unwrap();
             stream.read_to_end(&mut vec![]).await.unwrap();
         };
-        let (hung, up, ()) = tokio::join!(ask(&hung), ask(&other_protocol), reads_to_the_end);
+        let (hung, up, ()) = tokio::join!(probe(&hung), probe(&other_protocol), reads_to_the_end);
         assert_eq!((hung, up), (State::Hung, State::Up));
     }
 }

@@ -188,7 +188,7 @@ impl Resolved {
         Some(parent)
     }
 
-    /// Checks that every account that had a say in this path could do the same itself.
+    /// Checks that every account that influenced this path could do the same itself.
     ///
     /// # Errors
     /// With a [`Refusal`](super::Refusal) if one of them could not.
@@ -198,7 +198,7 @@ impl Resolved {
         denied.map_or(Ok(()), |steering| Err(steering.refuse(access)))
     }
 
-    /// Checks an entry of this directory against the accounts that had a say in the directory's path.
+    /// Checks an entry of this directory against the accounts that influenced the directory's path.
     ///
     /// # Errors
     /// As for [`Self::child`] and [`Self::require`].
@@ -209,7 +209,7 @@ impl Resolved {
         }
     }
 
-    /// Returns whether everyone who had a say in this path owns the file or can replace it. Only
+    /// Returns whether everyone who influenced this path owns the file or can replace it. Only
     /// then may [`Self::path`] be passed on for an unknown use.
     pub fn may_be_passed_on(&self) -> bool {
         self.require(Access::Own).is_ok() || self.require(Access::Replace).is_ok()
@@ -276,7 +276,7 @@ impl Resolved {
         authors
     }
 
-    /// Returns the path without symbolic links. It no longer shows who had a say in it, so call
+    /// Returns the path without symbolic links. It no longer shows who influenced it, so call
     /// [`Self::require`] before passing it on.
     pub fn path(&self) -> PathBuf {
         let mut path = self.inode.path.clone();

@@ -45,7 +45,7 @@ pub(super) enum Means {
     Name,
 }
 
-/// One account's say in where a path leads.
+/// One account's influence on where a path leads.
 #[derive(Debug)]
 pub(super) struct Steering {
     pub(super) principal: Principal,

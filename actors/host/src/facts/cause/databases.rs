@@ -6,11 +6,11 @@ use crate::facts::database::{Reachability, State};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The limits leave time for the rest of `facts.cause`. Other servers are asked after a health check.
+/// The limits leave time for the rest of `facts.cause`. Other servers are queried after a health check.
 const OWN_TIMEOUT: Duration = Duration::from_secs(4);
 const OTHER_TIMEOUT: Duration = Duration::from_millis(1200);
 
-/// Returns the state of a service that is a database server, if that can be told in time.
+/// Returns the state of a service that is a database server, if that is known in time.
 pub(super) async fn own_state(facts: &Facts, product: &str) -> Option<State> {
     let (server, _) = timeout(OWN_TIMEOUT, server(facts, product)).await.ok()??;
     server.is_target.then_some(server.state)
@@ -42,7 +42,7 @@ pub(super) async fn fault(facts: &Facts, is_silent: bool) -> Option<Cause> {
 }
 
 /// Returns a server, and whether its sessions wait for locks. For PostgreSQL, the step `may_restart`
-/// tells the service's own locks, which a restart releases, from those of others.
+/// separates the service's own locks, which a restart releases, from those of others.
 async fn server<'a>(facts: &'a Facts, product: &str) -> Option<(&'a Reachability, bool)> {
     match product {
         "postgresql" => Some((&facts.postgres().await.ok()??.server, false)),

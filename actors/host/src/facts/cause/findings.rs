@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 /// How many of its last lines can explain the exit of a service that had been running.
-const MAX_LAST_WORDS: usize = 6;
+const MAX_FINAL_LINES: usize = 6;
 const MAX_FINDINGS: usize = 12;
 /// A file system with less space than this is full.
 const MIN_FREE_BYTES: u64 = 1 << 20;
@@ -69,7 +69,7 @@ pub(super) fn all(evidence: &Evidence, target: &Target) -> Vec<Finding> {
     let lines = response.iter().chain(evidence.lines.iter().rev());
     let (mut findings, mut later_lines) = (Vec::<Finding>::new(), 0);
     for line in lines.filter(|line| line.author != Author::Client) {
-        let is_final = later_lines < MAX_LAST_WORDS;
+        let is_final = later_lines < MAX_FINAL_LINES;
         later_lines += usize::from(line.author == Author::Service);
         let Some(row) = patterns::row(&line.text).filter(|row| applies(row, evidence)) else {
             continue;

@@ -69,7 +69,7 @@ impl<'a> Question<'a> {
 }
 
 /// Returns the outcome and the sorted addresses.
-pub(super) async fn ask(
+pub(super) async fn send(
     server: SocketAddr,
     question: Question<'_>,
 ) -> Result<(Status, Vec<IpAddr>), ReadError> {
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_is_asked_for_a_name() {
+    async fn a_server_is_queried_for_a_name() {
         let server = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let address = server.local_addr().unwrap();
         let serve = async {
@@ -164,9 +164,9 @@ mod tests {
             assert_eq!(query[HEADER_BYTES..length], ALIAS[HEADER_BYTES..29]);
             server.send_to(ALIAS, client).await.unwrap();
         };
-        let (answer, ()) = tokio::join!(ask(address, Question::ipv4("www.example.")), serve);
+        let (answer, ()) = tokio::join!(send(address, Question::ipv4("www.example.")), serve);
         assert_eq!(answer, Ok((Status::Resolved, vec![[10, 0, 0, 5].into()])));
-        let invalid = ask(address, Question::ipv4("a..b")).await;
+        let invalid = send(address, Question::ipv4("a..b")).await;
         assert_eq!(
             invalid.unwrap_err().to_string(),
             "`a..b` is not a valid DNS name"
