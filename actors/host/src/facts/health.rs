@@ -215,6 +215,9 @@ pub(super) mod tests {
     async fn it_needs_a_valid_check() {
         assert_eq!(read(&facts(json!({"unit": "a.service"}))).await, Ok(None));
         let error = read(&facts(json!({"health_url": "shop:80"}))).await;
-        assert_eq!(error.unwrap_err(), "`shop:80` is not an HTTP or HTTPS URL");
+        assert_eq!(
+            error.unwrap_err().to_string(),
+            "`shop:80` is not an HTTP or HTTPS URL"
+        );
     }
 }

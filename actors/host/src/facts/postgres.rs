@@ -168,7 +168,7 @@ impl Reader<'_> {
         }
         let directory = status.data_directory.clone();
         let files = blocking(move || host::temporary_files(directory.as_ref())).await;
-        files.map_err(Error::Failed)
+        files.map_err(|e| Error::Failed(e.to_string()))
     }
 
     async fn query<T: DeserializeOwned>(
