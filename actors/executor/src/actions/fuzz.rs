@@ -1,6 +1,6 @@
 //! Values of a database, and what the kernel and programs print.
 
-use super::{process, systemd_unit};
+use super::systemd_unit;
 use hale_host::Properties;
 use hale_hostile::Parser;
 use tokio_postgres::types::Type;
@@ -89,6 +89,6 @@ fn value(bytes: &[u8]) {
 
 fn printed(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    let _ = process::parse(42, &text);
+    let _ = hale_host::proc::mounts::parse(bytes);
     let _ = systemd_unit::state_of(&Properties::parse(&text));
 }

@@ -1,6 +1,6 @@
 //! Compressing a file beside itself, also where the disk has no room for another file.
 
-use super::super::{Stop, process};
+use super::super::Stop;
 use super::{Found, delete, open, size};
 use hale_host::Runner;
 use rustix::fs::{AtFlags, FallocateFlags, Mode, OFlags, fallocate, fstatvfs, openat, unlinkat};
@@ -113,7 +113,9 @@ impl Pieces {
     fn run(mut self, stop: &Stop) -> Result<(), Broken> {
         // Whoever reads on in it, as a log shipper does, would find zeros.
         let found = self.source.metadata().map_err(Broken::Untouched)?;
-        if process::is_open_elsewhere((found.dev(), found.ino())) {
+        let open = hale_host::files::open::all().map_err(io::Error::other);
+        let open = open.map_err(Broken::Untouched)?;
+        if open.iter().any(|h| h.id == (found.dev(), found.ino())) {
             let why = "the disk is full and another process has the file open";
             return Err(Broken::Untouched(io::Error::other(why)));
         }
