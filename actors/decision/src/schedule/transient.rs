@@ -1,5 +1,6 @@
 //! Classifies incidents as transient or still developing. Notifications for them are delayed.
 
+use hale_model::log_meaning::Meaning;
 use hale_model::{Anomaly, Direction, EventSource, Incident, Reading};
 
 /// An incident with this many recurrences is not transient.
@@ -18,15 +19,6 @@ const STATE_SERIES: &[&str] = &[
     "systemd.unit_restarts",
     "systemd.units_failed",
     "process.instances",
-];
-
-/// Errors that a server logs when a client disconnects early, as a proxy's health check does after
-/// reading the status.
-const DISCONNECT_ERRORS: &[&str] = &["connection reset by peer", "broken pipe"];
-/// Lines that Python logs before the actual error.
-const PREAMBLES: &[&str] = &[
-    "exception occurred during processing of request",
-    "traceback (most recent call last)",
 ];
 
 /// Returns whether an incident consists only of deviations: no check fails, no resource is near its
@@ -53,18 +45,15 @@ fn is_deviation(anomaly: &Anomaly) -> bool {
     has_headroom(r) && r.seconds_to_limit.is_none() && !is_state
 }
 
-/// Returns whether the lines, if any, report only client disconnects.
+/// Returns whether the lines, if any, report only client disconnects. A proxy's health check causes
+/// them when it closes the connection after reading the status.
 pub(super) fn only_disconnects(lines: &[&str]) -> bool {
-    let contains_any = |line: &str, words: &[&str]| {
-        let line = line.to_ascii_lowercase();
-        words.iter().any(|w| line.contains(w))
-    };
     let mut errors = lines
         .iter()
-        .filter(|line| !contains_any(line, PREAMBLES))
+        .filter(|line| !Meaning::Preamble.matches(line))
         .peekable();
     lines.is_empty()
-        || errors.peek().is_some() && errors.all(|line| contains_any(line, DISCONNECT_ERRORS))
+        || errors.peek().is_some() && errors.all(|line| Meaning::Disconnect.matches(line))
 }
 
 /// Returns whether all of an incident's signals are resources that approach their limit but still

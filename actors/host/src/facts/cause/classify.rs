@@ -13,6 +13,7 @@ use crate::facts::unit::Unit;
 use crate::health::FailureKind;
 use crate::unit::last_run::STARTUP_PERIOD;
 use hale_model::Timestamp;
+use hale_model::log_meaning::{Meaning, is_any, without_time};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -27,17 +28,12 @@ const PROGRESS_TTL: Duration = Duration::from_secs(25);
 /// Programs that listen on a port on behalf of a service.
 const PORT_FORWARDERS: [&str; 5] = ["systemd", "docker-proxy", "rootlessport", "conmon", "pasta"];
 
-static ERROR: Pattern = Pattern::new(
-    r"error|exception|fatal|crit|panic|warn|fail|traceback|time.?out|timed out|^\s|^-+$",
-);
-static PROGRESS: Pattern =
-    Pattern::new(r"\b\d+(\.\d+)? ?(%|percent\b)|\s\d+ ?(of|out of|/) ?\d+(\s|[,.:)]|$)");
-/// Ratios that do not measure progress.
-static GAUGE: Pattern = Pattern::new(
-    "attempt|retr[iy]|usage|used|busy|pool|connections|memory|heap|threads|workers|queue|cpu|disk",
-);
-static TIME: Pattern =
-    Pattern::new(r"\d{4}[-/]\d\d[-/]\d\d|\d\d:\d\d:\d\d([.,]\d+)?|\b1\d{9}(\.\d+|\d{3})?\b");
+/// Lines that a hung service writes as well.
+const NOT_WORK: [Meaning; 3] = [
+    Meaning::Complaint,
+    Meaning::MentionsTimeout,
+    Meaning::Continuation,
+];
 /// The unit type does not tell a daemon from a batch job, which must not run twice. Its name often does.
 static BATCH_NAME: Pattern = Pattern::new(
     "import|export([^e]|$)|migrat|backup|batch|report|render|transcod|encod|training|index|convert|simulat|crawl|nightly|daily|cleanup|install|setup|job|task",
@@ -116,7 +112,8 @@ impl Evidence {
 
     /// Returns the lines that show work: neither errors nor systemd's.
     fn work(&self) -> impl Iterator<Item = &Line> {
-        let is_work = |line: &&Line| line.author != Author::Systemd && !ERROR.matches(&line.text);
+        let is_work =
+            |line: &&Line| line.author != Author::Systemd && !is_any(&line.text, &NOT_WORK);
         self.lines.iter().filter(is_work)
     }
 
@@ -124,12 +121,12 @@ impl Evidence {
     fn progress(&self) -> Option<&Line> {
         let is_report = |line: &&Line| {
             line.author == Author::Service
-                && PROGRESS.matches(&line.text)
-                && !GAUGE.matches(&line.text)
+                && Meaning::Ratio.matches(&line.text)
+                && !Meaning::Gauge.matches(&line.text)
         };
         let is_recent = |line: &&Line| self.checked_at.since(line.at) < PROGRESS_TTL;
         let reports: Vec<&Line> = self.work().filter(is_report).filter(is_recent).collect();
-        let text = |line: &Line| TIME.replace(&line.text, "");
+        let text = |line: &Line| without_time(&line.text);
         match reports[..] {
             [.., before, last] if text(before) == text(last) => None,
             _ => reports.last().copied(),
@@ -144,7 +141,7 @@ impl Evidence {
         let texts = self
             .work()
             .filter(is_nearby)
-            .map(|line| TIME.replace(&line.text, ""));
+            .map(|line| without_time(&line.text));
         (texts.collect::<BTreeSet<_>>().len() > 1).then_some(last)
     }
 }
