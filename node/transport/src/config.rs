@@ -1,4 +1,4 @@
-//! What an endpoint is given, and its bounds.
+//! Endpoint configuration and resource limits.
 
 use hale_model::{Keypair, NodeId, wire};
 use std::fmt;
@@ -6,26 +6,26 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The largest datagram, its first byte included. Right after a handshake QUIC carries 1,162
-/// bytes in one packet; what is larger would have to wait for the path's MTU to be found.
+/// The maximum datagram size, including the kind byte. Right after a handshake QUIC carries 1,162
+/// bytes per packet; anything larger would have to wait for path MTU discovery.
 pub const MAX_DATAGRAM_BYTES: usize = 1150;
 
-/// What a connection is for. Each lane has connections of its own.
+/// A class of traffic. Each lane has its own connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Lane {
-    /// Gossip, heartbeats, votes, requests: all that is small and must not wait.
+    /// Small, latency-sensitive messages: gossip, heartbeats, votes and requests.
     Main,
-    /// Snapshots and stretches of the chain: all that is large and can wait.
+    /// Large transfers: snapshots and ranges of the audit log.
     Bulk,
-    /// Strangers that hold a token. Nothing they say is believed before they have proven it.
+    /// Joining nodes, which are untrusted until they prove that they hold a token.
     Join,
 }
 
 impl Lane {
     pub(crate) const ALL: [Self; 3] = [Self::Main, Self::Bulk, Self::Join];
 
-    /// The protocol's name in the handshake (RFC 7301). It names the cluster, so that nodes of
-    /// two clusters do not even finish a handshake; only who joins can't know its name yet.
+    /// Returns the ALPN protocol name (RFC 7301). It includes the cluster ID, so handshakes between
+    /// clusters fail. The join lane omits the ID, which a joining node does not know yet.
     pub(crate) fn alpn(self, cluster: u64) -> Vec<u8> {
         match self {
             Self::Main => format!("hale/1 {cluster:016x}"),
@@ -35,7 +35,7 @@ impl Lane {
         .into_bytes()
     }
 
-    pub(crate) fn of_alpn(alpn: &[u8], cluster: u64) -> Option<Self> {
+    pub(crate) fn from_alpn(alpn: &[u8], cluster: u64) -> Option<Self> {
         Self::ALL.into_iter().find(|l| l.alpn(cluster) == alpn)
     }
 }
@@ -50,51 +50,51 @@ impl fmt::Display for Lane {
     }
 }
 
-/// A node and where it is reached.
+/// A node and its address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Peer {
-    /// Who.
+    /// The node's ID.
     pub node: NodeId,
-    /// Where.
+    /// The node's UDP address.
     pub addr: SocketAddr,
 }
 
-/// Who may talk to us. Asked at every handshake, so it answers at once.
+/// Decides which peers may connect. The callbacks run in every handshake and must not block.
 #[derive(Clone)]
 pub struct Trust {
-    /// Whether a key is on the roster.
+    /// Returns whether a key is on the roster.
     pub roster: Arc<dyn Fn(&NodeId) -> bool + Send + Sync>,
-    /// Whether strangers may come in by [`Lane::Join`]: while a token is valid.
+    /// Returns whether [`Lane::Join`] accepts unknown keys, as it does while a token is valid.
     pub joins: Arc<dyn Fn() -> bool + Send + Sync>,
 }
 
-/// Bounds.
+/// Resource limits and timeouts.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Connections open at a time; the least recently used one makes room.
+    /// The maximum number of connections. At the limit, the least recently used one is evicted.
     pub connections: usize,
-    /// Connections of one peer on one lane; its own least recently used one makes room. More than
-    /// one: both ends may dial at once, and one that was restarted leaves its old one behind.
+    /// The maximum number of connections per peer and lane; further ones evict the peer's own. It
+    /// exceeds 1 because both ends may dial at once, and a restart leaves a stale connection.
     pub of_one_peer: usize,
-    /// Connections of strangers; one of theirs makes room.
+    /// The maximum number of connections from joining nodes; further ones evict one of these.
     pub of_strangers: usize,
-    /// Handshakes that others began, going on at a time; one address has half of them at most.
+    /// The maximum number of concurrent incoming handshakes. One address may use half of them.
     pub handshakes: usize,
-    /// Streams that a peer may have open on one connection.
+    /// The maximum number of streams that a peer may open on one connection.
     pub streams: u32,
-    /// Streams and datagrams that wait to be taken.
+    /// The capacity of the queues of incoming streams and datagrams.
     pub waiting: usize,
-    /// The largest frame's payload, in bytes.
+    /// The maximum frame payload, in bytes.
     pub frame_bytes: usize,
-    /// The largest that a stranger may send, in bytes.
+    /// The maximum frame payload from a joining node, in bytes.
     pub stranger_frame_bytes: usize,
-    /// A connection on which nothing moves for this long is closed.
+    /// The idle timeout of a connection.
     pub idle: Duration,
-    /// How long a handshake may take.
+    /// The handshake timeout.
     pub handshake: Duration,
-    /// The first pause after a dial that failed; each is twice the one before, with jitter.
+    /// The initial backoff after a failed dial. It doubles with each failure, with jitter.
     pub first_pause: Duration,
-    /// The longest.
+    /// The maximum backoff.
     pub longest_pause: Duration,
 }
 
@@ -117,17 +117,17 @@ impl Default for Limits {
     }
 }
 
-/// What an endpoint is given.
+/// The configuration of an endpoint.
 #[derive(Clone)]
 pub struct Config {
-    /// The node's key: its identity.
+    /// The key that identifies this node.
     pub key: Keypair,
-    /// The cluster's number: the first eight bytes of the hash of its founding.
+    /// The cluster ID: the first 8 bytes of the cluster's founding hash.
     pub cluster: u64,
-    /// Where to listen; port 0 takes any.
+    /// The listen address. Port 0 selects any free port.
     pub bind: SocketAddr,
-    /// Who may talk to us.
+    /// The policy for accepting peers.
     pub trust: Trust,
-    /// Bounds.
+    /// Resource limits and timeouts.
     pub limits: Limits,
 }

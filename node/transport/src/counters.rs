@@ -1,4 +1,4 @@
-//! What was let in and what was refused, for metrics.
+//! Counters of accepted and rejected traffic, for metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -30,15 +30,15 @@ counters! {
     dialed,
     /// Dials that failed.
     dial_failures,
-    /// Handshakes refused because the key is on no roster.
+    /// Handshakes rejected because the key is not on the roster.
     refused_keys,
-    /// Handshakes that failed otherwise: another cluster, another protocol, too slow.
+    /// Handshakes that failed for another reason: wrong cluster, wrong protocol or a timeout.
     refused_handshakes,
-    /// Connection attempts turned away because too many were going on, in all or from one address.
+    /// Connection attempts rejected at the global or per-address handshake limit.
     refused_full,
-    /// Attempts that had to prove their address first, under load.
+    /// Connection attempts that required address validation because of load.
     retried,
-    /// Idle connections closed to make room.
+    /// Connections evicted from the pool.
     evicted,
     /// Frames received.
     frames_in,
@@ -50,13 +50,13 @@ counters! {
     frames_version,
     /// Frames over the limit.
     frames_oversized,
-    /// Bytes that are no frame, or a frame cut short.
+    /// Malformed or truncated frames.
     frames_malformed,
     /// Datagrams received.
     datagrams_in,
     /// Datagrams sent.
     datagrams_out,
-    /// Datagrams dropped: too many waiting, empty, or not sendable.
+    /// Datagrams dropped because the queue was full, they were empty, or sending failed.
     datagrams_dropped,
 }
 

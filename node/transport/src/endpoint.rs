@@ -1,13 +1,13 @@
-//! The endpoint: dials, accepts, and keeps the open connections bounded.
+//! Dials and accepts connections, and limits how many stay open.
 
 use crate::config::{Config, Lane, MAX_DATAGRAM_BYTES, Peer};
 use crate::counters::{Counters, Counts, count};
 use crate::error::TransportError;
-use crate::identity::{ANYONE, Identity, name_of, node_of};
+use crate::identity::{Identity, UNKNOWN_NODE, name_of, node_of};
+use crate::limiter::HandshakeLimiter;
 use crate::link::{Link, Reason};
-use crate::pool::{Backoff, Pool, Share};
+use crate::pool::{Backoff, Pool, Quota};
 use crate::reset::{PlainIds, ResetKey};
-use crate::room::Room;
 use crate::stream::Stream;
 use crate::windows;
 use hale_model::NodeId;
@@ -23,26 +23,26 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, Semaphore, mpsc};
 
 type Key = (NodeId, Lane);
-/// One dial at a time to one address; the others wait for it.
-type Gate = Arc<tokio::sync::Mutex<Backoff>>;
+/// Serializes the dials to one address and holds their backoff.
+type DialLock = Arc<tokio::sync::Mutex<Backoff>>;
 
-/// Of so many addresses of a peer it is remembered when they may be dialed again.
-const ADDRESSES: usize = 4;
+/// The maximum number of addresses per peer for which a backoff is tracked.
+const MAX_ADDRESSES: usize = 4;
 
-/// A small message that came from a member.
+/// A datagram received from a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Datagram {
-    /// Who sent it: proven by the handshake of its connection.
+    /// The sender, authenticated by the connection's handshake.
     pub from: NodeId,
-    /// From where.
+    /// The sender's address.
     pub addr: SocketAddr,
-    /// Its first byte: what it is.
+    /// The message type, from the first byte.
     pub kind: u8,
-    /// The rest.
+    /// The remaining bytes.
     pub payload: Vec<u8>,
 }
 
-/// What peers send us. Streams wait to be taken; datagrams that find no room are dropped.
+/// Incoming traffic. A full queue applies backpressure to streams and drops datagrams.
 pub struct Arrivals {
     /// Streams that peers opened.
     pub streams: mpsc::Receiver<Stream>,
@@ -50,7 +50,7 @@ pub struct Arrivals {
     pub datagrams: mpsc::Receiver<Datagram>,
 }
 
-/// One UDP port. Cloning shares it; [`Endpoint::close`] ends it.
+/// A QUIC endpoint on one UDP port. Clones share it until [`Endpoint::close`].
 #[derive(Clone)]
 pub struct Endpoint(Arc<Inner>);
 
@@ -60,10 +60,10 @@ struct Inner {
     clients: BTreeMap<Lane, quinn::ClientConfig>,
     counters: Arc<Counters>,
     pool: Mutex<Pool<Key, Link>>,
-    gates: Mutex<BTreeMap<Key, VecDeque<(SocketAddr, Gate)>>>,
-    /// A connection came about.
+    dial_locks: Mutex<BTreeMap<Key, VecDeque<(SocketAddr, DialLock)>>>,
+    /// Notified when a connection is established.
     opened: Notify,
-    /// How many connections there were.
+    /// The number of connections established so far.
     links: AtomicUsize,
     started: Instant,
     streams: mpsc::Sender<Stream>,
@@ -71,10 +71,10 @@ struct Inner {
 }
 
 impl Endpoint {
-    /// Listens. Called within a tokio runtime, on which all its tasks run.
+    /// Starts listening, and spawns the endpoint's tasks on the current Tokio runtime.
     ///
     /// # Errors
-    /// If the address can't be listened on, or the key makes no certificate.
+    /// Fails if the address cannot be bound or no certificate can be created from the key.
     pub fn bind(config: Config) -> Result<(Self, Arrivals), TransportError> {
         let addr = config.bind;
         let bind = |source| TransportError::Bind { addr, source };
@@ -85,7 +85,7 @@ impl Endpoint {
         let tls = QuicServerConfig::try_from(tls).map_err(no_suite)?;
         let mut server = quinn::ServerConfig::with_crypto(Arc::new(tls));
         server
-            .transport_config(Arc::new(windows::for_strangers(&config.limits)))
+            .transport_config(Arc::new(windows::for_unauthenticated(&config.limits)))
             .max_incoming(config.limits.handshakes * 4);
         let mut clients = BTreeMap::new();
         for lane in Lane::ALL {
@@ -107,7 +107,7 @@ impl Endpoint {
             clients,
             counters,
             pool: Mutex::new(Pool::new(config.limits.connections)),
-            gates: Mutex::default(),
+            dial_locks: Mutex::default(),
             opened: Notify::new(),
             links: AtomicUsize::new(0),
             started: Instant::now(),
@@ -123,10 +123,10 @@ impl Endpoint {
         Ok((Self(inner), arrivals))
     }
 
-    /// Where it listens.
+    /// Returns the bound address.
     ///
     /// # Errors
-    /// If the socket is gone.
+    /// Fails if the socket is closed.
     pub fn local_addr(&self) -> Result<SocketAddr, TransportError> {
         let addr = self.0.config.bind;
         self.0
@@ -135,16 +135,16 @@ impl Endpoint {
             .map_err(|source| TransportError::Bind { addr, source })
     }
 
-    /// The node's own id.
+    /// Returns this node's ID.
     pub fn node(&self) -> NodeId {
         self.0.config.key.node_id()
     }
 
-    /// A connection to a member: one that is open, a new one, or one that comes about meanwhile,
-    /// wherever the peer is now. Whoever stops waiting does not stop the dial.
+    /// Returns a connection to a member, dialing if none is open. A connection to any address of
+    /// the peer that is established meanwhile also counts. Cancellation does not stop the dial.
     ///
     /// # Errors
-    /// If the peer can't be reached, has another key, or was not reached a moment ago.
+    /// Fails if the peer is unreachable, presents another key, or is in backoff.
     pub async fn link(&self, peer: Peer, lane: Lane) -> Result<Link, TransportError> {
         if let Some(link) = self.0.find(peer, lane) {
             return Ok(link);
@@ -155,31 +155,31 @@ impl Endpoint {
         dialed.unwrap_or_else(|e| Err(TransportError::Lost(e.to_string())))
     }
 
-    /// A connection to a member that is open already; nothing is dialed.
+    /// Returns an open connection to a member, without dialing.
     pub fn linked(&self, peer: Peer, lane: Lane) -> Option<Link> {
         self.0.find(peer, lane)
     }
 
-    /// Where a node was when it last opened or took a connection that is open still.
+    /// Returns the remote address of the newest open connection to a node.
     pub fn linked_at(&self, node: NodeId) -> Option<SocketAddr> {
         let newest = self.0.newest(node, Lane::Main);
         newest.map(|l| l.remote_addr())
     }
 
-    /// Sends one frame on a stream of its own and waits for the one that answers it.
+    /// Sends one frame on a new stream and waits for the response.
     ///
     /// # Errors
-    /// [`TransportError::Unreachable`] and [`TransportError::Pausing`] if nothing was sent, since
-    /// no connection came about in time; others if no answer came in time or what came is refused.
+    /// [`TransportError::Unreachable`] and [`TransportError::Pausing`] mean that nothing was sent.
+    /// Other errors mean that the response was missing, late or invalid.
     pub async fn ask(
         &self,
         peer: Peer,
         lane: Lane,
         frame: &[u8],
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Vec<u8>, TransportError> {
-        let by = tokio::time::Instant::now() + within;
-        let link = tokio::time::timeout_at(by, self.link(peer, lane)).await;
+        let deadline = tokio::time::Instant::now() + timeout;
+        let link = tokio::time::timeout_at(deadline, self.link(peer, lane)).await;
         let link = link.unwrap_or_else(|_| {
             Err(TransportError::Unreachable {
                 lane,
@@ -187,25 +187,25 @@ impl Endpoint {
                 why: "timed out".into(),
             })
         })?;
-        let asked = async {
+        let pending = async {
             let mut stream = link.open().await?;
             stream.send_frame(frame).await?;
             stream.finish();
-            let answer = stream.recv().await?.ok_or(TransportError::NoAnswer)?;
+            let response = stream.recv().await?.ok_or(TransportError::NoAnswer)?;
             // Dropping a stream whose end is unread sends STOP_SENDING, which the peer must
             // acknowledge. The end usually arrives with the response.
             let _ = tokio::time::timeout(Duration::ZERO, stream.recv()).await;
-            Ok(answer.into_bytes())
+            Ok(response.into_bytes())
         };
-        tokio::time::timeout_at(by, asked)
+        tokio::time::timeout_at(deadline, pending)
             .await
-            .unwrap_or(Err(TransportError::TimedOut(within)))
+            .unwrap_or(Err(TransportError::TimedOut(timeout)))
     }
 
-    /// Sends a small message that may get lost; `kind` is its first byte.
+    /// Sends an unreliable datagram with `kind` as its first byte.
     ///
     /// # Errors
-    /// If it is too large or the peer can't be reached.
+    /// Fails if the datagram is too large or the peer is unreachable.
     pub async fn datagram(
         &self,
         peer: Peer,
@@ -215,61 +215,61 @@ impl Endpoint {
         self.link(peer, Lane::Main).await?.datagram(kind, payload)
     }
 
-    /// Dials a node whose key is not known, to join its cluster. The peer is whoever answers:
-    /// prove a token over [`Link::export`] before believing anything.
+    /// Dials a node with an unknown key to join its cluster. The peer must not be trusted until it
+    /// has proven a token bound to [`Link::export`].
     ///
     /// # Errors
-    /// If nobody answers there, or whoever does lets no strangers in.
+    /// Fails if the address is unreachable or the peer does not accept joining nodes.
     pub async fn join(&self, addr: SocketAddr) -> Result<Link, TransportError> {
-        let link = self.0.handshake(addr, ANYONE, Lane::Join).await?;
+        let link = self.0.handshake(addr, UNKNOWN_NODE, Lane::Join).await?;
         self.0.adopt(link.clone());
         Ok(link)
     }
 
-    /// Closes connections to whoever is on the roster no more. Called when the roster changes.
+    /// Closes connections to nodes that have left the roster. Call this after each roster change.
     pub fn enforce_roster(&self) {
         let roster = &self.0.config.trust.roster;
-        let gone = self
+        let removed = self
             .0
             .pool()
             .take_if(|(node, lane), _| *lane != Lane::Join && !roster(node));
-        gone.iter().for_each(|l| l.close(Reason::NotOnRoster));
-        self.0.gates().retain(|(node, _), _| roster(node));
+        removed.iter().for_each(|l| l.close(Reason::NotOnRoster));
+        self.0.dial_locks().retain(|(node, _), _| roster(node));
     }
 
-    /// Closes all connections to a node that is said to be down and does not answer on them; says
-    /// whether it does on none. The next dial starts without a pause.
-    pub async fn forget(&self, node: &NodeId, patience: Duration) -> bool {
-        self.0.gates().retain(|(n, _), _| n != node);
+    /// Probes the connections to a node that is reported down, closes those that do not respond,
+    /// and resets its backoff. Returns whether none responded.
+    pub async fn forget(&self, node: &NodeId, timeout: Duration) -> bool {
+        self.0.dial_locks().retain(|(n, _), _| n != node);
         let of_node = self.0.pool().filtered(|(n, _)| n == node);
-        // What is sent is acknowledged by the peer's QUIC, whatever the peer makes of it.
-        let asked: Vec<(Link, u64)> = of_node
+        // The peer's QUIC stack acknowledges the probe even though the application discards it.
+        let pending: Vec<(Link, u64)> = of_node
             .into_iter()
             .map(|l| (l.clone(), l.probe()))
             .collect();
-        tokio::time::sleep(patience).await;
-        let mut answers = false;
-        for (link, heard) in asked {
-            match link.heard() > heard {
-                true => answers = true,
+        tokio::time::sleep(timeout).await;
+        let mut is_responsive = false;
+        for (link, received) in pending {
+            match link.received() > received {
+                true => is_responsive = true,
                 false => link.close(Reason::Stopping),
             }
         }
         self.0.pool().sweep();
-        !answers
+        !is_responsive
     }
 
-    /// How many connections are open.
+    /// Returns the number of open connections.
     pub fn open_connections(&self) -> usize {
         self.0.pool().len()
     }
 
-    /// What was let in and what was refused.
+    /// Returns the traffic counters.
     pub fn counts(&self) -> Counts {
         self.0.counters.counts()
     }
 
-    /// Closes all connections and the port, and waits, at most a second, until peers were told.
+    /// Closes all connections and the port, waiting up to 1 s for peers to be notified.
     pub async fn close(&self) {
         self.0
             .quinn
@@ -287,26 +287,28 @@ impl Inner {
         self.pool.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn gates(&self) -> MutexGuard<'_, BTreeMap<Key, VecDeque<(SocketAddr, Gate)>>> {
-        self.gates.lock().unwrap_or_else(PoisonError::into_inner)
+    fn dial_locks(&self) -> MutexGuard<'_, BTreeMap<Key, VecDeque<(SocketAddr, DialLock)>>> {
+        self.dial_locks
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The gate of one address: where a peer was before keeps nobody from where it is now.
-    fn gate(&self, peer: Peer, lane: Lane) -> Gate {
-        let mut gates = self.gates();
-        let known = gates.entry((peer.node, lane)).or_default();
-        if let Some((_, gate)) = known.iter().find(|(addr, _)| *addr == peer.addr) {
-            return gate.clone();
+    /// Returns the lock for one address, so that dialing a stale address never blocks a new one.
+    fn dial_lock(&self, peer: Peer, lane: Lane) -> DialLock {
+        let mut dial_locks = self.dial_locks();
+        let known = dial_locks.entry((peer.node, lane)).or_default();
+        if let Some((_, dial_lock)) = known.iter().find(|(addr, _)| *addr == peer.addr) {
+            return dial_lock.clone();
         }
-        if known.len() >= ADDRESSES {
+        if known.len() >= MAX_ADDRESSES {
             known.pop_front();
         }
-        let gate = Gate::default();
-        known.push_back((peer.addr, gate.clone()));
-        gate
+        let dial_lock = DialLock::default();
+        known.push_back((peer.addr, dial_lock.clone()));
+        dial_lock
     }
 
-    /// An open connection to where the peer is now.
+    /// Returns an open connection to the peer's current address.
     fn find(&self, peer: Peer, lane: Lane) -> Option<Link> {
         self.pool()
             .find((peer.node, lane), |l| l.remote_addr() == peer.addr)
@@ -319,13 +321,13 @@ impl Inner {
         lane: Lane,
         before: Option<usize>,
     ) -> Result<Link, TransportError> {
-        let gate = self.gate(peer, lane);
-        let mut backoff = gate.lock().await;
+        let dial_lock = self.dial_lock(peer, lane);
+        let mut backoff = dial_lock.lock().await;
         if let Some(link) = self.find(peer, lane) {
             return Ok(link);
         }
-        let later = |l: &Link| Some(l.number) > before;
-        if let Some(link) = self.newest(peer.node, lane).filter(later) {
+        let is_newer = |l: &Link| Some(l.number) > before;
+        if let Some(link) = self.newest(peer.node, lane).filter(is_newer) {
             return Ok(link);
         }
         if let Some(left) = backoff.left(self.started.elapsed()) {
@@ -336,7 +338,7 @@ impl Inner {
         }
         let name = name_of(&peer.node);
         let dialed = tokio::select! {
-            // A handshake that is done is known to the peer: it is not given up for another.
+            // Prefer a completed handshake, because the peer may already use that connection.
             biased;
             dialed = self.handshake(peer.addr, &name, lane) => dialed,
             link = self.opened_by(peer.node, lane, before) => {
@@ -363,7 +365,7 @@ impl Inner {
         self.pool().newest((node, lane))
     }
 
-    /// A connection that came about after the one that was the newest.
+    /// Waits for a connection newer than the one numbered `before`.
     async fn opened_by(&self, node: NodeId, lane: Lane, before: Option<usize>) -> Link {
         loop {
             let opened = self.opened.notified();
@@ -413,7 +415,7 @@ impl Inner {
             number: 0,
             peer,
             lane,
-            // Who joins can't know the cluster's number yet.
+            // A joining node does not know the cluster ID yet.
             cluster: if lane == Lane::Join {
                 0
             } else {
@@ -427,42 +429,42 @@ impl Inner {
         }
     }
 
-    /// Puts a connection into the pool and hands on what comes over it.
+    /// Adds a connection to the pool and starts forwarding its streams and datagrams.
     fn adopt(self: &Arc<Self>, link: Link) {
         let limits = &self.config.limits;
         let key = (link.peer, link.lane);
         let own = |k: &Key| *k == key;
-        let strangers = |k: &Key| k.1 == Lane::Join;
-        let mut shares: Vec<Share<'_, Key>> = vec![(&own, limits.of_one_peer)];
+        let is_joining = |k: &Key| k.1 == Lane::Join;
+        let mut quotas: Vec<Quota<'_, Key>> = vec![(&own, limits.of_one_peer)];
         if link.lane == Lane::Join {
-            shares.push((&strangers, limits.of_strangers));
+            quotas.push((&is_joining, limits.of_strangers));
         }
         let (link, evicted) = {
             let mut pool = self.pool();
             let number = self.links.fetch_add(1, Ordering::Relaxed);
             let link = Link { number, ..link };
-            let evicted = pool.insert(key, link.clone(), &shares);
+            let evicted = pool.insert(key, link.clone(), &quotas);
             (link, evicted)
         };
         for old in evicted {
             count(&self.counters.evicted);
-            old.close(Reason::MakingRoom);
+            old.close(Reason::Evicted);
         }
         self.opened.notify_waiters();
         let (streams, datagrams) = (self.streams.clone(), self.datagrams.clone());
-        tokio::spawn(hand_on_datagrams(link.clone(), datagrams));
+        tokio::spawn(forward_datagrams(link.clone(), datagrams));
         let inner = self.clone();
         tokio::spawn(async move {
-            hand_on_streams(link, streams).await;
+            forward_streams(link, streams).await;
             inner.pool().sweep();
         });
     }
 
-    /// Finishes a stranger's handshake, and keeps the connection if it may stay.
-    async fn greet(self: Arc<Self>, incoming: quinn::Incoming) {
+    /// Completes an incoming handshake, and keeps the connection if the peer is authorized.
+    async fn accept_connection(self: Arc<Self>, incoming: quinn::Incoming) {
         let limit = self.config.limits.handshake;
-        let greeted = tokio::time::timeout(limit, async { incoming.await }).await;
-        let Ok(Ok(connection)) = greeted else {
+        let result = tokio::time::timeout(limit, async { incoming.await }).await;
+        let Ok(Ok(connection)) = result else {
             count(&self.counters.refused_handshakes);
             return;
         };
@@ -478,7 +480,7 @@ impl Inner {
             Lane::Main | Lane::Bulk => limits.frame_bytes,
         };
         let link = self.new_link(connection, peer, lane, frame_limit);
-        // While strangers may join, the handshake alone does not tell a member from one.
+        // While joins are allowed, TLS accepts any key, so the roster must be checked here.
         if lane != Lane::Join && !(self.config.trust.roster)(&peer) {
             count(&self.counters.refused_keys);
             return link.close(Reason::NotOnRoster);
@@ -495,35 +497,35 @@ impl Inner {
             .handshake_data()?
             .downcast::<HandshakeData>()
             .ok()?;
-        Lane::of_alpn(&data.protocol?, self.config.cluster)
+        Lane::from_alpn(&data.protocol?, self.config.cluster)
     }
 }
 
 async fn accept(inner: Arc<Inner>) {
-    let room = Room::new(inner.config.limits.handshakes);
+    let limiter = HandshakeLimiter::new(inner.config.limits.handshakes);
     while let Some(incoming) = inner.quinn.accept().await {
         let from = incoming.remote_address().ip();
-        // Under load, strangers prove their address before we spend anything on them.
-        if room.is_busy(from) && !incoming.remote_address_validated() && incoming.may_retry() {
+        // Under load, validate the source address before spending resources on a handshake.
+        if limiter.is_busy(from) && !incoming.remote_address_validated() && incoming.may_retry() {
             count(&inner.counters.retried);
             let _ = incoming.retry();
             continue;
         }
-        let Some(turn) = room.enter(from) else {
+        let Some(permit) = limiter.try_acquire(from) else {
             count(&inner.counters.refused_full);
             incoming.refuse();
             continue;
         };
-        let greeting = inner.clone().greet(incoming);
+        let handshake = inner.clone().accept_connection(incoming);
         tokio::spawn(async move {
-            greeting.await;
-            drop(turn);
+            handshake.await;
+            drop(permit);
         });
     }
 }
 
-/// While nobody takes the streams, the peer runs into its limit and waits.
-async fn hand_on_streams(link: Link, to: mpsc::Sender<Stream>) {
+/// Forwards incoming streams. While the queue is full, the peer blocks at its stream limit.
+async fn forward_streams(link: Link, to: mpsc::Sender<Stream>) {
     while let Ok((send, recv)) = link.connection.accept_bi().await {
         if to
             .send(Stream::accepted(link.clone(), send, recv))
@@ -535,9 +537,9 @@ async fn hand_on_streams(link: Link, to: mpsc::Sender<Stream>) {
     }
 }
 
-async fn hand_on_datagrams(link: Link, to: mpsc::Sender<Datagram>) {
+async fn forward_datagrams(link: Link, to: mpsc::Sender<Datagram>) {
     while let Ok(bytes) = link.connection.read_datagram().await {
-        let taken = match bytes.split_first() {
+        let is_queued = match bytes.split_first() {
             Some((kind, payload))
                 if link.lane == Lane::Main && bytes.len() <= MAX_DATAGRAM_BYTES =>
             {
@@ -552,7 +554,7 @@ async fn hand_on_datagrams(link: Link, to: mpsc::Sender<Datagram>) {
             }
             _ => false,
         };
-        count(if taken {
+        count(if is_queued {
             &link.counters.datagrams_in
         } else {
             &link.counters.datagrams_dropped
@@ -561,11 +563,11 @@ async fn hand_on_datagrams(link: Link, to: mpsc::Sender<Datagram>) {
 }
 
 fn peer_of(connection: &Connection) -> Option<NodeId> {
-    let shown = connection
+    let certificates = connection
         .peer_identity()?
         .downcast::<Vec<CertificateDer<'static>>>()
         .ok()?;
-    node_of(shown.first()?).ok()
+    node_of(certificates.first()?).ok()
 }
 
 /// A fresh `RandomState` is seeded from the system's randomness.

@@ -1,53 +1,53 @@
-//! What can go wrong between two nodes.
+//! Transport errors.
 
 use crate::config::{Lane, MAX_DATAGRAM_BYTES};
 use hale_model::wire::WireError;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// What can go wrong between two nodes.
+/// An error in communication between two nodes.
 #[derive(Debug, thiserror::Error)]
 pub enum TransportError {
-    /// The address can't be listened on.
+    /// The address cannot be bound.
     #[error("cannot listen on UDP {addr}; check for another running node with `ss -lunp`")]
     Bind {
         /// The address.
         addr: SocketAddr,
-        /// Why.
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
-    /// The node's key does not make a certificate.
+    /// No certificate can be created from the node's key.
     #[error("cannot create a certificate from the node key: {0}")]
     Identity(String),
-    /// No connection came about.
+    /// No connection was established.
     #[error("{lane} connection to {addr}: {why}")]
     Unreachable {
-        /// For what.
+        /// The requested lane.
         lane: Lane,
-        /// Where.
+        /// The peer's address.
         addr: SocketAddr,
-        /// Why.
+        /// The cause.
         why: String,
     },
-    /// A dial failed not long ago.
+    /// The address is in backoff after a failed dial.
     #[error("a recent connection to {addr} failed; retrying in {left:?}")]
     Pausing {
-        /// Where.
+        /// The peer's address.
         addr: SocketAddr,
-        /// How long the pause still lasts.
+        /// The remaining backoff.
         left: Duration,
     },
     /// The connection ended.
     #[error("connection closed: {0}")]
     Lost(String),
-    /// What came is not a frame that may come.
+    /// The frame is malformed or not allowed.
     #[error("invalid frame")]
     Frame(#[from] WireError),
-    /// The peer ended the stream without the frame that was waited for.
+    /// The peer finished the stream without a response.
     #[error("the peer closed the stream without a response")]
     NoAnswer,
-    /// It took too long.
+    /// The request timed out.
     #[error("no response within {0:?}")]
     TimedOut(Duration),
     /// A datagram over the limit.

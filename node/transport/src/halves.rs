@@ -1,4 +1,4 @@
-//! A stream as plain bytes, for what brings frames of its own.
+//! Raw byte access to a stream, for protocols with their own framing.
 
 use crate::stream::Busy;
 use quinn::{RecvStream, SendStream};
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// What the peer sends. Dropping it tells the peer to send no more.
+/// The receiving half. Dropping it signals the peer to stop sending.
 pub struct ReadHalf {
     recv: RecvStream,
     _link: Arc<Busy>,
@@ -30,7 +30,7 @@ impl AsyncRead for ReadHalf {
     }
 }
 
-/// What we send. Dropping it says that no more comes.
+/// The sending half. Dropping it finishes the stream.
 pub struct WriteHalf {
     send: SendStream,
     _link: Arc<Busy>,

@@ -1,5 +1,5 @@
-//! A node's certificate and who is believed: self-signed with the node's Ed25519 key, and accepted
-//! for that key alone. Dates, names and issuers in a certificate mean nothing here.
+//! Node certificates and their verification. A certificate is self-signed with the node's Ed25519
+//! key and accepted for that key alone; its dates, names and issuer are ignored.
 
 use crate::config::{Config, Lane, Trust};
 use crate::counters::{Counters, count};
@@ -17,19 +17,19 @@ use rustls::{
 };
 use std::sync::Arc;
 
-/// An Ed25519 key in PKCS #8 (RFC 8410 section 7), before its 32 bytes.
+/// The PKCS #8 prefix of a 32-byte Ed25519 private key (RFC 8410 section 7).
 const PKCS8_PREFIX: [u8; 16] = [
     0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
 ];
-/// An Ed25519 public key in a certificate (RFC 8410 section 4), before its 32 bytes.
+/// The certificate prefix of a 32-byte Ed25519 public key (RFC 8410 section 4).
 const SPKI_PREFIX: [u8; 12] = [
     0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
 ];
 
-/// The name under which any node is dialed whose key is not known yet.
-pub(crate) const ANYONE: &str = "anyone.hale";
+/// The server name for dialing a node whose key is not known yet.
+pub(crate) const UNKNOWN_NODE: &str = "anyone.hale";
 
-/// The name under which a node is dialed: the key that its certificate must have.
+/// Returns the server name for a node, which encodes the key that its certificate must have.
 pub(crate) fn name_of(node: &NodeId) -> String {
     // A label of a DNS name has at most 63 characters.
     let key = node.to_string();
@@ -37,7 +37,7 @@ pub(crate) fn name_of(node: &NodeId) -> String {
     format!("{a}.{b}.hale")
 }
 
-/// The key in a certificate.
+/// Extracts the public key from a certificate.
 pub(crate) fn node_of(certificate: &CertificateDer<'_>) -> Result<NodeId, Error> {
     let key = ParsedCertificate::try_from(certificate)?.subject_public_key_info();
     key.strip_prefix(&SPKI_PREFIX)
@@ -54,72 +54,77 @@ pub(crate) struct Identity {
 
 impl Identity {
     pub(crate) fn new(keypair: &Keypair) -> Result<Self, TransportError> {
-        let wrong = |e: rcgen::Error| TransportError::Identity(e.to_string());
+        let identity_error = |e: rcgen::Error| TransportError::Identity(e.to_string());
         let key = PrivatePkcs8KeyDer::from([&PKCS8_PREFIX[..], &keypair.seed()].concat());
         let signer = rcgen::KeyPair::from_pkcs8_der_and_sign_algo(&key, &rcgen::PKCS_ED25519)
-            .map_err(wrong)?;
-        let params = rcgen::CertificateParams::new(vec!["node.hale".to_owned()]).map_err(wrong)?;
-        let certificate = params.self_signed(&signer).map_err(wrong)?.der().clone();
+            .map_err(identity_error)?;
+        let params =
+            rcgen::CertificateParams::new(vec!["node.hale".to_owned()]).map_err(identity_error)?;
+        let certificate = params
+            .self_signed(&signer)
+            .map_err(identity_error)?
+            .der()
+            .clone();
         Ok(Self { certificate, key })
     }
 
-    /// For accepting, on every lane.
+    /// Builds the TLS configuration that accepts connections on every lane.
     pub(crate) fn server(
         &self,
         config: &Config,
         counters: &Arc<Counters>,
     ) -> Result<ServerConfig, TransportError> {
-        let verifier = Arc::new(Members {
+        let verifier = Arc::new(ClientVerifier {
             trust: config.trust.clone(),
             counters: counters.clone(),
         });
         let mut tls = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])
-            .map_err(wrong)?
+            .map_err(identity_error)?
             .with_client_cert_verifier(verifier)
             .with_single_cert(
                 vec![self.certificate.clone()],
                 PrivateKeyDer::Pkcs8(self.key.clone_key()),
             )
-            .map_err(wrong)?;
+            .map_err(identity_error)?;
         tls.alpn_protocols = Lane::ALL.map(|l| l.alpn(config.cluster)).into();
-        // A resumed session does not show its certificate again: a node that was removed from
-        // the roster would come back in with an old ticket.
+        // A resumed session presents no certificate, so an old ticket would readmit a node that was
+        // removed from the roster.
         tls.send_tls13_tickets = 0;
         Ok(tls)
     }
 
-    /// For dialing, on one lane.
+    /// Builds the TLS configuration for dialing on one lane.
     pub(crate) fn client(
         &self,
         lane: Lane,
         config: &Config,
         counters: &Arc<Counters>,
     ) -> Result<ClientConfig, TransportError> {
-        let verifier = Arc::new(Named {
+        let verifier = Arc::new(ServerVerifier {
             trust: config.trust.clone(),
             lane,
             counters: counters.clone(),
         });
         let mut tls = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])
-            .map_err(wrong)?
+            .map_err(identity_error)?
             .dangerous()
             .with_custom_certificate_verifier(verifier)
             .with_client_auth_cert(
                 vec![self.certificate.clone()],
                 PrivateKeyDer::Pkcs8(self.key.clone_key()),
             )
-            .map_err(wrong)?;
+            .map_err(identity_error)?;
         tls.alpn_protocols = vec![lane.alpn(config.cluster)];
         tls.resumption = Resumption::disabled();
-        // The name is for the verifier alone; it need not be seen on the wire.
+        // Only the local verifier needs the name.
         tls.enable_sni = false;
         Ok(tls)
     }
 }
 
-fn wrong(e: Error) -> TransportError {
+fn identity_error(e: Error) -> TransportError {
     TransportError::Identity(e.to_string())
 }
 
@@ -132,9 +137,9 @@ fn unknown_key(counters: &Counters) -> Error {
     Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure)
 }
 
-/// Whether the peer holds the key of its certificate: strictly, by the same code that checks
-/// every other signature in the house.
-fn holds_key(
+/// Verifies that the peer holds its certificate's key, with the code that verifies all of Hale's
+/// other signatures.
+fn verify_signature(
     message: &[u8],
     certificate: &CertificateDer<'_>,
     signed: &DigitallySignedStruct,
@@ -150,20 +155,20 @@ fn holds_key(
         .map_err(|_| bad())
 }
 
-/// Who may dial us: the roster, and strangers while a token is valid. Those are sent away after
-/// the handshake unless they came by [`Lane::Join`], which is not known before.
-struct Members {
+/// Accepts clients on the roster, and any client while a join token is valid. The lane is unknown
+/// until the handshake ends, so the endpoint then rejects unknown keys outside [`Lane::Join`].
+struct ClientVerifier {
     trust: Trust,
     counters: Arc<Counters>,
 }
 
-impl std::fmt::Debug for Members {
+impl std::fmt::Debug for ClientVerifier {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Members")
+        f.write_str("ClientVerifier")
     }
 }
 
-impl ClientCertVerifier for Members {
+impl ClientCertVerifier for ClientVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -197,7 +202,7 @@ impl ClientCertVerifier for Members {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        holds_key(message, certificate, signed)
+        verify_signature(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -205,21 +210,21 @@ impl ClientCertVerifier for Members {
     }
 }
 
-/// Whom we dialed: the key that the name says, which must be on the roster. On [`Lane::Join`]
-/// anyone: the token's proof comes after the handshake and is bound to it.
-struct Named {
+/// Accepts a server whose key matches the dialed name and is on the roster. [`Lane::Join`] accepts
+/// any key, because a token proof bound to the connection follows the handshake.
+struct ServerVerifier {
     trust: Trust,
     lane: Lane,
     counters: Arc<Counters>,
 }
 
-impl std::fmt::Debug for Named {
+impl std::fmt::Debug for ServerVerifier {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Named({})", self.lane)
+        write!(f, "ServerVerifier({})", self.lane)
     }
 }
 
-impl ServerCertVerifier for Named {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
@@ -229,8 +234,8 @@ impl ServerCertVerifier for Named {
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let node = node_of(certificate)?;
-        let is_named = name.to_str() == name_of(&node) && (self.trust.roster)(&node);
-        if is_named || self.lane == Lane::Join {
+        let is_expected = name.to_str() == name_of(&node) && (self.trust.roster)(&node);
+        if is_expected || self.lane == Lane::Join {
             Ok(ServerCertVerified::assertion())
         } else {
             Err(unknown_key(&self.counters))
@@ -252,7 +257,7 @@ impl ServerCertVerifier for Named {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        holds_key(message, certificate, signed)
+        verify_signature(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -265,14 +270,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_carries_the_nodes_key_and_no_other() {
+    fn a_certificate_contains_the_node_key() {
         let key = Keypair::from_seed(&[3; 32]);
         let identity = Identity::new(&key).unwrap();
         assert_eq!(node_of(&identity.certificate).unwrap(), key.node_id());
     }
 
     #[test]
-    fn garbage_is_no_certificate() {
+    fn malformed_certificates_are_rejected() {
         let mut der = Identity::new(&Keypair::from_seed(&[3; 32]))
             .unwrap()
             .certificate
@@ -286,6 +291,6 @@ mod tests {
     fn the_name_of_a_node_is_a_dns_name() {
         let name = name_of(&Keypair::from_seed(&[3; 32]).node_id());
         assert!(ServerName::try_from(name.as_str()).is_ok());
-        assert!(ServerName::try_from(ANYONE).is_ok());
+        assert!(ServerName::try_from(UNKNOWN_NODE).is_ok());
     }
 }

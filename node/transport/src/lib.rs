@@ -12,10 +12,10 @@ mod endpoint;
 mod error;
 mod halves;
 mod identity;
+mod limiter;
 mod link;
 mod pool;
 mod reset;
-mod room;
 mod stream;
 mod windows;
 

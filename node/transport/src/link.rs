@@ -12,47 +12,46 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::Semaphore;
 
-/// Why a connection is closed, on the wire.
+/// The application error code sent when a connection is closed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Reason {
     Stopping = 0,
     NotOnRoster = 1,
-    MakingRoom = 2,
+    Evicted = 2,
 }
 
-/// A connection to one authenticated peer. Cloning shares it.
+/// A connection to one authenticated peer. Clones share it.
 #[derive(Clone)]
 pub struct Link {
     pub(crate) connection: Connection,
-    /// In the order in which connections were put into the pool.
+    /// A sequence number, assigned on insertion into the pool.
     pub(crate) number: usize,
     pub(crate) peer: NodeId,
     pub(crate) lane: Lane,
     pub(crate) cluster: u64,
-    /// The largest frame taken from the peer.
+    /// The maximum size of an incoming frame.
     pub(crate) frame_limit: usize,
-    /// The largest frame sent to it: what a stranger may say is less than what it is told.
+    /// The maximum size of an outgoing frame. A joining node may receive more than it may send.
     pub(crate) send_limit: usize,
-    /// Room for a large frame that the peer sends: one at a time, from its header until it is
-    /// answered.
+    /// Limits the peer to one large frame at a time, from its header until the response.
     pub(crate) large: Arc<Semaphore>,
     pub(crate) counters: Arc<Counters>,
-    /// How many streams are open on it.
+    /// The number of open streams.
     pub(crate) streams: Arc<AtomicUsize>,
 }
 
 impl Link {
-    /// Who is at the other end: proven by the handshake.
+    /// Returns the peer's ID, authenticated by the handshake.
     pub fn peer(&self) -> NodeId {
         self.peer
     }
 
-    /// What it is for.
+    /// Returns the connection's lane.
     pub fn lane(&self) -> Lane {
         self.lane
     }
 
-    /// Where the other end is.
+    /// Returns the peer's address.
     pub fn remote_addr(&self) -> SocketAddr {
         self.connection.remote_address()
     }
@@ -60,16 +59,16 @@ impl Link {
     /// Opens a stream; the peer sees it with the first frame.
     ///
     /// # Errors
-    /// If the connection ended.
+    /// Fails if the connection ended.
     pub async fn open(&self) -> Result<Stream, TransportError> {
         let (send, recv) = self.connection.open_bi().await.map_err(lost)?;
         Ok(Stream::opened(self.clone(), send, recv))
     }
 
-    /// Sends a small message that may get lost. `kind` is its first byte.
+    /// Sends an unreliable datagram with `kind` as its first byte.
     ///
     /// # Errors
-    /// If it is over [`MAX_DATAGRAM_BYTES`] or the connection ended.
+    /// Fails if it exceeds [`MAX_DATAGRAM_BYTES`] or the connection is closed.
     pub fn datagram(&self, kind: u8, payload: &[u8]) -> Result<(), TransportError> {
         let len = payload.len() + 1;
         if len > MAX_DATAGRAM_BYTES {
@@ -87,11 +86,11 @@ impl Link {
         Ok(())
     }
 
-    /// Bytes that only the two ends of this connection know (RFC 5705): what a token's proof is
-    /// bound to, so that it can't be replayed on another.
+    /// Exports keying material (RFC 5705). A token proof is bound to it, so that the proof cannot
+    /// be replayed on another connection.
     ///
     /// # Errors
-    /// If the connection has no keys to derive them from.
+    /// Fails if the connection has no keys to derive it from.
     pub fn export(&self, label: &[u8]) -> Result<[u8; 32], TransportError> {
         let mut out = [0; 32];
         self.connection
@@ -100,24 +99,24 @@ impl Link {
         Ok(out)
     }
 
-    /// How many UDP datagrams came over it.
-    pub(crate) fn heard(&self) -> u64 {
+    /// Returns the number of UDP datagrams received.
+    pub(crate) fn received(&self) -> u64 {
         self.connection.stats().udp_rx.datagrams
     }
 
-    /// Sends what the peer acknowledges, and gives what was heard before.
+    /// Elicits an acknowledgement, and returns the number of datagrams received before it.
     pub(crate) fn probe(&self) -> u64 {
-        let heard = self.heard();
-        // It is the acknowledgement that counts: an empty datagram is nothing else to the peer.
+        let received = self.received();
+        // The peer acknowledges an empty datagram and then discards it.
         let _ = self.connection.send_datagram(Vec::new().into());
-        heard
+        received
     }
 
     pub(crate) fn close(&self, reason: Reason) {
         let text: &[u8] = match reason {
             Reason::Stopping => b"stopping",
             Reason::NotOnRoster => b"not on the roster",
-            Reason::MakingRoom => b"making room",
+            Reason::Evicted => b"making room",
         };
         self.connection.close(VarInt::from_u32(reason as u32), text);
     }
@@ -134,10 +133,10 @@ impl Pooled for Link {
 }
 
 pub(crate) fn lost(e: impl std::error::Error) -> TransportError {
-    let (mut told, mut cause) = (e.to_string(), e.source());
+    let (mut message, mut cause) = (e.to_string(), e.source());
     while let Some(c) = cause {
-        told = format!("{told}: {c}");
+        message = format!("{message}: {c}");
         cause = c.source();
     }
-    TransportError::Lost(told)
+    TransportError::Lost(message)
 }

@@ -1,26 +1,25 @@
-//! Which connections are open, bounded, and how soon a dial that failed is tried again. Pure: it
-//! keeps values, whatever they are.
+//! A bounded connection pool and the backoff for failed dials. Neither performs I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What the pool asks of a connection.
+/// The connection state that the pool needs for eviction.
 pub(crate) trait Pooled: Clone {
-    /// Whether it has ended.
+    /// Returns whether the connection is closed.
     fn is_closed(&self) -> bool;
-    /// Whether a stream is open on it.
+    /// Returns whether the connection has an open stream.
     fn is_busy(&self) -> bool;
 }
 
-/// Which keys share a part of the pool, and how much of it.
-pub(crate) type Share<'a, K> = (&'a dyn Fn(&K) -> bool, usize);
+/// A predicate on keys, and the maximum number of connections that may match it.
+pub(crate) type Quota<'a, K> = (&'a dyn Fn(&K) -> bool, usize);
 
 /// Open connections by key, at most `limit` of them.
 pub(crate) struct Pool<K, C> {
     limit: usize,
-    /// Counts uses: what was used last has the largest number.
+    /// A logical clock that orders connections by their last use.
     uses: u64,
-    /// Of each key in the order in which they were put in.
+    /// The connections of each key, in insertion order.
     open: BTreeMap<K, Vec<(u64, C)>>,
 }
 
@@ -33,38 +32,36 @@ impl<K: Ord + Copy, C: Pooled> Pool<K, C> {
         }
     }
 
-    /// How many are open.
     pub(crate) fn len(&self) -> usize {
         self.open.values().map(Vec::len).sum()
     }
 
-    /// The connection that fits, now used.
-    pub(crate) fn find(&mut self, key: K, fits: impl Fn(&C) -> bool) -> Option<C> {
+    /// Returns a matching connection and marks it as used.
+    pub(crate) fn find(&mut self, key: K, predicate: impl Fn(&C) -> bool) -> Option<C> {
         self.uses += 1;
         let found = self
             .open
             .get_mut(&key)?
             .iter_mut()
-            .find(|(_, c)| !c.is_closed() && fits(c))?;
+            .find(|(_, c)| !c.is_closed() && predicate(c))?;
         found.0 = self.uses;
         Some(found.1.clone())
     }
 
-    /// The one that was put in last. It is not used by that.
+    /// Returns the most recently inserted connection without marking it as used.
     pub(crate) fn newest(&self, key: K) -> Option<C> {
         let mut open = self.open.get(&key)?.iter().rev();
         open.find(|(_, c)| !c.is_closed()).map(|(_, c)| c.clone())
     }
 
-    /// Puts one in, and gives those that have to be closed to make room: the least recently used,
-    /// idle ones first. Within each of its `shares` there are only so many: whoever uses up a share
-    /// makes room with its own.
-    pub(crate) fn insert(&mut self, key: K, connection: C, shares: &[Share<'_, K>]) -> Vec<C> {
+    /// Inserts a connection and returns the evicted ones: idle before busy, then least recently
+    /// used. An exhausted quota evicts only connections that count against it.
+    pub(crate) fn insert(&mut self, key: K, connection: C, quotas: &[Quota<'_, K>]) -> Vec<C> {
         self.sweep();
         let mut evicted = vec![];
-        for (is_in, most) in shares {
-            while self.count(is_in) >= (*most).max(1) {
-                evicted.extend(self.evict(is_in));
+        for (predicate, max) in quotas {
+            while self.count(predicate) >= (*max).max(1) {
+                evicted.extend(self.evict(predicate));
             }
         }
         while self.len() >= self.limit {
@@ -78,12 +75,12 @@ impl<K: Ord + Copy, C: Pooled> Pool<K, C> {
         evicted
     }
 
-    /// Takes out all that are chosen.
-    pub(crate) fn take_if(&mut self, chosen: impl Fn(&K, &C) -> bool) -> Vec<C> {
+    /// Removes and returns the matching connections.
+    pub(crate) fn take_if(&mut self, predicate: impl Fn(&K, &C) -> bool) -> Vec<C> {
         let mut taken = vec![];
         self.open.retain(|key, connections| {
             connections.retain(|(_, c)| {
-                let take = chosen(key, c);
+                let take = predicate(key, c);
                 if take {
                     taken.push(c.clone());
                 }
@@ -94,28 +91,28 @@ impl<K: Ord + Copy, C: Pooled> Pool<K, C> {
         taken
     }
 
-    /// Those of the chosen keys.
-    pub(crate) fn filtered(&self, chosen: impl Fn(&K) -> bool) -> Vec<C> {
-        let all = self.open.iter().filter(|(key, _)| chosen(key));
+    /// Returns the connections of the matching keys.
+    pub(crate) fn filtered(&self, predicate: impl Fn(&K) -> bool) -> Vec<C> {
+        let all = self.open.iter().filter(|(key, _)| predicate(key));
         all.flat_map(|(_, connections)| connections.iter().map(|(_, c)| c.clone()))
             .collect()
     }
 
-    /// Drops those that have ended.
+    /// Removes closed connections.
     pub(crate) fn sweep(&mut self) {
         self.take_if(|_, c| c.is_closed());
     }
 
-    fn count(&self, is_in: &dyn Fn(&K) -> bool) -> usize {
-        let all = self.open.iter().filter(|(key, _)| is_in(key));
+    fn count(&self, predicate: &dyn Fn(&K) -> bool) -> usize {
+        let all = self.open.iter().filter(|(key, _)| predicate(key));
         all.map(|(_, connections)| connections.len()).sum()
     }
 
-    fn evict(&mut self, is_in: &dyn Fn(&K) -> bool) -> Option<C> {
+    fn evict(&mut self, predicate: &dyn Fn(&K) -> bool) -> Option<C> {
         let all = self
             .open
             .iter()
-            .filter(|(key, _)| is_in(key))
+            .filter(|(key, _)| predicate(key))
             .flat_map(|(k, cs)| cs.iter().map(|(used, c)| (c.is_busy(), *used, *k)));
         let (_, oldest, key) = all.min()?;
         let connections = self.open.get_mut(&key)?;
@@ -128,7 +125,7 @@ impl<K: Ord + Copy, C: Pooled> Pool<K, C> {
     }
 }
 
-/// When a dial that failed may be tried again.
+/// Exponential backoff for failed dials.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Backoff {
     failures: u32,
@@ -136,12 +133,12 @@ pub(crate) struct Backoff {
 }
 
 impl Backoff {
-    /// How long to wait still, at `now`.
+    /// Returns the remaining delay at `now`.
     pub(crate) fn left(&self, now: Duration) -> Option<Duration> {
         self.until.checked_sub(now).filter(|left| !left.is_zero())
     }
 
-    /// A dial failed at `now`. `jitter` is between 0 and 1.
+    /// Records a failed dial. `jitter` is between 0 and 1.
     pub(crate) fn failed(
         &mut self,
         now: Duration,
@@ -153,7 +150,7 @@ impl Backoff {
             .saturating_mul(1 << self.failures.min(16))
             .min(longest);
         self.failures = self.failures.saturating_add(1);
-        // Between half of it and all of it: peers do not come back all at once.
+        // Wait 50 to 100 % of the delay, so that peers do not all reconnect at once.
         self.until = now + doubled.mul_f64(0.5 + jitter.clamp(0.0, 1.0) / 2.0);
     }
 
@@ -192,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn the_least_recently_used_idle_connection_makes_room() {
+    fn evicts_the_least_recently_used_idle_connection() {
         let mut pool = Pool::new(3);
         pool.insert(
             1,
@@ -210,25 +207,25 @@ mod tests {
     }
 
     #[test]
-    fn whoever_uses_up_its_share_makes_room_with_its_own() {
+    fn an_exhausted_quota_evicts_its_own_connections() {
         let mut pool = Pool::new(10);
         pool.insert(1, fake(0), &[]);
         let of = |key: u8| move |k: &u8| *k == key;
-        let strangers = |k: &u8| *k >= 100;
-        let made: Vec<_> = (1..=3)
+        let is_joining = |k: &u8| *k >= 100;
+        let evictions: Vec<_> = (1..=3)
             .flat_map(|id| pool.insert(2, fake(id), &[(&of(2), 2)]))
             .collect();
-        assert_eq!(made, [fake(1)]);
-        let made: Vec<_> = (100..106u8)
-            .map(|k| pool.insert(k, fake(k.into()), &[(&of(k), 2), (&strangers, 3)]))
+        assert_eq!(evictions, [fake(1)]);
+        let evictions: Vec<_> = (100..106u8)
+            .map(|k| pool.insert(k, fake(k.into()), &[(&of(k), 2), (&is_joining, 3)]))
             .map(|evicted| evicted.len())
             .collect();
-        assert_eq!(made, [0, 0, 0, 1, 1, 1]);
+        assert_eq!(evictions, [0, 0, 0, 1, 1, 1]);
         assert_eq!(pool.find(1, |_| true), Some(fake(0)));
     }
 
     #[test]
-    fn a_closed_connection_is_not_found_and_takes_no_room() {
+    fn closed_connections_are_neither_found_nor_counted() {
         let mut pool = Pool::new(1);
         pool.insert(
             1,
@@ -243,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_is_the_one_put_in_last_whichever_was_used() {
+    fn newest_follows_insertion_order() {
         let mut pool = Pool::new(4);
         for id in 1..=3 {
             pool.insert(1, fake(id), &[]);
@@ -256,14 +253,14 @@ mod tests {
     }
 
     #[test]
-    fn pauses_double_up_to_the_longest_and_end_with_success() {
+    fn backoff_doubles_up_to_the_maximum_and_resets_on_success() {
         let (ms, mut b) = (Duration::from_millis, Backoff::default());
-        let mut pauses = vec![];
+        let mut delays = vec![];
         for _ in 0..6 {
             b.failed(ms(1000), ms(25), ms(300), 1.0);
-            pauses.push(b.left(ms(1000)).unwrap());
+            delays.push(b.left(ms(1000)).unwrap());
         }
-        assert_eq!(pauses, [25, 50, 100, 200, 300, 300].map(ms));
+        assert_eq!(delays, [25, 50, 100, 200, 300, 300].map(ms));
         assert_eq!(b.left(ms(1300)), None);
         b.succeeded();
         assert_eq!(b.left(ms(0)), None);

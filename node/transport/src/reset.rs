@@ -1,5 +1,5 @@
-//! The key for stateless resets (RFC 9000 section 10.3), made from the node's key: a node that
-//! was restarted can tell its peers at once that it knows nothing of their old connections.
+//! Stateless resets (RFC 9000 section 10.3). The reset key derives from the node's key, so a
+//! restarted node can immediately reset the connections of its previous process.
 
 use hale_model::{Digest, Keypair};
 use quinn::crypto::{CryptoError, HmacKey};
@@ -7,8 +7,8 @@ use quinn::{ConnectionId, ConnectionIdGenerator};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
 
-/// Connection ids without a mark of this process: quinn's own can tell another process's ids from
-/// its own, and so never resets what its predecessor left behind.
+/// Generates purely random connection IDs. quinn's default generator recognizes only the IDs of its
+/// own process, so it would never reset a connection from before a restart.
 pub(crate) struct PlainIds;
 
 impl ConnectionIdGenerator for PlainIds {

@@ -1,5 +1,5 @@
-//! Frames on a stream, bounded: one is refused before it is read if it is not ours to read.
-//! After its first frames a stream may also become plain bytes ([`Stream::into_halves`]).
+//! Size-limited frames on a stream. The header is validated before the payload is read. After its
+//! first frames, a stream can switch to raw bytes with [`Stream::into_halves`].
 
 use crate::config::Lane;
 use crate::counters::{Counters, count};
@@ -14,27 +14,27 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::OwnedSemaphorePermit;
 
-/// How much of a frame is made room for before it has come.
-const FIRST_ROOM: usize = 32 << 10;
-/// Once so much of a frame has come, there is room for all of it.
-const LARGE: usize = 512 << 10;
-/// Why a stream is given up, on the wire.
+/// The maximum allocation for a frame before its payload arrives.
+const INITIAL_BUFFER_BYTES: usize = 32 << 10;
+/// Once this much of a frame has arrived, its full size is allocated.
+const LARGE_FRAME_BYTES: usize = 512 << 10;
+/// The error code for a stream that is reset after an invalid frame.
 const REFUSED: VarInt = VarInt::from_u32(1);
 
-/// Makes room for what has come: twice as much as before, and once that much has come that copies
-/// would count, for all of the frame. Its pages are taken only as they are filled.
-fn grow(bytes: &mut Vec<u8>, more: usize, whole: usize) {
-    let needed = bytes.len() + more;
+/// Doubles the buffer as data arrives, and reserves the whole frame once copying becomes costly.
+/// Reserved pages use no memory until they are written.
+fn grow(bytes: &mut Vec<u8>, additional: usize, frame_len: usize) {
+    let needed = bytes.len() + additional;
     if needed > bytes.capacity() {
-        let room = match needed > LARGE {
-            true => whole,
-            false => needed.max(2 * bytes.capacity()).min(whole),
+        let capacity = match needed > LARGE_FRAME_BYTES {
+            true => frame_len,
+            false => needed.max(2 * bytes.capacity()).min(frame_len),
         };
-        bytes.reserve_exact(room.saturating_sub(bytes.len()));
+        bytes.reserve_exact(capacity.saturating_sub(bytes.len()));
     }
 }
 
-/// A frame as it came: its header was checked.
+/// A received frame with a validated header.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
     bytes: Vec<u8>,
@@ -42,23 +42,23 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// What the payload is.
+    /// Returns the payload type.
     pub fn kind(&self) -> u8 {
         self.kind
     }
 
-    /// The payload.
+    /// Returns the payload.
     pub fn payload(&self) -> &[u8] {
         &self.bytes[FRAME_HEADER_BYTES..]
     }
 
-    /// The whole frame, with its header.
+    /// Returns the whole frame, including its header.
     pub fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }
 }
 
-/// A link that a stream is open on: it counts as busy until this is dropped.
+/// A guard that marks a connection as busy while a stream is open.
 pub(crate) struct Busy(Link);
 
 impl Busy {
@@ -82,30 +82,30 @@ impl Drop for Busy {
     }
 }
 
-/// Frames in both directions, to one peer.
+/// A bidirectional stream of frames.
 pub struct Stream {
     link: Busy,
     send: SendStream,
     recv: RecvStream,
-    /// Whether the peer opened it, and so decides how many there are.
+    /// Whether the peer opened the stream, and so controls how many exist.
     is_accepted: bool,
-    /// Held while what came last is large: until it is answered, or the next frame is read.
-    room: Option<OwnedSemaphorePermit>,
+    /// Held after a large frame arrives, until the request is done or the next frame is read.
+    permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Stream {
-    /// One that this end opened.
+    /// Wraps a locally opened stream.
     pub(crate) fn opened(link: Link, send: SendStream, recv: RecvStream) -> Self {
         Self {
             link: Busy::new(link),
             send,
             recv,
             is_accepted: false,
-            room: None,
+            permit: None,
         }
     }
 
-    /// One that the peer opened.
+    /// Wraps a stream that the peer opened.
     pub(crate) fn accepted(link: Link, send: SendStream, recv: RecvStream) -> Self {
         Self {
             is_accepted: true,
@@ -113,22 +113,22 @@ impl Stream {
         }
     }
 
-    /// Who is at the other end.
+    /// Returns the peer's ID.
     pub fn peer(&self) -> NodeId {
         self.link.peer
     }
 
-    /// On which lane it came.
+    /// Returns the connection's lane.
     pub fn lane(&self) -> Lane {
         self.link.lane
     }
 
-    /// Its number: the same at both ends, and never another stream's on this connection.
+    /// Returns the stream ID, which is the same at both ends and unique within the connection.
     pub fn id(&self) -> u64 {
         self.send.id().into()
     }
 
-    /// The connection it is on.
+    /// Returns the underlying connection.
     pub fn link(&self) -> &Link {
         &self.link
     }
@@ -136,16 +136,16 @@ impl Stream {
     /// Sends a payload as a frame.
     ///
     /// # Errors
-    /// If it is over the limit or the connection ended.
+    /// Fails if it is over the limit or the connection ended.
     pub async fn send(&mut self, kind: u8, payload: &[u8]) -> Result<(), TransportError> {
         self.send_frame(&wire::frame(kind, self.link.cluster, payload)?)
             .await
     }
 
-    /// Sends a frame that was made before.
+    /// Sends an encoded frame.
     ///
     /// # Errors
-    /// If it is not one of this cluster within the limit, or the connection ended.
+    /// Fails if the frame is too large or of another cluster, or the connection is closed.
     pub async fn send_frame(&mut self, frame: &[u8]) -> Result<(), TransportError> {
         let header = wire::frame_header(frame, self.link.cluster, self.link.send_limit)?;
         if frame.len() != FRAME_HEADER_BYTES + header.len {
@@ -156,17 +156,17 @@ impl Stream {
         Ok(())
     }
 
-    /// Says that no more frames come from this end.
+    /// Signals that this end will send no more frames.
     pub fn finish(&mut self) {
-        // It fails only if it was finished or reset before.
+        // This fails only if the stream is already finished or reset.
         let _ = self.send.finish();
     }
 
-    /// The next frame; none if the peer has said its last.
+    /// Returns the next frame, or `None` if the peer has finished the stream.
     ///
     /// # Errors
-    /// If what comes is not a frame of this cluster and version within the limit: it is counted
-    /// and the stream given up. If the connection ended.
+    /// Fails if the connection is closed, or the frame is malformed, too large, or of another
+    /// cluster or version. An invalid frame is counted and resets the stream.
     pub async fn recv(&mut self) -> Result<Option<Frame>, TransportError> {
         let mut head = [0; FRAME_HEADER_BYTES];
         match self.recv.read_exact(&mut head).await {
@@ -179,24 +179,25 @@ impl Stream {
             Ok(header) => header,
             Err(e) => return Err(self.refuse(e)),
         };
-        self.room = None;
-        if self.is_accepted && header.len > FIRST_ROOM {
-            // Else a peer could have all its streams hold a frame that never ends. What this node
-            // asks for itself needs no such room: it knows how much that is.
-            self.room = self.link.large.clone().acquire_owned().await.ok();
+        self.permit = None;
+        if self.is_accepted && header.len > INITIAL_BUFFER_BYTES {
+            // Otherwise a peer could hold an unfinished large frame on every stream. Responses need
+            // no permit, because this node controls how many it requests.
+            self.permit = self.link.large.clone().acquire_owned().await.ok();
         }
-        let mut bytes = Vec::with_capacity(FRAME_HEADER_BYTES + header.len.min(FIRST_ROOM));
+        let mut bytes =
+            Vec::with_capacity(FRAME_HEADER_BYTES + header.len.min(INITIAL_BUFFER_BYTES));
         bytes.extend_from_slice(&head);
-        let whole = FRAME_HEADER_BYTES + header.len;
-        while bytes.len() < whole {
+        let frame_len = FRAME_HEADER_BYTES + header.len;
+        while bytes.len() < frame_len {
             match self
                 .recv
-                .read_chunk(whole - bytes.len(), true)
+                .read_chunk(frame_len - bytes.len(), true)
                 .await
                 .map_err(lost)?
             {
                 Some(chunk) => {
-                    grow(&mut bytes, chunk.bytes.len(), whole);
+                    grow(&mut bytes, chunk.bytes.len(), frame_len);
                     bytes.extend_from_slice(&chunk.bytes);
                 }
                 None => return Err(self.refuse(WireError::Short)),
@@ -209,8 +210,8 @@ impl Stream {
         }))
     }
 
-    /// Gives up frames: from here on the stream is plain bytes, without limits of ours. The
-    /// connection counts as busy until both halves are dropped.
+    /// Switches to raw bytes, to which the frame limits do not apply. The connection stays busy
+    /// until both halves are dropped.
     pub fn into_halves(self) -> (ReadHalf, WriteHalf) {
         let link = Arc::new(self.link);
         (

@@ -1,30 +1,30 @@
-//! How much of what a peer sends QUIC keeps, before anybody has read it.
+//! QUIC flow control windows, which limit the unread data buffered for a peer.
 
 use crate::config::Limits;
 use quinn::{AckFrequencyConfig, Connection, IdleTimeout, TransportConfig, VarInt};
 
-/// What a peer may have this node keep unread, for all streams of a connection together, in bytes.
-/// Whoever dials is a stranger until its key is known, and has few streams until then too.
+/// The receive window of a connection, in bytes. An incoming connection has a small window and few
+/// streams until its key is found on the roster.
 const MEMBER_WINDOW: u32 = 4 << 20;
-const STRANGER_WINDOW: u32 = 256 << 10;
-const STRANGER_STREAMS: u32 = 4;
-/// Of one stream: streams whose large frame waits for its turn must not fill the window of all.
+const UNAUTHENTICATED_WINDOW: u32 = 256 << 10;
+const UNAUTHENTICATED_STREAMS: u32 = 4;
+/// The window per stream. Streams that wait with a large frame must not fill the connection's.
 const STREAM_WINDOW: u32 = 512 << 10;
-/// So many packets may come before one is sent only to acknowledge them (QUIC's ACK frequency
-/// extension), within the usual delay: most are answered soon, and the answer acknowledges them.
-const UNACKNOWLEDGED: u32 = 10;
+/// The number of packets that may arrive within the ACK delay before a separate ACK is sent (QUIC
+/// ACK frequency extension). Most get a prompt response, which carries the ACK.
+const ACK_THRESHOLD: u32 = 10;
 
-/// Of a connection that this node dialed: the peer's key is the one that was dialed.
+/// Returns the configuration for outgoing connections, where the peer's key is known.
 pub(crate) fn for_members(limits: &Limits) -> TransportConfig {
     windows(limits, MEMBER_WINDOW, limits.streams)
 }
 
-/// Of a connection that another opens, until its key is known.
-pub(crate) fn for_strangers(limits: &Limits) -> TransportConfig {
-    windows(limits, STRANGER_WINDOW, STRANGER_STREAMS)
+/// Returns the initial configuration for incoming connections.
+pub(crate) fn for_unauthenticated(limits: &Limits) -> TransportConfig {
+    windows(limits, UNAUTHENTICATED_WINDOW, UNAUTHENTICATED_STREAMS)
 }
 
-/// The stranger has turned out to be a member.
+/// Raises the limits once the peer is authenticated as a member.
 pub(crate) fn open(connection: &Connection, limits: &Limits) {
     connection.set_receive_window(VarInt::from_u32(MEMBER_WINDOW));
     connection.set_max_concurrent_bi_streams(VarInt::from_u32(limits.streams));
@@ -32,7 +32,7 @@ pub(crate) fn open(connection: &Connection, limits: &Limits) {
 
 fn windows(limits: &Limits, window: u32, streams: u32) -> TransportConfig {
     let mut acks = AckFrequencyConfig::default();
-    acks.ack_eliciting_threshold(VarInt::from_u32(UNACKNOWLEDGED));
+    acks.ack_eliciting_threshold(VarInt::from_u32(ACK_THRESHOLD));
     let mut t = TransportConfig::default();
     t.max_concurrent_bidi_streams(VarInt::from_u32(streams))
         .max_concurrent_uni_streams(VarInt::from_u32(0))

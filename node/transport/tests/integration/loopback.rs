@@ -1,4 +1,4 @@
-//! Endpoints on loopback: who gets in, what gets through, what is refused.
+//! Authentication, delivery and reconnection between endpoints on loopback.
 
 use crate::support::*;
 use hale_model::wire;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_members_ask_and_answer_on_one_connection_each_way() {
+async fn one_connection_carries_requests_in_both_directions() {
     let members = roster(&[1, 2]);
     let (a, arrivals_a) = start(config(1, &members));
     let (b, arrivals_b) = start(config(2, &members));
@@ -19,18 +19,18 @@ async fn two_members_ask_and_answer_on_one_connection_each_way() {
     for i in 0..20u8 {
         let payload = vec![i; usize::from(i) * 9_000];
         assert_eq!(
-            a.ask(peer(&b), Lane::Main, &frame(&payload), SOON)
+            a.ask(peer(&b), Lane::Main, &frame(&payload), TIMEOUT)
                 .await
                 .unwrap(),
             frame(&payload)
         );
     }
-    b.ask(peer(&a), Lane::Main, &frame(b"back"), SOON)
+    b.ask(peer(&a), Lane::Main, &frame(b"back"), TIMEOUT)
         .await
         .unwrap();
-    // The way back uses the connection that was accepted.
+    // The reverse direction reuses the accepted connection.
     assert_eq!((a.counts().dialed, b.counts().dialed), (1, 0));
-    b.ask(peer(&a), Lane::Bulk, &frame(b"snapshot"), SOON)
+    b.ask(peer(&a), Lane::Bulk, &frame(b"snapshot"), TIMEOUT)
         .await
         .unwrap();
     assert_eq!((b.counts().dialed, b.open_connections()), (1, 2));
@@ -43,7 +43,7 @@ async fn datagrams_arrive_with_their_sender_and_are_bounded() {
     let (b, mut arrivals) = start(config(2, &members));
     let largest = vec![9; hale_transport::MAX_DATAGRAM_BYTES - 1];
     a.datagram(peer(&b), 3, &largest).await.unwrap();
-    let got = tokio::time::timeout(SOON, arrivals.datagrams.recv())
+    let got = tokio::time::timeout(TIMEOUT, arrivals.datagrams.recv())
         .await
         .unwrap()
         .unwrap();
@@ -60,19 +60,19 @@ async fn datagrams_arrive_with_their_sender_and_are_bounded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_key_on_no_roster_is_refused_on_both_sides() {
+async fn both_sides_reject_an_unknown_key() {
     let (a, _a) = start(config(1, &roster(&[1, 2])));
-    let (stranger, _s) = start(config(9, &roster(&[1, 9])));
-    // The stranger trusts us; we do not trust it. Its dial is over before it knows: a stream shows.
-    let asked = stranger
-        .ask(peer(&a), Lane::Main, &frame(b"hello"), SOON)
+    let (outsider, _s) = start(config(9, &roster(&[1, 9])));
+    // The client's handshake ends before the server rejects it, so only a request fails.
+    let result = outsider
+        .ask(peer(&a), Lane::Main, &frame(b"hello"), TIMEOUT)
         .await;
-    assert!(asked.is_err());
+    assert!(result.is_err());
     until(|| a.counts().refused_keys == 1 && a.open_connections() == 0).await;
-    // Whoever answers under another key than we dialed is not talked to.
+    // A server that presents another key than the dialed one is rejected.
     let wrong = Peer {
         node: key(2).node_id(),
-        ..peer(&stranger)
+        ..peer(&outsider)
     };
     assert!(matches!(
         a.link(wrong, Lane::Main).await,
@@ -94,7 +94,7 @@ async fn another_cluster_does_not_finish_the_handshake() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn frames_too_large_of_another_cluster_or_cut_short_are_refused_and_counted() {
+async fn oversized_foreign_and_truncated_frames_are_rejected() {
     let members = roster(&[1, 2]);
     let (a, _a) = start(Config {
         limits: Limits::default(),
@@ -103,25 +103,29 @@ async fn frames_too_large_of_another_cluster_or_cut_short_are_refused_and_counte
     let (b, arrivals) = start(config(2, &members));
     echo(arrivals);
     let large = frame(&vec![0; (1 << 20) + 1]);
-    assert!(a.ask(peer(&b), Lane::Main, &large, SOON).await.is_err());
+    assert!(a.ask(peer(&b), Lane::Main, &large, TIMEOUT).await.is_err());
     until(|| b.counts().frames_oversized == 1).await;
     let foreign = wire::frame(7, 0xbad, b"x").unwrap();
     let refused = a
-        .ask(peer(&b), Lane::Main, &foreign, SOON)
+        .ask(peer(&b), Lane::Main, &foreign, TIMEOUT)
         .await
         .unwrap_err();
     assert!(matches!(refused, TransportError::Frame(_)), "{refused}");
-    let cut = &frame(b"hello")[..20];
-    assert!(a.ask(peer(&b), Lane::Main, cut, SOON).await.is_err());
-    // And the connection goes on.
-    a.ask(peer(&b), Lane::Main, &frame(b"fine"), SOON)
+    let truncated = &frame(b"hello")[..20];
+    assert!(
+        a.ask(peer(&b), Lane::Main, truncated, TIMEOUT)
+            .await
+            .is_err()
+    );
+    // The connection remains usable.
+    a.ask(peer(&b), Lane::Main, &frame(b"fine"), TIMEOUT)
         .await
         .unwrap();
     assert_eq!(a.counts().dialed, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn garbage_on_the_port_disturbs_nobody() {
+async fn random_packets_do_not_affect_members() {
     let members = roster(&[1, 2]);
     let (a, _a) = start(config(1, &members));
     let (b, arrivals) = start(config(2, &members));
@@ -136,19 +140,19 @@ async fn garbage_on_the_port_disturbs_nobody() {
         }
         let _ = socket.send_to(&bytes, b.local_addr().unwrap());
     }
-    a.ask(peer(&b), Lane::Main, &frame(b"still here"), SOON)
+    a.ask(peer(&b), Lane::Main, &frame(b"still here"), TIMEOUT)
         .await
         .unwrap();
     assert_eq!(b.open_connections(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_taken_off_the_roster_is_shut_out_at_once() {
+async fn a_removed_node_is_disconnected() {
     let members = roster(&[1, 2]);
     let (a, _a) = start(config(1, &members));
     let (b, arrivals) = start(config(2, &members));
     echo(arrivals);
-    a.ask(peer(&b), Lane::Main, &frame(b"in"), SOON)
+    a.ask(peer(&b), Lane::Main, &frame(b"in"), TIMEOUT)
         .await
         .unwrap();
     members.lock().unwrap().retain(|n| *n != a.node());
@@ -156,14 +160,14 @@ async fn a_node_taken_off_the_roster_is_shut_out_at_once() {
     assert_eq!(b.open_connections(), 0);
     until(|| a.open_connections() == 0).await;
     assert!(
-        a.ask(peer(&b), Lane::Main, &frame(b"out"), SOON)
+        a.ask(peer(&b), Lane::Main, &frame(b"out"), TIMEOUT)
             .await
             .is_err()
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_that_was_restarted_is_found_again_on_its_old_address() {
+async fn reconnects_to_a_restarted_peer() {
     let members = roster(&[1, 2]);
     let (a, _a) = start(config(1, &members));
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -178,8 +182,10 @@ async fn a_peer_that_was_restarted_is_found_again_on_its_old_address() {
         b
     });
     let at = peer(&b.await.unwrap());
-    a.ask(at, Lane::Main, &frame(b"one"), SOON).await.unwrap();
-    // It dies without a word.
+    a.ask(at, Lane::Main, &frame(b"one"), TIMEOUT)
+        .await
+        .unwrap();
+    // The peer exits without closing its connections.
     runtime.shutdown_background();
     until(|| UdpSocket::bind(at.addr).is_ok()).await;
     let (_b, arrivals) = start(Config {
@@ -190,13 +196,13 @@ async fn a_peer_that_was_restarted_is_found_again_on_its_old_address() {
     let started = std::time::Instant::now();
     let wait = Duration::from_millis(300);
     while a.ask(at, Lane::Main, &frame(b"two"), wait).await.is_err() {
-        // Well before the idle timeout: the restarted node's reset tells it.
+        // The restarted node's stateless reset ends the old connection.
         assert!(started.elapsed() < Duration::from_secs(6));
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_dial_that_failed_is_not_repeated_at_once() {
+async fn a_failed_dial_starts_a_backoff() {
     let members = roster(&[1, 2]);
     let (a, _a) = start(Config {
         limits: Limits {
@@ -207,10 +213,10 @@ async fn a_dial_that_failed_is_not_repeated_at_once() {
         },
         ..config(1, &members)
     });
-    let nobody = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let unresponsive = UdpSocket::bind("127.0.0.1:0").unwrap();
     let at = Peer {
         node: key(2).node_id(),
-        addr: nobody.local_addr().unwrap(),
+        addr: unresponsive.local_addr().unwrap(),
     };
     assert!(matches!(
         a.link(at, Lane::Main).await,
@@ -223,10 +229,10 @@ async fn a_dial_that_failed_is_not_repeated_at_once() {
     assert_eq!(a.counts().dial_failures, 1);
 }
 
-/// One that waits a minute for a handshake, and a peer that answers.
-fn patient_and_its_peer() -> (Endpoint, Endpoint) {
+/// Returns an endpoint with a 60 s handshake timeout, and an echoing peer.
+fn pair_with_long_handshake_timeout() -> (Endpoint, Endpoint) {
     let members = roster(&[1, 2]);
-    let (patient, _) = start(Config {
+    let (client, _) = start(Config {
         limits: Limits {
             handshake: Duration::from_secs(60),
             ..Limits::default()
@@ -235,60 +241,62 @@ fn patient_and_its_peer() -> (Endpoint, Endpoint) {
     });
     let (peer, arrivals) = start(config(2, &members));
     echo(arrivals);
-    (patient, peer)
+    (client, peer)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_that_moved_is_reached_as_soon_as_it_calls() {
-    let (a, b) = patient_and_its_peer();
-    let nobody = UdpSocket::bind("127.0.0.1:0").unwrap();
+async fn a_moved_peer_is_reached_through_its_incoming_connection() {
+    let (a, b) = pair_with_long_handshake_timeout();
+    let unresponsive = UdpSocket::bind("127.0.0.1:0").unwrap();
     let before = Peer {
-        addr: nobody.local_addr().unwrap(),
+        addr: unresponsive.local_addr().unwrap(),
         ..peer(&b)
     };
-    // That nothing was sent is told apart from that no answer came.
-    let asked = a.ask(before, Lane::Main, &frame(b"one"), SOON / 10).await;
+    // The error distinguishes an unsent request from a missing response.
+    let result = a
+        .ask(before, Lane::Main, &frame(b"one"), TIMEOUT / 10)
+        .await;
     assert!(
-        matches!(asked, Err(TransportError::Unreachable { .. })),
-        "{asked:?}"
+        matches!(result, Err(TransportError::Unreachable { .. })),
+        "{result:?}"
     );
     assert_eq!(a.linked_at(b.node()), None);
-    // Its dial still waits for an answer from where it was.
-    let question = frame(b"two");
-    let (asked, linked) = tokio::join!(
+    // The dial to the old address is still pending.
+    let request = frame(b"two");
+    let (result, linked) = tokio::join!(
         biased;
-        a.ask(before, Lane::Main, &question, SOON),
+        a.ask(before, Lane::Main, &request, TIMEOUT),
         b.link(peer(&a), Lane::Main),
     );
     linked.unwrap();
-    asked.unwrap();
+    result.unwrap();
     assert_eq!(a.linked_at(b.node()), Some(peer(&b).addr));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_dial_to_where_a_peer_was_does_not_hold_up_one_to_where_it_is() {
-    let (a, b) = patient_and_its_peer();
-    let nobody: Vec<_> = (0..6)
+async fn dials_to_stale_addresses_do_not_block_the_current_one() {
+    let (a, b) = pair_with_long_handshake_timeout();
+    let unresponsive: Vec<_> = (0..6)
         .map(|_| UdpSocket::bind("127.0.0.1:0").unwrap())
         .collect();
-    let asks: Vec<_> = nobody
+    let dials: Vec<_> = unresponsive
         .iter()
-        .map(|was| {
+        .map(|socket| {
             let before = Peer {
-                addr: was.local_addr().unwrap(),
+                addr: socket.local_addr().unwrap(),
                 ..peer(&b)
             };
-            let asker = a.clone();
-            tokio::spawn(async move { asker.link(before, Lane::Main).await.is_ok() })
+            let client = a.clone();
+            tokio::spawn(async move { client.link(before, Lane::Main).await.is_ok() })
         })
         .collect();
     tokio::task::yield_now().await;
-    a.ask(peer(&b), Lane::Main, &frame(b"one"), SOON)
+    a.ask(peer(&b), Lane::Main, &frame(b"one"), TIMEOUT)
         .await
         .unwrap();
-    for asked in asks {
-        // Whoever waits for an answer from there is content with the connection too.
-        assert!(asked.await.unwrap());
+    for result in dials {
+        // Pending dials to stale addresses return the new connection.
+        assert!(result.await.unwrap());
     }
 }
 
@@ -307,22 +315,22 @@ async fn open_connections_are_bounded() {
     for n in 2..=5 {
         let (other, _arrivals) = start(config(n, &members));
         other
-            .ask(peer(&a), Lane::Main, &frame(b"hi"), SOON)
+            .ask(peer(&a), Lane::Main, &frame(b"hi"), TIMEOUT)
             .await
             .unwrap();
         others.push((other, _arrivals));
     }
     assert!(a.open_connections() <= 2);
     assert_eq!(a.counts().evicted, 2);
-    // Who was evicted comes back by itself.
+    // An evicted peer reconnects automatically.
     others[0]
         .0
-        .ask(peer(&a), Lane::Main, &frame(b"again"), SOON)
+        .ask(peer(&a), Lane::Main, &frame(b"again"), TIMEOUT)
         .await
         .unwrap_or_default();
     others[0]
         .0
-        .ask(peer(&a), Lane::Main, &frame(b"again"), SOON)
+        .ask(peer(&a), Lane::Main, &frame(b"again"), TIMEOUT)
         .await
         .unwrap();
 }
@@ -353,7 +361,7 @@ async fn a_stream_of_plain_bytes_keeps_its_connection_busy() {
     let (read, mut write) = stream.into_halves();
     let (mut their_read, mut their_write) = theirs.into_halves();
     drop(read);
-    // Half a stream is still a stream: the idle connections make room, this one stays.
+    // One open half keeps the connection busy, so an idle one is evicted instead.
     for (other, _) in &others[1..] {
         a.link(peer(other), Lane::Main).await.unwrap();
     }
@@ -364,7 +372,7 @@ async fn a_stream_of_plain_bytes_keeps_its_connection_busy() {
     their_read.read_to_end(&mut got).await.unwrap();
     assert_eq!(got, b"no frame at all");
     assert!(their_write.write_all(&[0; 64]).await.is_err());
-    // Now nothing is open on it any more, and it makes room too.
+    // Without open streams, the connection can be evicted.
     a.link(peer(&others[1].0), Lane::Main).await.unwrap();
     first = a.link(peer(&others[0].0), Lane::Main).await.unwrap();
     assert_eq!(a.counts().evicted, 3);
@@ -372,27 +380,27 @@ async fn a_stream_of_plain_bytes_keeps_its_connection_busy() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stranger_joins_only_while_it_may_and_both_ends_share_a_secret() {
+async fn the_join_lane_can_be_closed_and_exports_a_shared_secret() {
     let open = Arc::new(AtomicBool::new(true));
-    let (door, members) = (open.clone(), roster(&[1]));
-    let mut with_door = config(1, &members);
-    with_door.trust.joins = Arc::new(move || door.load(Ordering::Relaxed));
-    let (a, mut arrivals) = start(with_door);
-    let (stranger, _s) = start(Config {
+    let (flag, members) = (open.clone(), roster(&[1]));
+    let mut joinable = config(1, &members);
+    joinable.trust.joins = Arc::new(move || flag.load(Ordering::Relaxed));
+    let (a, mut arrivals) = start(joinable);
+    let (outsider, _s) = start(Config {
         cluster: 0,
         ..config(9, &roster(&[]))
     });
-    let link = stranger.join(a.local_addr().unwrap()).await.unwrap();
+    let link = outsider.join(a.local_addr().unwrap()).await.unwrap();
     assert_eq!(link.peer(), a.node());
     let mut stream = link.open().await.unwrap();
     stream.send(1, b"token").await.unwrap();
-    let theirs: Stream = tokio::time::timeout(SOON, arrivals.streams.recv())
+    let theirs: Stream = tokio::time::timeout(TIMEOUT, arrivals.streams.recv())
         .await
         .unwrap()
         .unwrap();
     assert_eq!(
         (theirs.lane(), theirs.peer()),
-        (Lane::Join, stranger.node())
+        (Lane::Join, outsider.node())
     );
     assert_eq!(
         theirs.link().export(b"join").unwrap(),
@@ -402,23 +410,23 @@ async fn a_stranger_joins_only_while_it_may_and_both_ends_share_a_secret() {
         link.export(b"join").unwrap(),
         link.export(b"other").unwrap()
     );
-    // What it may say is little; what it is told may be a whole ledger.
+    // A joining node may receive a whole ledger, far above its own sending limit.
     let mut theirs = theirs;
     let ledger = vec![7; 900 << 10];
-    let (told, heard) = tokio::join!(theirs.send(2, &ledger), stream.recv());
-    told.unwrap();
-    assert_eq!(heard.unwrap().unwrap().payload(), ledger);
-    // By the front door it does not come in.
+    let (sent, received) = tokio::join!(theirs.send(2, &ledger), stream.recv());
+    sent.unwrap();
+    assert_eq!(received.unwrap().unwrap().payload(), ledger);
+    // The main lane still rejects unknown keys.
     let (impostor, _i) = start(config(8, &roster(&[1, 8])));
     assert!(
         impostor
-            .ask(peer(&a), Lane::Main, &frame(b"x"), SOON)
+            .ask(peer(&a), Lane::Main, &frame(b"x"), TIMEOUT)
             .await
             .is_err()
     );
     open.store(false, Ordering::Relaxed);
     let (late, _l) = start(config(7, &roster(&[])));
-    let shut = async {
+    let rejected = async {
         late.join(a.local_addr().unwrap())
             .await?
             .open()
@@ -426,5 +434,10 @@ async fn a_stranger_joins_only_while_it_may_and_both_ends_share_a_secret() {
             .recv()
             .await
     };
-    assert!(tokio::time::timeout(SOON, shut).await.unwrap().is_err());
+    assert!(
+        tokio::time::timeout(TIMEOUT, rejected)
+            .await
+            .unwrap()
+            .is_err()
+    );
 }

@@ -1,4 +1,4 @@
-//! Endpoints on loopback, for the tests beside this.
+//! Helpers that start endpoints on loopback.
 
 #![allow(
     dead_code,
@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 pub const CLUSTER: u64 = 0xfeed;
-pub const SOON: Duration = Duration::from_secs(10);
+pub const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub type Roster = Arc<Mutex<Vec<NodeId>>>;
 
@@ -55,7 +55,7 @@ pub fn peer(endpoint: &Endpoint) -> Peer {
     }
 }
 
-/// Answers each frame with its own payload.
+/// Echoes every frame.
 pub fn echo(mut arrivals: Arrivals) {
     tokio::spawn(async move {
         while let Some(mut stream) = arrivals.streams.recv().await {
@@ -73,12 +73,12 @@ pub fn frame(payload: &[u8]) -> Vec<u8> {
     wire::frame(7, CLUSTER, payload).unwrap()
 }
 
-pub async fn until(what: impl Fn() -> bool) {
+pub async fn until(condition: impl Fn() -> bool) {
     for _ in 0..1000 {
-        if what() {
+        if condition() {
             return;
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    panic!("it did not happen");
+    panic!("timed out waiting for the condition");
 }
