@@ -1,5 +1,5 @@
-//! What foca's packets look like: each part is its length in two bytes and its bytes in the house
-//! encoding. So a packet can be taken apart, and members of whom nobody may speak left out.
+//! The encoding of foca's packets. Each part is a 2-byte length and a value in Hale's wire format,
+//! so that a packet can be split and its unauthorized members removed.
 
 use crate::identity::Id;
 use bytes::{Buf, BufMut};
@@ -60,12 +60,12 @@ impl Codec<Id> for WireCodec {
     }
 }
 
-/// From whom and to whom a packet is, and what it wants.
+/// Decodes a packet's source, destination and message.
 pub(crate) fn header(packet: &[u8]) -> Result<Header<Id>, WireError> {
     take(packet)
 }
 
-/// A packet without the members that are not `admitted`.
+/// Returns the packet without the members that are not `admitted`.
 pub(crate) fn filter(
     packet: &[u8],
     mut admitted: impl FnMut(&Id) -> bool,
@@ -95,8 +95,8 @@ pub(crate) fn filter(
     Ok(out)
 }
 
-/// The third party that a message speaks of, if it does.
-pub(crate) fn third(message: &Message<Id>) -> Option<&Id> {
+/// Returns the third node named by an indirect probe.
+pub(crate) fn third_party(message: &Message<Id>) -> Option<&Id> {
     match message {
         Message::PingReq { target, .. } | Message::IndirectAck { target, .. } => Some(target),
         Message::IndirectPing { origin, .. } | Message::ForwardedAck { origin, .. } => Some(origin),

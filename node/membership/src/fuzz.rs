@@ -1,5 +1,4 @@
-//! What reads bytes from outside here, to be held against hostile ones: gossip, and what strangers
-//! and members say to each other at joining.
+//! Fuzz targets for the parsers of gossip and join messages.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -11,16 +10,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// All of them.
+/// The crate's fuzz targets.
 pub const PARSERS: &[Parser] = &[
     Parser {
         name: "gossip_packet",
-        seeds: || heard().0,
+        seeds: || sample_traffic().0,
         feed: packet,
     },
     Parser {
         name: "gossip_exchange",
-        seeds: || vec![heard().1],
+        seeds: || vec![sample_traffic().1],
         feed: exchange,
     },
     Parser {
@@ -63,24 +62,24 @@ fn member(n: u8) -> Membership {
     Membership::new(settings, &profile).unwrap()
 }
 
-/// What the first node hears, packets and an exchange, until two know each other.
-fn heard() -> (Vec<Vec<u8>>, Vec<u8>) {
+/// Returns the packets and the state exchange that node 1 receives while node 2 joins.
+fn sample_traffic() -> (Vec<Vec<u8>>, Vec<u8>) {
     let (mut first, mut second) = (member(1), member(2));
     let mut now = Duration::ZERO;
     let mut waiting = second.on(now, Event::Join(vec![contact(1)]));
     let mut packets = vec![];
     for _ in 0..40 {
         now += Duration::from_millis(250);
-        let mut answers = vec![];
+        let mut responses = vec![];
         for effect in waiting.drain(..) {
             if let Effect::Send { bytes, .. } = effect {
                 packets.push(bytes.clone());
                 let from = key(2).node_id();
-                answers.extend(first.on(now, Event::Packet { from, bytes }));
+                responses.extend(first.on(now, Event::Packet { from, bytes }));
             }
         }
-        answers.extend(first.on(now, Event::Tick));
-        for effect in answers {
+        responses.extend(first.on(now, Event::Tick));
+        for effect in responses {
             if let Effect::Send { bytes, .. } = effect {
                 let from = key(1).node_id();
                 waiting.extend(second.on(now, Event::Packet { from, bytes }));
@@ -91,8 +90,8 @@ fn heard() -> (Vec<Vec<u8>>, Vec<u8>) {
     (packets, second.everything().unwrap())
 }
 
-/// Goes on for some rounds; what is sent stays a packet.
-fn go_on(member: &mut Membership, event: Event) {
+/// Applies an event and several ticks, and checks the size of each outgoing packet.
+fn run(member: &mut Membership, event: Event) {
     let mut effects = member.on(Duration::from_secs(1), event);
     for n in 2..8 {
         effects.extend(member.on(Duration::from_secs(n), Event::Tick));
@@ -107,11 +106,11 @@ fn go_on(member: &mut Membership, event: Event) {
 
 fn packet(bytes: &[u8]) {
     let (from, bytes) = (key(2).node_id(), bytes.to_vec());
-    go_on(&mut member(1), Event::Packet { from, bytes });
+    run(&mut member(1), Event::Packet { from, bytes });
 }
 
 fn exchange(bytes: &[u8]) {
-    go_on(&mut member(1), Event::Everything(bytes.to_vec()));
+    run(&mut member(1), Event::Everything(bytes.to_vec()));
 }
 
 fn joining() -> Vec<Vec<u8>> {
@@ -142,17 +141,17 @@ mod tests {
     use hale_hostile::hold_for;
 
     #[test]
-    fn a_packet_may_be_anything() {
+    fn handles_arbitrary_packets() {
         hold_for(&PARSERS[0], 96);
     }
 
     #[test]
-    fn what_a_peer_says_that_it_knows_may_be_anything() {
+    fn handles_arbitrary_state_exchanges() {
         hold_for(&PARSERS[1], 96);
     }
 
     #[test]
-    fn what_a_stranger_says_may_be_anything() {
+    fn handles_arbitrary_join_messages() {
         hold_for(&PARSERS[2], 384);
     }
 }

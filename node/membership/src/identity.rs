@@ -1,40 +1,38 @@
-//! A member's identity in gossip: which node, where, and which of its lives. The node signs it, so
-//! that nobody can say of another where it is, or speak of a later life of it than it has begun.
+//! A member's gossip identity: its node ID, address and incarnation. The node signs it, so other
+//! members can forge neither its address nor a later incarnation.
 
 use hale_model::{Keypair, NodeId, Signature};
 use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, SocketAddr};
 
-/// No life began before this, 2025-01-01, in milliseconds since the epoch: a clock that says less
-/// was not set yet.
-const FIRST_LIFE_MS: u64 = 1_735_689_600_000;
-/// So far beyond a node's clock, in milliseconds, the lives of others may begin: ten years. It need
-/// not be narrow, as each only numbers its own; it keeps the last number from being reached, after
-/// which a node could never be believed again.
+/// 2025-01-01 in Unix milliseconds. A clock that reads earlier has not been set.
+const MIN_CLOCK_MS: u64 = 1_735_689_600_000;
+/// How far an incarnation may be ahead of the local clock: 10 years. The limit can be loose because
+/// each node numbers only its own. It keeps a node from reaching the maximum value, which no later
+/// incarnation could supersede.
 const MAX_AHEAD_MS: u64 = 10 * 365 * 24 * 3_600_000;
 
-/// The latest life that is believed where the clock says `now_ms`; both in milliseconds since the
-/// epoch.
+/// Returns the highest incarnation accepted at `now_ms`. Both are in Unix milliseconds.
 pub const fn latest_life(now_ms: u64) -> u64 {
-    let now_ms = if now_ms < FIRST_LIFE_MS {
-        FIRST_LIFE_MS
+    let now_ms = if now_ms < MIN_CLOCK_MS {
+        MIN_CLOCK_MS
     } else {
         now_ms
     };
     now_ms.saturating_add(MAX_AHEAD_MS)
 }
 
-/// A node and where it is reached.
+/// A node and its address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Contact {
-    /// Who.
+    /// The node's ID.
     pub node: NodeId,
-    /// Where.
+    /// The node's UDP address.
     pub addr: SocketAddr,
 }
 
-/// A contact in one of its lives. The later life wins; it begins with the node's start time, so
-/// a node that was restarted, or moved, is believed at once.
+/// One incarnation of a contact. The higher incarnation wins. Numbering starts at the node's start
+/// time, so a restarted or moved node is accepted immediately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Id {
     pub(crate) contact: Contact,
@@ -54,7 +52,7 @@ fn signing_bytes(addr: SocketAddr, incarnation: u64) -> Vec<u8> {
 }
 
 impl Id {
-    /// The identity of the key's node.
+    /// Creates the signed identity of the key's node.
     pub(crate) fn sign(addr: SocketAddr, incarnation: u64, key: &Keypair) -> Self {
         Self {
             contact: Contact {
@@ -66,8 +64,8 @@ impl Id {
         }
     }
 
-    /// Whom to speak to where it is not known which life it lives. It is never spoken of.
-    pub(crate) const fn unknown_life(contact: Contact) -> Self {
+    /// Returns a destination whose incarnation is unknown. It is unsigned and never gossiped.
+    pub(crate) const fn unknown_incarnation(contact: Contact) -> Self {
         Self {
             contact,
             incarnation: 0,
@@ -75,15 +73,15 @@ impl Id {
         }
     }
 
-    /// Whether the node itself has said so.
-    pub(crate) fn is_genuine(&self) -> bool {
-        let said = signing_bytes(self.contact.addr, self.incarnation);
-        self.contact.node.verify(&said, &self.signature).is_ok()
+    /// Returns whether the node itself signed this identity.
+    pub(crate) fn is_authentic(&self) -> bool {
+        let message = signing_bytes(self.contact.addr, self.incarnation);
+        self.contact.node.verify(&message, &self.signature).is_ok()
     }
 
-    /// Whether this life replaces the other of the same node.
+    /// Returns whether this identity supersedes another of the same node.
     pub(crate) fn is_after(&self, other: &Self) -> bool {
-        // Of two that a node has numbered alike one has to win, everywhere the same.
+        // Every member must break ties between equal incarnations the same way.
         let rank = |id: &Self| (id.incarnation, id.contact.addr, *id.signature.as_bytes());
         rank(self) > rank(other)
     }
@@ -92,7 +90,7 @@ impl Id {
 impl foca::Identity for Id {
     type Addr = NodeId;
 
-    /// A new life has to be signed: [`crate::Membership`] begins it.
+    /// Declines, because [`crate::Membership`] must sign each new incarnation.
     fn renew(&self) -> Option<Self> {
         None
     }
@@ -112,24 +110,24 @@ mod tests {
     use hale_model::wire;
 
     #[test]
-    fn only_what_the_node_has_signed_is_genuine() {
+    fn altered_identities_fail_verification() {
         let key = Keypair::from_seed(&[1; 32]);
         for addr in ["10.0.0.1:7118", "[fd00::1]:7118"] {
             let id = Id::sign(addr.parse().unwrap(), 7, &key);
             let read: Id = wire::decode(&wire::encode(&id).unwrap()).unwrap();
-            assert!(read.is_genuine() && read == id);
+            assert!(read.is_authentic() && read == id);
             let (mut moved, mut later, mut other) = (id, id, id);
             moved.contact.addr.set_port(7119);
             later.incarnation += 1;
             other.contact.node = Keypair::from_seed(&[2; 32]).node_id();
-            for forged in [moved, later, other, Id::unknown_life(id.contact)] {
-                assert!(!forged.is_genuine(), "{forged:?}");
+            for forged in [moved, later, other, Id::unknown_incarnation(id.contact)] {
+                assert!(!forged.is_authentic(), "{forged:?}");
             }
         }
     }
 
     #[test]
-    fn the_last_number_is_never_believed_and_an_unset_clock_believes_the_others() {
+    fn the_incarnation_limit_is_finite_and_tolerates_an_unset_clock() {
         let year_2026 = 1_767_225_600_000;
         assert!(latest_life(0) > year_2026);
         assert!(latest_life(year_2026) < 2 * year_2026);

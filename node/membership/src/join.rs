@@ -1,9 +1,9 @@
-//! How a stranger becomes a member: a one-time token, and the proofs over one TLS connection that
-//! both ends know it. Values and checks only; the bytes travel elsewhere.
+//! The join protocol: a one-time token, and mutual proofs of it over one TLS connection. This
+//! module defines the messages and checks, and performs no I/O.
 //!
-//! The ledger holds a token's verifier, the hash of its secret. Each end shows an HMAC under the
-//! verifier of what it says and of the connection's exported keys (RFC 8446 section 7.5): a false
-//! seed can't make one, and what an eavesdropper hears proves nothing on another connection.
+//! The ledger stores a token's verifier, the hash of its secret. Each end sends an HMAC, keyed with
+//! the verifier, of its message and the connection's exported keying material (RFC 8446 section
+//! 7.5). An impostor cannot compute one, and a captured proof is invalid on another connection.
 
 use hale_model::{Digest, HostName, NodeId, wire};
 use serde::{Deserialize, Serialize};
@@ -14,21 +14,21 @@ use std::time::Duration;
 
 /// The label under which the connection's keys are exported for the proofs.
 pub const EXPORT_LABEL: &[u8] = b"EXPORTER-hale-join-v1";
-/// Clocks further apart than this are refused: records would tell wrong times.
+/// The maximum clock difference. A larger one would put wrong times in audit records.
 pub const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60);
-/// The version of what is said here.
+/// The protocol version.
 const VERSION: u16 = 1;
 const SECRET_BYTES: usize = 32;
 
-/// A token as it is handed to an operator: `ID.SECRET`.
+/// A join token, which operators see as `ID.SECRET`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct JoinToken {
-    /// Which token; no secret.
+    /// The token's public ID.
     pub id: String,
     secret: [u8; SECRET_BYTES],
 }
 
-/// Why a text is no token.
+/// The error for a malformed token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "not a join token: expected tok_…, a dot and 64 hexadecimal digits; run `hale token \
@@ -43,19 +43,19 @@ impl fmt::Debug for JoinToken {
 }
 
 impl JoinToken {
-    /// A token of this id and secret, which must come from the system's randomness.
+    /// Creates a token. The secret must come from the system's random number generator.
     pub fn new(id: impl Into<String>, secret: [u8; SECRET_BYTES]) -> Self {
         let id = id.into();
         Self { id, secret }
     }
 
-    /// The text for the operator. It is shown once and kept nowhere.
+    /// Returns the text for the operator, which is shown once and never stored.
     pub fn reveal(&self) -> String {
         let hex: String = self.secret.iter().map(|b| format!("{b:02x}")).collect();
         format!("{}.{hex}", self.id)
     }
 
-    /// What the ledger keeps: enough to check a proof, not to show the token.
+    /// Returns the hash that the ledger stores. It verifies proofs without revealing the token.
     pub fn verifier(&self) -> Digest {
         Digest::of_parts(&[b"hale-token-v1\0", &self.secret])
     }
@@ -66,22 +66,22 @@ impl FromStr for JoinToken {
 
     fn from_str(text: &str) -> Result<Self, NotAToken> {
         let (id, hex) = text.trim().split_once('.').ok_or(NotAToken)?;
-        let known = id.strip_prefix("tok_").ok_or(NotAToken)?;
+        let suffix = id.strip_prefix("tok_").ok_or(NotAToken)?;
         let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
-        if known.is_empty() || known.len() > 32 || !known.chars().all(is_plain) {
+        if suffix.is_empty() || suffix.len() > 32 || !suffix.chars().all(is_plain) {
             return Err(NotAToken);
         }
-        // A digest's text is 32 bytes of lower-case hexadecimal: the same strictness serves here.
+        // Reuse the digest parser, which accepts exactly 32 bytes of lower-case hexadecimal.
         let secret: Digest = format!("sha256:{hex}").parse().map_err(|_| NotAToken)?;
         Ok(Self::new(id, *secret.as_bytes()))
     }
 }
 
-/// What a stranger says first.
+/// The first message of a joining node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     version: u16,
-    /// By which token it wants in.
+    /// The ID of its token.
     pub token: String,
     /// Its host's name.
     pub host: HostName,
@@ -91,33 +91,33 @@ pub struct Hello {
     pub clock_ms: i64,
 }
 
-/// What a member gives a stranger that it let in.
+/// A member's response to an admitted node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
-    /// The cluster's number.
+    /// The cluster ID.
     pub cluster: u64,
     /// The member's wall clock, in milliseconds since the epoch.
     pub clock_ms: i64,
-    /// From where the stranger was seen to come.
+    /// The joining node's address, as the member observed it.
     pub seen_at: IpAddr,
-    /// Where other members are.
+    /// The addresses of other members.
     pub contacts: Vec<(NodeId, SocketAddr)>,
-    /// The ledger's state, as the consensus reads it.
+    /// The encoded ledger state.
     pub copy: Vec<u8>,
 }
 
-/// Why a member lets a stranger not in.
+/// The reason for rejecting a joining node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
-    /// What was said is of another version.
+    /// The protocol versions differ.
     #[error(
         "the member uses join protocol version {theirs}, but this binary uses {ours}; use the \
          same release"
     )]
     Version {
-        /// The member's.
+        /// The member's version.
         theirs: u16,
-        /// The stranger's.
+        /// The joining node's version.
         ours: u16,
     },
     /// There is no such token.
@@ -126,13 +126,13 @@ pub enum Rejection {
          `hale token create`"
     )]
     UnknownToken(String),
-    /// The secret is not the token's.
+    /// The secret does not match the token.
     #[error("wrong secret for token {0}; copy the full output of `hale token create`")]
     WrongSecret(String),
-    /// It ran out or was revoked.
+    /// The token has expired or was revoked.
     #[error("token {0} has expired or was revoked; create a new one with `hale token create`")]
     Expired(String),
-    /// It let in as many as it was made for.
+    /// The token has no uses left.
     #[error("token {0} is used up; create a new one with `hale token create --uses N`")]
     UsedUp(String),
     /// The clocks are too far apart.
@@ -141,7 +141,7 @@ pub enum Rejection {
          makestep, timedatectl) and join again"
     )]
     Clock {
-        /// By how much.
+        /// The difference in seconds.
         seconds: u64,
         /// `ahead of` or `behind`.
         direction: String,
@@ -149,13 +149,13 @@ pub enum Rejection {
     /// The ledger refused.
     #[error("{0}")]
     Refused(String),
-    /// It can't be done now.
+    /// The member temporarily cannot admit nodes.
     #[error("the member cannot accept new nodes now: {0}; retry, or use another seed")]
     Unavailable(String),
 }
 
 impl Hello {
-    /// What a stranger says.
+    /// Creates the message for the current protocol version.
     pub fn new(token: &JoinToken, host: HostName, release: &str, clock_ms: i64) -> Self {
         Self {
             version: VERSION,
@@ -166,10 +166,10 @@ impl Hello {
         }
     }
 
-    /// What a member checks before it looks at the token.
+    /// Performs the checks that precede token verification.
     ///
     /// # Errors
-    /// If the version is another, or the clocks are too far apart.
+    /// Fails if the versions differ or the clocks are too far apart.
     pub fn check(&self, clock_ms: i64) -> Result<(), Rejection> {
         if self.version != VERSION {
             let (theirs, ours) = (VERSION, self.version);
@@ -179,13 +179,13 @@ impl Hello {
     }
 }
 
-/// Whether two clocks are close enough; told from the side of the first.
+/// Checks the skew between two clocks. The error describes the first relative to the second.
 ///
 /// # Errors
-/// If they are more than [`MAX_CLOCK_SKEW`] apart.
+/// Fails if they are more than [`MAX_CLOCK_SKEW`] apart.
 pub fn check_clocks(own_ms: i64, theirs_ms: i64) -> Result<(), Rejection> {
-    let apart = own_ms.abs_diff(theirs_ms);
-    if u128::from(apart) <= MAX_CLOCK_SKEW.as_millis() {
+    let skew = own_ms.abs_diff(theirs_ms);
+    if u128::from(skew) <= MAX_CLOCK_SKEW.as_millis() {
         return Ok(());
     }
     let direction = if own_ms > theirs_ms {
@@ -194,30 +194,30 @@ pub fn check_clocks(own_ms: i64, theirs_ms: i64) -> Result<(), Rejection> {
         "behind"
     };
     Err(Rejection::Clock {
-        seconds: apart / 1000,
+        seconds: skew / 1000,
         direction: direction.into(),
     })
 }
 
-/// Which end shows a proof: one can't be shown back as the other.
+/// The sender of a proof. It is part of the HMAC, so a proof cannot be reflected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
-    /// Who wants in.
+    /// The joining node.
     Joiner,
-    /// Who lets in.
+    /// The admitting member.
     Member,
 }
 
-/// The proof that an end knows the token, over what it says and the connection it says it on.
-pub fn proof(verifier: &Digest, end: End, exported: &[u8; 32], said: &[u8]) -> Digest {
+/// Computes a proof of the token that is bound to a message and a connection.
+pub fn proof(verifier: &Digest, end: End, exported: &[u8; 32], message: &[u8]) -> Digest {
     let label: &[u8] = match end {
         End::Joiner => b"hale-join-stranger-v1\0",
         End::Member => b"hale-join-member-v1\0",
     };
-    Digest::keyed(verifier.as_bytes(), &[label, exported, said])
+    Digest::keyed(verifier.as_bytes(), &[label, exported, message])
 }
 
-/// What is said with its proof.
+/// A message with its proof.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proven {
     /// The encoded [`Hello`] or [`Welcome`].
@@ -226,33 +226,33 @@ pub struct Proven {
 }
 
 impl Proven {
-    /// Encodes and proves.
+    /// Encodes a message and adds its proof.
     ///
     /// # Errors
-    /// If it is too large to be encoded.
+    /// Fails if the message is too large to encode.
     pub fn new<T: Serialize>(
-        what: &T,
+        message: &T,
         verifier: &Digest,
         end: End,
         exported: &[u8; 32],
     ) -> Result<Self, wire::WireError> {
-        let said = wire::encode(what)?;
+        let said = wire::encode(message)?;
         let proof = proof(verifier, end, exported, &said);
         Ok(Self { said, proof })
     }
 
-    /// Whether the other end knows the token.
+    /// Returns whether the proof shows that the other end knows the token.
     pub fn holds(&self, verifier: &Digest, end: End, exported: &[u8; 32]) -> bool {
         proof(verifier, end, exported, &self.said).same_as(&self.proof)
     }
 }
 
-/// What a member answers.
+/// A member's response to a [`Hello`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// Come in: a [`Welcome`].
+    /// The node is admitted; the message is a [`Welcome`].
     Welcome(Proven),
-    /// Stay out.
+    /// The node is rejected.
     Rejected(Rejection),
 }
 
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_read_as_it_was_shown_and_nothing_else_is() {
+    fn tokens_round_trip_and_malformed_ones_are_rejected() {
         let text = token().reveal();
         assert_eq!(text.parse::<JoinToken>().unwrap(), token());
         assert_eq!(format!("{:?}", token()), "JoinToken(tok_abc123.…)");
@@ -283,22 +283,22 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_holds_for_its_token_its_end_its_connection_and_its_words_alone() {
+    fn a_proof_is_bound_to_its_token_sender_connection_and_message() {
         let (v, x) = (token().verifier(), [1; 32]);
         let hello = Hello::new(&token(), HostName::new("a").unwrap(), "1", 0);
-        let said = Proven::new(&hello, &v, End::Joiner, &x).unwrap();
-        assert!(said.holds(&v, End::Joiner, &x));
-        assert!(!said.holds(&v, End::Member, &x));
-        assert!(!said.holds(&v, End::Joiner, &[2; 32]));
+        let proven = Proven::new(&hello, &v, End::Joiner, &x).unwrap();
+        assert!(proven.holds(&v, End::Joiner, &x));
+        assert!(!proven.holds(&v, End::Member, &x));
+        assert!(!proven.holds(&v, End::Joiner, &[2; 32]));
         let other = JoinToken::new("tok_abc123", [8; 32]).verifier();
-        assert!(!said.holds(&other, End::Joiner, &x));
-        let mut changed = said.clone();
+        assert!(!proven.holds(&other, End::Joiner, &x));
+        let mut changed = proven.clone();
         changed.said[3] ^= 1;
         assert!(!changed.holds(&v, End::Joiner, &x));
     }
 
     #[test]
-    fn clocks_far_apart_are_told_which_way() {
+    fn a_clock_skew_error_states_the_direction() {
         assert!(check_clocks(0, 60_000).is_ok());
         let ahead = check_clocks(3_600_000, 0).unwrap_err().to_string();
         assert!(ahead.contains("3600 s ahead of"), "{ahead}");

@@ -24,19 +24,19 @@ pub use membership::{
 pub use profile::{MAX_PROFILE_BYTES, Profile, Tip};
 pub use tuning::Tuning;
 
-/// What can go wrong.
+/// A membership error.
 #[derive(Debug, thiserror::Error)]
 pub enum MembershipError {
-    /// A profile is too large to ride a packet.
+    /// The profile does not fit in a packet.
     #[error(
         "the node's profile has {bytes} bytes; the limit is {MAX_PROFILE_BYTES}. Use fewer or \
          shorter tags"
     )]
     ProfileTooLarge {
-        /// How many it takes.
+        /// The encoded size.
         bytes: usize,
     },
-    /// A value can't be encoded, or bytes are not what they should be.
+    /// Encoding or decoding failed.
     #[error("cannot decode a gossip exchange")]
     Wire(#[from] hale_model::wire::WireError),
 }

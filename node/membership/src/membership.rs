@@ -1,8 +1,8 @@
-//! The driver: one value that owns foca and its timers.
+//! The membership state machine, which owns foca and its timers.
 
-mod acquaint;
 mod claims;
 mod pace;
+mod preformed;
 #[cfg(test)]
 mod tests;
 
@@ -22,146 +22,145 @@ use std::time::Duration;
 
 /// The largest packet, in bytes; with the transport's first byte it fits one QUIC datagram.
 pub const MAX_PACKET_BYTES: usize = 1149;
-/// How often seeds are asked while there is nobody else: the first pause, and the longest.
-const SEED_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
-/// So many wrong profiles in one exchange are taken for mistakes: of nodes that were removed a moment
-/// ago, or not heard of yet.
-const MAX_WRONG_PROFILES: u64 = 64;
-/// About so many of all members look after one that is said to be down.
-const LOOK_AFTER: usize = 8;
-/// How often, and whom, a node greets whose rejoining nobody has answered.
+/// The initial and maximum delay between announcements to the seeds while no member is known.
+const SEED_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
+/// The number of invalid profiles tolerated per exchange. An honest peer can send some, for nodes
+/// that were just removed or are not known here yet.
+const MAX_INVALID_PROFILES: u64 = 64;
+/// The approximate number of members that contact a node after it is declared down.
+const DOWN_CHECK_FANOUT: usize = 8;
+/// The interval and fan-out of announcements while a rejoin has had no response.
 const REJOIN: (Duration, usize) = (Duration::from_secs(1), 3);
-/// The most seeds.
 const MAX_SEEDS: usize = 64;
 
-/// Whether a node may be spoken of: it is on the roster.
+/// Returns whether a node is on the roster and may therefore appear in gossip.
 pub type Admit = Arc<dyn Fn(&NodeId) -> bool + Send + Sync>;
 
-/// What a membership is given.
+/// The configuration of a [`Membership`].
 #[derive(Clone)]
 pub struct Settings {
     /// The node's key: it signs the profile.
     pub key: Keypair,
-    /// Where others reach this node.
+    /// This node's advertised address.
     pub addr: SocketAddr,
-    /// When this node was started, in milliseconds since the epoch: a later start wins over what
-    /// is told of an earlier one. Others believe none that is beyond their [`latest_life`].
+    /// This node's start time in Unix milliseconds, which supersedes gossip about earlier starts.
+    /// Peers reject a value beyond their [`latest_life`].
     pub started_ms: u64,
-    /// For the choice of whom to probe.
+    /// The random seed for choosing probe targets.
     pub seed: u64,
-    /// Whether a node may be spoken of.
+    /// The roster check.
     pub admit: Admit,
-    /// How fast.
+    /// The timing parameters.
     pub tuning: Tuning,
 }
 
-/// What happens to a membership.
+/// An input to the state machine.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
     /// Time has passed.
     Tick,
-    /// A packet came from a peer whose key the transport has proven.
+    /// A packet arrived from a peer that the transport has authenticated.
     Packet {
-        /// Whose.
+        /// The sender.
         from: NodeId,
         /// The packet.
         bytes: Vec<u8>,
     },
-    /// Joins through any of these; they are asked until one is known to be alive.
+    /// Joins through these seeds, retrying until a live member is known.
     Join(Vec<Contact>),
-    /// What a peer knows ([`Membership::everything`]), after an [`Effect::Exchange`].
+    /// A peer's full state ([`Membership::everything`]), after an [`Effect::Exchange`].
     Everything(Vec<u8>),
-    /// This node's profile is now this.
+    /// This node's profile changed.
     Profile(Profile),
-    /// A node is off the roster: it is down, whatever it says.
+    /// A node was removed from the roster and counts as down even if it responds.
     Evict(NodeId),
-    /// This node leaves, and says so.
+    /// This node announces that it is leaving.
     Leave,
 }
 
-/// What is to be done.
+/// An action or notification for the caller.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
     /// Send a packet; it may get lost.
     Send {
-        /// To whom.
+        /// The destination.
         to: Contact,
         /// At most [`MAX_PACKET_BYTES`].
         bytes: Vec<u8>,
     },
     /// Exchange [`Membership::everything`] with a peer over a stream, both ways.
     Exchange {
-        /// With whom.
+        /// The peer.
         with: Contact,
     },
-    /// A member is alive that was not, or has a new address or life.
+    /// A member came up, or has a new address or incarnation.
     Up(Contact),
     /// A member is down.
     Down(Contact),
-    /// The others thought that this node was down; it has a new incarnation.
+    /// This node was declared down and has started a new incarnation.
     Rejoined {
         /// The incarnation.
         incarnation: u64,
     },
 }
 
-/// How a member is.
+/// A member's liveness.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// It answers.
+    /// The member responds.
     Alive,
-    /// It did not answer; it has time to.
+    /// The member missed a probe and can still refute the suspicion.
     Suspect,
-    /// It did not answer in time, or has left.
+    /// The member did not refute a suspicion in time, or has left.
     Down,
 }
 
 /// A member as gossip sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// Who and where.
+    /// Its ID and address.
     pub contact: Contact,
-    /// Which of its lives.
+    /// Its current incarnation.
     pub incarnation: u64,
-    /// How it is.
+    /// Its liveness.
     pub state: State,
-    /// What it says of itself, if that was heard yet.
+    /// Its profile, if one has been received.
     pub profile: Option<Profile>,
 }
 
 /// Counts since the start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Counts {
-    /// Packets taken in.
+    /// Packets received.
     pub packets_in: u64,
     /// Packets to send.
     pub packets_out: u64,
-    /// Their bytes.
+    /// Bytes to send.
     pub bytes_out: u64,
-    /// Packets refused: not from whom they say, not for us, malformed, too large.
+    /// Packets rejected for a wrong source or destination, or as malformed or too large.
     pub refused_packets: u64,
-    /// Members left out of packets: on no roster, or too many.
+    /// Members dropped from packets because they are not on the roster or exceed the limit.
     pub refused_members: u64,
-    /// Identities of members, with address and life, that their nodes have not signed, or that
-    /// begin beyond all clocks. What comes with one that is not signed is refused with it.
+    /// Identities with an invalid signature or an incarnation too far in the future. An invalid
+    /// signature also rejects the rest of its message.
     pub refused_identities: u64,
-    /// Profiles refused: a stranger's, or with a wrong signature.
+    /// Profiles rejected for an unknown node or an invalid signature.
     pub refused_profiles: u64,
-    /// How often this node itself took a member that did not answer for a suspect.
+    /// Suspicions that this node raised after a failed probe.
     pub suspicions: u64,
 }
 
-/// All that a node knows, for an exchange.
+/// The payload of a full state exchange.
 #[derive(Serialize, Deserialize)]
-struct Everything {
+struct FullState {
     members: Vec<foca::Member<Id>>,
     profiles: Vec<Vec<u8>>,
 }
 
 type Runtime = AccumulatingRuntime<Id>;
 
-/// Who is alive, as gossip sees it.
+/// Tracks the liveness of members through gossip.
 pub struct Membership {
     settings: Settings,
     foca: Foca<Id, WireCodec, SplitMix, Profiles>,
@@ -170,37 +169,37 @@ pub struct Membership {
     rng: SplitMix,
     now: Duration,
     seeds: Vec<Contact>,
-    seed_pause: Duration,
-    /// When the seeds are asked next.
+    seed_delay: Duration,
+    /// The time of the next announcement to the seeds.
     seeds_at: Duration,
-    /// When everything is exchanged next.
+    /// The time of the next full state exchange.
     exchange_at: Duration,
     profiles: Profiles,
-    /// What this node says of itself.
+    /// This node's profile.
     profile: Profile,
-    /// Signed and waiting to be told.
-    unsaid: Option<Vec<u8>>,
-    /// When the profile may be told again.
-    quiet_until: Duration,
-    said: u64,
+    /// A signed profile that has not been broadcast yet.
+    pending_profile: Option<Vec<u8>>,
+    /// The earliest time of the next profile broadcast.
+    next_broadcast_at: Duration,
+    profile_version: u64,
     /// The size that foca is tuned for.
     tuned_for: usize,
     has_left: bool,
-    /// Whether anybody has been heard since this node last took up a new life.
-    is_heard: bool,
-    /// The others take this life of this node for down.
-    is_disowned: bool,
-    /// The latest life of this node that others have on record.
-    on_record: u64,
+    /// Whether any peer has responded since this incarnation began.
+    has_contact: bool,
+    /// Whether peers have declared this incarnation down.
+    is_declared_down: bool,
+    /// The highest incarnation of this node that peers have reported.
+    reported_incarnation: u64,
     counts: Counts,
     pace: pace::Pace,
 }
 
 impl Membership {
-    /// A node that knows nobody yet.
+    /// Creates a node that knows no other members.
     ///
     /// # Errors
-    /// If the profile is too large.
+    /// Fails if the profile is too large.
     pub fn new(settings: Settings, profile: &Profile) -> Result<Self, MembershipError> {
         let id = Id::sign(settings.addr, settings.started_ms, &settings.key);
         let mut rng = SplitMix::new(settings.seed);
@@ -219,73 +218,73 @@ impl Membership {
             rng,
             now: Duration::ZERO,
             seeds: vec![],
-            seed_pause: SEED_PAUSES.0,
+            seed_delay: SEED_BACKOFF.0,
             seeds_at: Duration::ZERO,
             exchange_at: settings.tuning.exchange_period,
             profiles,
             profile: profile.clone(),
-            unsaid: None,
-            quiet_until: Duration::ZERO,
-            said: 0,
+            pending_profile: None,
+            next_broadcast_at: Duration::ZERO,
+            profile_version: 0,
             tuned_for: 1,
             has_left: false,
-            is_heard: false,
-            is_disowned: false,
-            on_record: 0,
+            has_contact: false,
+            is_declared_down: false,
+            reported_incarnation: 0,
             counts: Counts::default(),
             pace: pace::Pace::default(),
             settings,
         };
         new.sign(profile)?;
-        new.say_profile();
+        new.broadcast_profile();
         new.timers
             .set(new.settings.tuning.exchange_period, Alarm::Exchange);
         Ok(new)
     }
 
-    /// When [`Event::Tick`] is due, as the time that is handed to [`Membership::on`].
+    /// Returns when the next [`Event::Tick`] is due, on the clock passed to [`Membership::on`].
     pub fn next_deadline(&self) -> Option<Duration> {
-        let news = self.foca.updates_backlog() + self.foca.custom_broadcast_backlog();
-        self.timers.next(news > 0)
+        let updates = self.foca.updates_backlog() + self.foca.custom_broadcast_backlog();
+        self.timers.next(updates > 0)
     }
 
-    /// Takes in what happened at `now`, the time since the node's start, and says what to do.
+    /// Handles an event at `now`, the time since the node started, and returns its effects.
     pub fn on(&mut self, now: Duration, event: Event) -> Vec<Effect> {
         self.now = self.now.max(now);
-        self.profiles.believe_until(self.latest_life());
+        self.profiles.set_max_incarnation(self.max_incarnation());
         let mut out = vec![];
         for alarm in self.timers.due(self.now) {
-            self.ring(alarm, &mut out);
+            self.handle_alarm(alarm, &mut out);
         }
         match event {
             Event::Tick => {}
             _ if self.has_left => {}
             Event::Packet { from, bytes } => self.packet(from, &bytes, &mut out),
             Event::Join(seeds) => self.join(seeds, &mut out),
-            Event::Everything(bytes) => self.take_everything(&bytes, &mut out),
+            Event::Everything(bytes) => self.merge_state(&bytes, &mut out),
             Event::Profile(profile) => self.change_profile(&profile),
             Event::Evict(node) => self.evict(&node, &mut out),
             Event::Leave => self.leave(&mut out),
         }
-        let is_behind = self.on_record > self.foca.identity().incarnation;
-        if (self.is_disowned || is_behind) && !self.has_left {
-            self.begin_life(&mut out);
+        let is_behind = self.reported_incarnation > self.foca.identity().incarnation;
+        if (self.is_declared_down || is_behind) && !self.has_left {
+            self.start_incarnation(&mut out);
         }
         out
     }
 
-    /// This node.
+    /// Returns this node's contact.
     pub fn contact(&self) -> Contact {
         self.foca.identity().contact
     }
 
-    /// Everybody known, this node and those that are down too, by node.
+    /// Returns all known members sorted by ID, including this node and those that are down.
     pub fn members(&self) -> Vec<Member> {
         let me = foca::Member::alive(*self.foca.identity());
         let mut all: Vec<_> = self
             .foca
             .iter_membership_state()
-            // An earlier life of this node's, which others took for down, is nobody.
+            // Skip this node's earlier incarnations.
             .filter(|m| m.id().contact.node != me.id().contact.node)
             .chain([&me])
             .map(|m| Member {
@@ -303,10 +302,10 @@ impl Membership {
         all
     }
 
-    /// All that this node knows, to be given to a peer in an exchange.
+    /// Encodes the full state for an exchange with a peer.
     ///
     /// # Errors
-    /// If it is too large to be encoded.
+    /// Fails if the state is too large to encode.
     pub fn everything(&self) -> Result<Vec<u8>, MembershipError> {
         let me = foca::Member::alive(*self.foca.identity());
         let members = self
@@ -315,13 +314,13 @@ impl Membership {
             .chain([&me])
             .cloned()
             .collect();
-        Ok(wire::encode(&Everything {
+        Ok(wire::encode(&FullState {
             members,
             profiles: self.profiles.all(),
         })?)
     }
 
-    /// Counts since the start.
+    /// Returns the counters.
     pub fn counts(&self) -> Counts {
         Counts {
             refused_profiles: self.profiles.refused(),
@@ -329,21 +328,21 @@ impl Membership {
         }
     }
 
-    fn ring(&mut self, alarm: Alarm, out: &mut Vec<Effect>) {
+    fn handle_alarm(&mut self, alarm: Alarm, out: &mut Vec<Effect>) {
         match alarm {
             Alarm::Foca(timer) => self.drive(out, |f, r| f.handle_timer(timer, r)),
             _ if self.has_left => {}
-            // Only the one that was set last: there is one chain of each.
-            Alarm::Seeds if self.now >= self.seeds_at => self.ask_seeds(out),
+            // Ignore superseded timers, so that each kind repeats on a single schedule.
+            Alarm::Seeds if self.now >= self.seeds_at => self.announce_to_seeds(out),
             Alarm::Exchange if self.now >= self.exchange_at => self.exchange(out),
-            Alarm::Greet(contact) => self.greet(contact, out),
-            Alarm::Rejoin if !self.is_heard => self.rejoin(out),
+            Alarm::Announce(contact) => self.announce(contact, out),
+            Alarm::Rejoin if !self.has_contact => self.rejoin(out),
             Alarm::Seeds | Alarm::Exchange | Alarm::Rejoin => {}
-            Alarm::Profile => self.say_profile(),
+            Alarm::Profile => self.broadcast_profile(),
         }
     }
 
-    /// Lets foca do something, then takes over all that it wants done.
+    /// Runs a foca operation and collects its packets, timers and notifications.
     fn drive(
         &mut self,
         out: &mut Vec<Effect>,
@@ -370,54 +369,54 @@ impl Membership {
             self.counts.suspicions += u64::from(suspects);
             self.timers.set(self.now + after, Alarm::Foca(timer));
         }
-        while let Some(note) = self.runtime.to_notify() {
-            self.notice(note, out);
+        while let Some(notification) = self.runtime.to_notify() {
+            self.handle_notification(notification, out);
         }
         self.retune();
     }
 
-    fn notice(&mut self, note: OwnedNotification<Id>, out: &mut Vec<Effect>) {
-        match note {
+    fn handle_notification(&mut self, notification: OwnedNotification<Id>, out: &mut Vec<Effect>) {
+        match notification {
             OwnedNotification::MemberUp(id) => out.push(Effect::Up(id.contact)),
             OwnedNotification::MemberDown(id) => {
                 out.push(Effect::Down(id.contact));
-                // It may have been slandered, and two that take each other for down do not talk:
-                // one that lives answers this, and is told what is said of it.
-                if self.rng.below(self.foca.num_members() + 1) < LOOK_AFTER {
-                    self.timers.set(self.now, Alarm::Greet(id.contact));
+                // The report may be false, and two nodes that consider each other down stop
+                // talking. A live node responds to this announcement and learns of the report.
+                if self.rng.below(self.foca.num_members() + 1) < DOWN_CHECK_FANOUT {
+                    self.timers.set(self.now, Alarm::Announce(id.contact));
                 }
             }
             OwnedNotification::Rename(before, after) if before.contact != after.contact => {
                 out.push(Effect::Up(after.contact));
             }
-            // The first peer: what it knows is asked for at once. SWIM alone tells a newcomer
-            // only of what fits some packets.
+            // Fetch the first peer's full state now. SWIM alone gives a new node only as many
+            // members as fit in a few packets.
             OwnedNotification::Active => {
-                self.is_heard = true;
+                self.has_contact = true;
                 self.exchange(out);
             }
-            OwnedNotification::Defunct => self.is_disowned = true,
+            OwnedNotification::Defunct => self.is_declared_down = true,
             OwnedNotification::Idle => {
-                self.seeds_at = self.now + SEED_PAUSES.0;
+                self.seeds_at = self.now + SEED_BACKOFF.0;
                 self.timers.set(self.seeds_at, Alarm::Seeds);
             }
             _ => {}
         }
     }
 
-    /// Suspicion and dissemination follow the cluster's size.
+    /// Adapts suspicion and dissemination to the cluster's size.
     fn retune(&mut self) {
         let size = self.foca.num_members() + 1;
         if size != self.tuned_for {
             self.tuned_for = size;
-            // It fails only if probe periods change, and they do not.
+            // This fails only if the probe periods change, which they never do.
             let _ = self.foca.set_config(self.settings.tuning.config(size));
         }
     }
 
     fn packet(&mut self, from: NodeId, bytes: &[u8], out: &mut Vec<Effect>) {
         self.counts.packets_in += 1;
-        match self.honest(from, bytes) {
+        match self.validate_packet(from, bytes) {
             Some(bytes) => {
                 self.drive(out, |f, r| f.handle_data(&bytes, r));
                 self.note_received(from, &bytes);
@@ -431,27 +430,27 @@ impl Membership {
         seeds.retain(|s| s.node != me);
         seeds.truncate(MAX_SEEDS);
         self.seeds = seeds;
-        self.seed_pause = SEED_PAUSES.0;
-        self.ask_seeds(out);
+        self.seed_delay = SEED_BACKOFF.0;
+        self.announce_to_seeds(out);
     }
 
-    /// Asks all seeds, and again later, as long as nobody is known.
-    fn ask_seeds(&mut self, out: &mut Vec<Effect>) {
+    /// Announces this node to all seeds, and retries until a member is known.
+    fn announce_to_seeds(&mut self, out: &mut Vec<Effect>) {
         if self.seeds.is_empty() || self.foca.num_members() > 0 {
-            self.seed_pause = SEED_PAUSES.0;
+            self.seed_delay = SEED_BACKOFF.0;
             return;
         }
         for contact in self.seeds.clone() {
-            self.greet(contact, out);
+            self.announce(contact, out);
         }
-        self.seeds_at = self.now + self.spread(self.seed_pause);
+        self.seeds_at = self.now + self.jittered(self.seed_delay);
         self.timers.set(self.seeds_at, Alarm::Seeds);
-        self.seed_pause = (self.seed_pause * 2).min(SEED_PAUSES.1);
+        self.seed_delay = (self.seed_delay * 2).min(SEED_BACKOFF.1);
     }
 
-    /// Says hello; which life the other lives is not known, and any takes it.
-    fn greet(&mut self, contact: Contact, out: &mut Vec<Effect>) {
-        let to = Id::unknown_life(contact);
+    /// Announces this node to a peer, which accepts the packet in any incarnation.
+    fn announce(&mut self, contact: Contact, out: &mut Vec<Effect>) {
+        let to = Id::unknown_incarnation(contact);
         self.drive(out, |f, r| f.announce(to, r));
     }
 
@@ -460,7 +459,7 @@ impl Membership {
         let mut known: Vec<_> = known.map(|m| m.id().contact).collect();
         for _ in 0..REJOIN.1.min(known.len()) {
             let contact = known.swap_remove(self.rng.below(known.len()));
-            self.greet(contact, out);
+            self.announce(contact, out);
         }
         self.timers.set(self.now + REJOIN.0, Alarm::Rejoin);
     }
@@ -470,20 +469,20 @@ impl Membership {
         if let Some(with) = alive.get(self.rng.below(alive.len())) {
             out.push(Effect::Exchange { with: *with });
         }
-        self.forget_profiles();
+        self.prune_profiles();
         // Nodes that start together can miss each other's arrival, so the first pauses are short.
         // Each equals the uptime, which doubles it.
         let period = self.settings.tuning.exchange_period;
-        self.exchange_at = self.now + self.spread(self.now.clamp(period / 10, period));
+        self.exchange_at = self.now + self.jittered(self.now.clamp(period / 10, period));
         self.timers.set(self.exchange_at, Alarm::Exchange);
     }
 
-    /// Between three and five quarters of it, so that nodes do not act in step.
-    fn spread(&mut self, pause: Duration) -> Duration {
-        pause.mul_f64(0.75 + self.rng.below(1000) as f64 / 2000.0)
+    /// Returns 75 to 125 % of a delay, so that nodes do not synchronize.
+    fn jittered(&mut self, delay: Duration) -> Duration {
+        delay.mul_f64(0.75 + self.rng.below(1000) as f64 / 2000.0)
     }
 
-    fn forget_profiles(&self) {
+    fn prune_profiles(&self) {
         let me = self.contact().node;
         let known: std::collections::BTreeSet<_> = self
             .foca
@@ -494,25 +493,25 @@ impl Membership {
             .retain(|node| *node == me || known.contains(node));
     }
 
-    fn take_everything(&mut self, bytes: &[u8], out: &mut Vec<Effect>) {
-        let Ok(theirs) = wire::decode::<Everything>(bytes) else {
+    fn merge_state(&mut self, bytes: &[u8], out: &mut Vec<Effect>) {
+        let Ok(theirs) = wire::decode::<FullState>(bytes) else {
             self.counts.refused_packets += 1;
             return;
         };
-        let most = self.settings.tuning.max_members;
-        self.counts.refused_members += theirs.members.len().saturating_sub(most) as u64;
-        let Some(news) = self.vouched(theirs.members.into_iter().take(most)) else {
+        let limit = self.settings.tuning.max_members;
+        self.counts.refused_members += theirs.members.len().saturating_sub(limit) as u64;
+        let Some(updates) = self.validate_members(theirs.members.into_iter().take(limit)) else {
             tracing::debug!("gossip: ignored an exchange with a forged identity");
             self.counts.refused_packets += 1;
             return;
         };
-        // Others know it already, or exchange it themselves.
-        self.drive(out, |f, r| f.apply_many(news.into_iter(), false, r));
+        // No broadcast is needed: other members have this state or get it by their own exchanges.
+        self.drive(out, |f, r| f.apply_many(updates.into_iter(), false, r));
         let refused = self.profiles.refused();
-        for profile in theirs.profiles.iter().take(most) {
+        for profile in theirs.profiles.iter().take(limit) {
             self.profiles.take(profile);
-            // Whoever gives so many that are wrong is not worth the checking of the rest.
-            if self.profiles.refused() - refused > MAX_WRONG_PROFILES {
+            // Limit the signature checks that one peer can cause.
+            if self.profiles.refused() - refused > MAX_INVALID_PROFILES {
                 tracing::debug!(
                     "gossip: too many invalid profiles; ignored the rest of the exchange"
                 );
@@ -522,11 +521,11 @@ impl Membership {
     }
 
     fn sign(&mut self, profile: &Profile) -> Result<(), MembershipError> {
-        let number = (self.foca.identity().incarnation, self.said + 1);
+        let number = (self.foca.identity().incarnation, self.profile_version + 1);
         let bytes = Announcement::sign(profile, number, &self.settings.key)?;
-        self.said += 1;
+        self.profile_version += 1;
         self.profile = profile.clone();
-        self.unsaid = Some(bytes);
+        self.pending_profile = Some(bytes);
         Ok(())
     }
 
@@ -538,55 +537,55 @@ impl Membership {
     }
 
     fn renew_profile(&mut self, profile: &Profile) {
-        let is_waiting = self.unsaid.is_some();
+        let is_waiting = self.pending_profile.is_some();
         match self.sign(profile) {
             Err(error) => {
                 tracing::warn!(%error, "gossip: failed to update the profile; keeping the previous one")
             }
-            Ok(()) if self.now >= self.quiet_until => self.say_profile(),
-            Ok(()) if !is_waiting => self.timers.set(self.quiet_until, Alarm::Profile),
+            Ok(()) if self.now >= self.next_broadcast_at => self.broadcast_profile(),
+            Ok(()) if !is_waiting => self.timers.set(self.next_broadcast_at, Alarm::Profile),
             Ok(()) => {}
         }
     }
 
-    fn say_profile(&mut self) {
-        if let Some(bytes) = self.unsaid.take() {
-            self.quiet_until = self.now + self.settings.tuning.profile_period;
+    fn broadcast_profile(&mut self) {
+        if let Some(bytes) = self.pending_profile.take() {
+            self.next_broadcast_at = self.now + self.settings.tuning.profile_period;
             if let Err(error) = self.foca.add_broadcast(&bytes) {
                 tracing::warn!(%error, "gossip: failed to broadcast this node's profile");
             }
         }
     }
 
-    /// Lives on where this life is taken for down, or is one that others take for past.
-    fn begin_life(&mut self, out: &mut Vec<Effect>) {
-        self.is_disowned = false;
+    /// Starts a new incarnation after the current one was declared down or superseded.
+    fn start_incarnation(&mut self, out: &mut Vec<Effect>) {
+        self.is_declared_down = false;
         let before = self.foca.identity().incarnation;
-        let incarnation = before.max(self.on_record).saturating_add(1);
+        let incarnation = before.max(self.reported_incarnation).saturating_add(1);
         let id = Id::sign(self.settings.addr, incarnation, &self.settings.key);
-        // Nobody speaks to it, if all take the new life for down too before they have heard of it.
-        self.is_heard = false;
+        // Keep announcing: peers that consider this node down would never contact it.
+        self.has_contact = false;
         self.timers.set(self.now + REJOIN.0, Alarm::Rejoin);
         self.drive(out, |f, r| {
             f.change_identity(id, &mut *r)?;
-            // By this it goes on with those that it knows to be alive.
+            // An empty update makes foca resume with the members that it knows to be alive.
             f.apply_many(std::iter::empty(), false, r)
         });
         out.push(Effect::Rejoined { incarnation });
-        if self.on_record > before {
-            // So are the numbers of its profiles.
+        if self.reported_incarnation > before {
+            // Peers also hold a profile with a higher version, which must be superseded.
             let profile = self.profile.clone();
             self.renew_profile(&profile);
         }
     }
 
     fn evict(&mut self, node: &NodeId, out: &mut Vec<Effect>) {
-        let gone = self
+        let evicted = self
             .foca
             .iter_membership_state()
             .find(|m| m.id().contact.node == *node);
-        if let Some(gone) = gone.cloned() {
-            let down = foca::Member::new(*gone.id(), gone.incarnation(), foca::State::Down);
+        if let Some(evicted) = evicted.cloned() {
+            let down = foca::Member::new(*evicted.id(), evicted.incarnation(), foca::State::Down);
             self.drive(out, |f, r| f.apply_many([down].into_iter(), true, r));
         }
         self.profiles.retain(|n| n != node);

@@ -1,5 +1,4 @@
-//! What a node says of itself beside being alive: signed, so that nobody can say it for another,
-//! and small enough to ride a packet.
+//! Node metadata carried by gossip. A profile is signed by its node and fits in one packet.
 
 use crate::MembershipError;
 use crate::identity::Id;
@@ -11,19 +10,19 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The most bytes that a profile may take, signed and encoded.
+/// The maximum size of a signed and encoded profile.
 pub const MAX_PROFILE_BYTES: usize = 700;
 
-/// How far a node's copy of the chain goes.
+/// The head of a node's audit log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tip {
-    /// How many entries.
+    /// The number of entries.
     pub size: u64,
-    /// The last one's hash.
+    /// The hash of the last entry.
     pub hash: Digest,
 }
 
-/// What a node says of itself.
+/// The metadata that a node publishes about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Profile {
     /// Its host.
@@ -32,19 +31,19 @@ pub struct Profile {
     pub zone: String,
     /// The version of its binary.
     pub version: String,
-    /// Where its HTTP endpoint is, `host:port`; none if only the host itself may ask.
+    /// Its HTTP endpoint as `host:port`, or `None` if that accepts only local clients.
     pub http: Option<String>,
     /// The host's tags.
     pub tags: BTreeMap<String, String>,
-    /// How far its copy of the chain goes; none outside the Raft group.
+    /// The head of its audit log, or `None` outside the Raft group.
     pub chain: Option<Tip>,
 }
 
-/// A profile with its number and its node's signature.
+/// A versioned profile with its node's signature.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Announcement {
     node: NodeId,
-    /// The node's start, then the count since: a later one replaces an earlier.
+    /// The version: the node's incarnation, then a counter. The higher version wins.
     number: (u64, u64),
     body: Vec<u8>,
     signature: Signature,
@@ -77,22 +76,22 @@ impl Announcement {
     }
 }
 
-struct Known {
+struct Stored {
     number: (u64, u64),
     profile: Profile,
     bytes: Vec<u8>,
 }
 
-/// The profiles of all members. Cloning shares it: foca owns one end, the driver reads the other.
+/// The profiles of all members, shared between foca and the state machine.
 #[derive(Clone)]
 pub(crate) struct Profiles(Arc<Mutex<Inner>>);
 
 struct Inner {
     admit: Admit,
     limit: usize,
-    known: BTreeMap<NodeId, Known>,
-    /// No start later than this is believed, in milliseconds since the epoch.
-    latest: u64,
+    known: BTreeMap<NodeId, Stored>,
+    /// The highest accepted incarnation, in Unix milliseconds.
+    max_incarnation: u64,
     refused: u64,
 }
 
@@ -103,7 +102,7 @@ impl Profiles {
             admit,
             limit,
             known,
-            latest: u64::MAX,
+            max_incarnation: u64::MAX,
             refused: 0,
         })))
     }
@@ -112,16 +111,15 @@ impl Profiles {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// From now on no start later than this is believed, in milliseconds since the epoch.
-    pub(crate) fn believe_until(&self, latest: u64) {
-        self.inner().latest = latest;
+    pub(crate) fn set_max_incarnation(&self, max_incarnation: u64) {
+        self.inner().max_incarnation = max_incarnation;
     }
 
     pub(crate) fn of(&self, node: &NodeId) -> Option<Profile> {
         self.inner().known.get(node).map(|k| k.profile.clone())
     }
 
-    /// All of them, as they were signed.
+    /// Returns all profiles in their signed encoding.
     pub(crate) fn all(&self) -> Vec<Vec<u8>> {
         self.inner()
             .known
@@ -134,34 +132,38 @@ impl Profiles {
         self.inner().known.retain(|node, _| keep(node));
     }
 
-    /// How many were refused.
+    /// Returns the number of rejected profiles.
     pub(crate) fn refused(&self) -> u64 {
         self.inner().refused
     }
 
-    /// Takes one in if it is news: its key then.
+    /// Stores a profile and returns its key, if it is valid and newer than the known one.
     pub(crate) fn take(&self, bytes: &[u8]) -> Option<Key> {
         let mut inner = self.inner();
         let read = (bytes.len() <= MAX_PROFILE_BYTES)
             .then(|| wire::decode::<Announcement>(bytes).ok())
             .flatten();
-        let Some(said) = read else {
+        let Some(signed) = read else {
             inner.refused += 1;
             return None;
         };
-        let known = inner.known.get(&said.node).map(|k| k.number);
-        if known.is_some_and(|k| k >= said.number) {
+        let known = inner.known.get(&signed.node).map(|k| k.number);
+        if known.is_some_and(|k| k >= signed.number) {
             return None;
         }
-        let has_room = known.is_some() || inner.known.len() < inner.limit;
-        let is_timely = said.number.0 <= inner.latest;
-        // The signature last: it costs the most.
-        let profile = (has_room && is_timely && (inner.admit)(&said.node))
-            .then(|| wire::decode::<Profile>(&said.body).ok())
+        let has_capacity = known.is_some() || inner.known.len() < inner.limit;
+        let is_timely = signed.number.0 <= inner.max_incarnation;
+        // The signature is checked last because it is the most expensive.
+        let profile = (has_capacity && is_timely && (inner.admit)(&signed.node))
+            .then(|| wire::decode::<Profile>(&signed.body).ok())
             .flatten()
             .filter(|_| {
-                said.node
-                    .verify(&signing_bytes(said.number, &said.body), &said.signature)
+                signed
+                    .node
+                    .verify(
+                        &signing_bytes(signed.number, &signed.body),
+                        &signed.signature,
+                    )
                     .is_ok()
             });
         let Some(profile) = profile else {
@@ -169,13 +171,13 @@ impl Profiles {
             return None;
         };
         let key = Key {
-            node: said.node,
-            number: said.number,
+            node: signed.node,
+            number: signed.number,
         };
         inner.known.insert(
-            said.node,
-            Known {
-                number: said.number,
+            signed.node,
+            Stored {
+                number: signed.number,
                 profile,
                 bytes: bytes.to_vec(),
             },
@@ -184,7 +186,7 @@ impl Profiles {
     }
 }
 
-/// Which profile a broadcast is.
+/// Identifies the profile in a broadcast.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Key {
     node: NodeId,
@@ -234,17 +236,17 @@ mod tests {
     }
 
     #[test]
-    fn a_later_profile_replaces_an_earlier_and_never_the_other_way() {
+    fn only_a_newer_profile_replaces_the_stored_one() {
         let p = profiles();
-        let say = |zone: &str, n| Announcement::sign(&profile(zone), (7, n), &key(1)).unwrap();
-        assert!(p.take(&say("b", 2)).is_some());
-        assert!(p.take(&say("a", 1)).is_none() && p.take(&say("b", 2)).is_none());
+        let sign = |zone: &str, n| Announcement::sign(&profile(zone), (7, n), &key(1)).unwrap();
+        assert!(p.take(&sign("b", 2)).is_some());
+        assert!(p.take(&sign("a", 1)).is_none() && p.take(&sign("b", 2)).is_none());
         assert_eq!(p.of(&key(1).node_id()).unwrap().zone, "b");
         assert_eq!(p.refused(), 0);
     }
 
     #[test]
-    fn nobody_speaks_for_another_and_strangers_are_not_heard() {
+    fn forged_unknown_and_malformed_profiles_are_rejected() {
         let p = profiles();
         let mut forged: Announcement =
             wire::decode(&Announcement::sign(&profile("a"), (7, 1), &key(2)).unwrap()).unwrap();
@@ -259,17 +261,17 @@ mod tests {
     }
 
     #[test]
-    fn a_number_beyond_all_clocks_is_not_taken_so_that_a_later_one_can_follow() {
+    fn a_far_future_version_does_not_block_later_profiles() {
         let p = profiles();
-        p.believe_until(1_000);
-        let say = |n| Announcement::sign(&profile("a"), n, &key(1)).unwrap();
-        assert!(p.take(&say((u64::MAX, u64::MAX))).is_none());
+        p.set_max_incarnation(1_000);
+        let sign = |n| Announcement::sign(&profile("a"), n, &key(1)).unwrap();
+        assert!(p.take(&sign((u64::MAX, u64::MAX))).is_none());
         assert_eq!(p.refused(), 1);
-        assert!(p.take(&say((1_000, 1))).is_some());
+        assert!(p.take(&sign((1_000, 1))).is_some());
     }
 
     #[test]
-    fn a_profile_too_large_for_a_packet_is_refused_where_it_is_made() {
+    fn signing_rejects_an_oversized_profile() {
         let large = profile(&"z".repeat(MAX_PROFILE_BYTES));
         let error = Announcement::sign(&large, (0, 0), &key(1)).unwrap_err();
         assert!(

@@ -1,5 +1,5 @@
-//! Randomness from a seed, so that a simulation replays bit for bit. It picks whom to probe and
-//! spreads timers; nothing secret hangs on it.
+//! A seeded generator for probe targets and timer jitter, so that simulations replay exactly. It is
+//! not cryptographically secure.
 
 use rand::TryRng;
 use std::convert::Infallible;
@@ -20,7 +20,7 @@ impl SplitMix {
         z ^ z >> 31
     }
 
-    /// A number below `n`, or zero if `n` is.
+    /// Returns a number below `n`, or 0 if `n` is 0.
     pub(crate) fn below(&mut self, n: usize) -> usize {
         self.next().checked_rem(n as u64).unwrap_or(0) as usize
     }

@@ -1,31 +1,30 @@
-//! What is to be done later. Every timer comes, however late; those that are late together come
-//! in foca's own order.
+//! The timer queue. Every timer fires, however late; overdue timers fire in foca's order.
 
 use crate::identity::{Contact, Id};
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
-/// What a timer is for.
+/// The action to take when a timer fires.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Alarm {
     Foca(foca::Timer<Id>),
-    /// Ask the seeds again, while there is nobody else.
+    /// Retry the seeds while no member is known.
     Seeds,
-    /// Exchange everything with somebody.
+    /// Exchange the full state with a random member.
     Exchange,
-    /// Tell a profile that has changed.
+    /// Broadcast a changed profile.
     Profile,
-    /// Say hello to a member that is said to be down.
-    Greet(Contact),
-    /// Say hello to some, while nobody has answered since this node's last life began.
+    /// Contact a member that was declared down.
+    Announce(Contact),
+    /// Contact some members while none has responded to the current incarnation.
     Rejoin,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 struct Due {
     at: Duration,
-    /// Those of one moment keep the order in which they were set.
+    /// Keeps timers with the same deadline in insertion order.
     number: u64,
     alarm: Alarm,
 }
@@ -46,8 +45,8 @@ impl PartialOrd for Due {
 pub(crate) struct Timers {
     heap: BinaryHeap<Reverse<Due>>,
     number: u64,
-    /// foca's gossip timer, which is kept apart because it does nothing while there is no news. A
-    /// new one makes the previous one obsolete.
+    /// foca's gossip timer, which is kept apart because it does nothing while there are no updates.
+    /// A new one makes the previous one obsolete.
     gossip: Option<(Duration, Alarm)>,
 }
 
@@ -74,15 +73,19 @@ impl Timers {
         self.heap = postponed.collect();
     }
 
-    /// Returns when to wake up. Without news, the gossip timer waits for another wake-up.
-    pub(crate) fn next(&self, has_news: bool) -> Option<Duration> {
-        let gossip = self.gossip.iter().filter(|_| has_news).map(|(at, _)| *at);
+    /// Returns when to wake up. Without updates, the gossip timer waits for another wake-up.
+    pub(crate) fn next(&self, has_updates: bool) -> Option<Duration> {
+        let gossip = self
+            .gossip
+            .iter()
+            .filter(|_| has_updates)
+            .map(|(at, _)| *at);
         gossip
             .chain(self.heap.peek().map(|Reverse(due)| due.at))
             .min()
     }
 
-    /// All that is due at `now`.
+    /// Removes and returns the timers that are due at `now`.
     pub(crate) fn due(&mut self, now: Duration) -> Vec<Alarm> {
         let mut due = vec![];
         while self.next(false).is_some_and(|at| at <= now) {
@@ -106,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_gossip_timer_wakes_a_node_only_if_there_is_news() {
+    fn the_gossip_timer_wakes_a_node_only_with_pending_updates() {
         let (mut timers, ms) = (Timers::default(), Duration::from_millis);
         let gossip = Alarm::Foca(foca::Timer::PeriodicGossip(0));
         timers.set(ms(200), gossip.clone());

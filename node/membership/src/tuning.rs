@@ -1,31 +1,31 @@
-//! How fast gossip is, by the cluster's size.
+//! Gossip timing, scaled by the cluster's size.
 
 use crate::membership::MAX_PACKET_BYTES;
 use foca::{Config, PeriodicParams};
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
 
-/// How fast gossip is.
+/// The timing parameters of gossip.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Tuning {
-    /// How often somebody is probed.
+    /// The interval between probes.
     pub probe_period: Duration,
     /// The time from an acknowledged probe to the next one in an idle cluster.
     pub idle_probe_period: Duration,
     /// A cluster is idle after this long without a change of membership.
     pub idle_after: Duration,
-    /// How long a direct answer is waited for; then others are asked to try.
+    /// The timeout of a direct probe, after which indirect probes start.
     pub probe_rtt: Duration,
-    /// A suspect has this many probe periods, times the decimal logarithm of the cluster's size
-    /// (at least 1), to show that it lives.
+    /// The suspicion timeout in probe periods. It is multiplied by the decimal logarithm of the
+    /// cluster's size, or by 1 if that is larger.
     pub suspicion: f64,
     /// How long a member that is down is remembered.
     pub forget_after: Duration,
-    /// How often everything known is exchanged with somebody.
+    /// The interval between full state exchanges.
     pub exchange_period: Duration,
-    /// A profile that changes is told at most this often.
+    /// The minimum interval between profile broadcasts.
     pub profile_period: Duration,
-    /// The most members that are kept in mind.
+    /// The maximum number of tracked members.
     pub max_members: usize,
 }
 
@@ -53,7 +53,7 @@ const fn at_least_one(n: usize) -> NonZeroUsize {
 }
 
 impl Tuning {
-    /// foca's settings for a cluster of `size` members.
+    /// Returns foca's configuration for a cluster of `size` members.
     pub(crate) fn config(&self, size: usize) -> Config {
         let magnitude = (size.max(1) as f64).log10();
         let periodic = |ms, n| {
@@ -66,7 +66,7 @@ impl Tuning {
             probe_period: self.probe_period,
             probe_rtt: self.probe_rtt,
             num_indirect_probes: at_least_one(3),
-            // An update has to be told a few times the logarithm of the size (SWIM section 4.1).
+            // An update needs O(log n) transmissions (SWIM section 4.1).
             max_transmissions: NonZeroU8::new((4.0 * (magnitude + 1.0)) as u8)
                 .unwrap_or(NonZeroU8::MIN),
             suspect_to_down_after: self

@@ -1,6 +1,5 @@
-//! What others say of who a member is and where. A member of the cluster may lie: it is believed of
-//! itself alone. Of another it hands on what that one has signed, or it is refused. That another is
-//! down it may still say: that is refuted as SWIM does.
+//! Validates the identities in gossip. A member may lie, so it can relay only identities that their
+//! owners have signed. It can still report another member as down, which SWIM's refutation handles.
 
 use super::{MAX_PACKET_BYTES, Membership};
 use crate::codec;
@@ -8,76 +7,75 @@ use crate::identity::{Id, latest_life};
 use hale_model::NodeId;
 use std::collections::BTreeMap;
 
-/// What somebody's word of who a member is and where is worth.
+/// The result of validating an identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Worth {
-    /// It is what is known, or news that the member itself has signed.
-    True,
-    /// The member has begun a later life since, or this was never said: it is not worth the finding
-    /// out.
-    Past,
-    /// This node's own of a later life than it knows to have begun: its clock was put back, or its
-    /// files.
-    OwnLater,
-    /// On no roster, or one too many.
-    Stranger,
-    /// Numbered beyond all clocks, whoever has said so.
-    BeyondClocks,
-    /// The member has not signed it.
+enum Validity {
+    /// Already known, or newer and correctly signed.
+    Valid,
+    /// Superseded by a known identity. The signature is not checked.
+    Superseded,
+    /// A later incarnation of this node itself, whose clock or files were rolled back.
+    NewerSelf,
+    /// Not on the roster, or over the member limit.
+    NotAdmitted,
+    /// The incarnation is too far in the future, regardless of the signature.
+    TooFarAhead,
+    /// The signature is invalid.
     Forged,
 }
 
 impl Membership {
-    /// The latest life that is believed now.
-    pub(super) fn latest_life(&self) -> u64 {
+    /// Returns the highest incarnation that is currently accepted.
+    pub(super) fn max_incarnation(&self) -> u64 {
         let since = u64::try_from(self.now.as_millis()).unwrap_or(u64::MAX);
         latest_life(self.settings.started_ms.saturating_add(since))
     }
 
-    /// What an identity that somebody tells is worth.
-    fn worth(&self, id: &Id) -> Worth {
+    /// Classifies an identity against the current membership.
+    fn classify(&self, id: &Id) -> Validity {
         let node = id.contact.node;
         let mut others = self.foca.iter_membership_state();
         let known = others.find(|m| m.id().contact.node == node);
-        self.worth_beside(id, known.map(|m| m.id()))
+        self.classify_against(id, known.map(|m| m.id()))
     }
 
-    /// What it is worth beside what is known of the same node, which is not looked at for this node
-    /// itself. Gossip repeats itself: a signature is looked at only where the identity differs from
-    /// the one that is known, and is of a later life.
-    fn worth_beside(&self, id: &Id, known: Option<&Id>) -> Worth {
+    /// Classifies an identity against the known one, which is ignored for this node itself. Gossip
+    /// is repetitive, so the signature is verified only if the identity is newer.
+    fn classify_against(&self, id: &Id, known: Option<&Id>) -> Validity {
         let (me, node) = (self.foca.identity(), id.contact.node);
         let members = self.foca.iter_membership_state().len();
-        let has_room = members < self.settings.tuning.max_members;
+        let has_capacity = members < self.settings.tuning.max_members;
         let known = match node == me.contact.node {
             true => Some(me),
             false => known,
         };
         match known {
-            None if !has_room => Worth::Stranger,
-            _ if !(self.settings.admit)(&node) => Worth::Stranger,
-            Some(known) if known == id => Worth::True,
-            Some(known) if known.is_after(id) => Worth::Past,
-            _ if id.incarnation > self.latest_life() => Worth::BeyondClocks,
-            _ if !id.is_genuine() => Worth::Forged,
-            _ if node == me.contact.node => Worth::OwnLater,
-            _ => Worth::True,
+            None if !has_capacity => Validity::NotAdmitted,
+            _ if !(self.settings.admit)(&node) => Validity::NotAdmitted,
+            Some(known) if known == id => Validity::Valid,
+            Some(known) if known.is_after(id) => Validity::Superseded,
+            _ if id.incarnation > self.max_incarnation() => Validity::TooFarAhead,
+            _ if !id.is_authentic() => Validity::Forged,
+            _ if node == me.contact.node => Validity::NewerSelf,
+            _ => Validity::Valid,
         }
     }
 
-    /// Counts what is refused of an identity, and remembers what it tells of this node itself.
-    fn note(&mut self, worth: Worth, id: &Id) {
-        match worth {
-            Worth::True | Worth::Past => {}
-            Worth::OwnLater => self.on_record = self.on_record.max(id.incarnation),
-            Worth::Stranger => self.counts.refused_members += 1,
-            Worth::BeyondClocks | Worth::Forged => self.counts.refused_identities += 1,
+    /// Counts a rejected identity, or records a later incarnation of this node.
+    fn record(&mut self, validity: Validity, id: &Id) {
+        match validity {
+            Validity::Valid | Validity::Superseded => {}
+            Validity::NewerSelf => {
+                self.reported_incarnation = self.reported_incarnation.max(id.incarnation)
+            }
+            Validity::NotAdmitted => self.counts.refused_members += 1,
+            Validity::TooFarAhead | Validity::Forged => self.counts.refused_identities += 1,
         }
     }
 
-    /// A packet without the members of whom nobody may speak; nothing if it is not from whom it
-    /// says, or tells what a member has not said.
-    pub(super) fn honest(&mut self, from: NodeId, bytes: &[u8]) -> Option<Vec<u8>> {
+    /// Returns the packet without its invalid members, or `None` if it has a false source or a
+    /// forged identity.
+    pub(super) fn validate_packet(&mut self, from: NodeId, bytes: &[u8]) -> Option<Vec<u8>> {
         if bytes.len() > MAX_PACKET_BYTES {
             return None;
         }
@@ -86,64 +84,64 @@ impl Membership {
         if header.src.contact.node != from || header.dst.contact.node != me {
             return None;
         }
-        let named = [Some(&header.src), codec::third(&header.message)];
-        if !named.into_iter().flatten().all(|id| self.may_answer(id)) {
+        let named = [Some(&header.src), codec::third_party(&header.message)];
+        if !named.into_iter().flatten().all(|id| self.may_respond(id)) {
             return None;
         }
-        let mut seen: Vec<(Worth, Id)> = vec![];
-        let is_forged = |seen: &[(Worth, Id)]| seen.last().is_some_and(|s| s.0 == Worth::Forged);
+        let mut seen: Vec<(Validity, Id)> = vec![];
+        let is_forged =
+            |seen: &[(Validity, Id)]| seen.last().is_some_and(|s| s.0 == Validity::Forged);
         let kept = codec::filter(bytes, |id| {
-            // Behind a forged one nothing is looked at: each costs a signature.
+            // Skip everything after a forgery, because each identity costs a signature check.
             if is_forged(&seen) {
                 return false;
             }
-            seen.push((self.worth(id), *id));
-            seen.last().is_some_and(|s| s.0 == Worth::True)
+            seen.push((self.classify(id), *id));
+            seen.last().is_some_and(|s| s.0 == Validity::Valid)
         });
-        for (worth, id) in &seen {
-            self.note(*worth, id);
+        for (validity, id) in &seen {
+            self.record(*validity, id);
         }
         kept.ok().filter(|_| !is_forged(&seen))
     }
 
-    /// Whether packets may be sent to where an identity says.
-    fn may_answer(&mut self, id: &Id) -> bool {
-        match self.worth(id) {
-            Worth::True => true,
-            // A node whose clock was put back is told that it is in the past.
-            Worth::Past if id.is_genuine() => true,
-            Worth::Past | Worth::Forged | Worth::BeyondClocks => {
+    /// Returns whether packets may be sent to an identity's address.
+    fn may_respond(&mut self, id: &Id) -> bool {
+        match self.classify(id) {
+            Validity::Valid => true,
+            // A node whose clock was set back needs a response to learn that it is superseded.
+            Validity::Superseded if id.is_authentic() => true,
+            Validity::Superseded | Validity::Forged | Validity::TooFarAhead => {
                 self.counts.refused_identities += 1;
                 false
             }
-            Worth::OwnLater | Worth::Stranger => false,
+            Validity::NewerSelf | Validity::NotAdmitted => false,
         }
     }
 
-    /// Of the members that may be spoken of those that are news, in what they say or in how they are;
-    /// nothing if one of them is not what it has said itself: who tells that is not listened to.
-    pub(super) fn vouched(
+    /// Returns the valid members whose identity or state has changed, or `None` if any is forged.
+    pub(super) fn validate_members(
         &mut self,
         members: impl Iterator<Item = foca::Member<Id>>,
     ) -> Option<Vec<foca::Member<Id>>> {
-        // Looked up once: each of thousands would search thousands, here and in foca.
+        // Index the members once, to avoid quadratic searches here and in foca.
         let known: BTreeMap<NodeId, foca::Member<Id>> = self
             .foca
             .iter_membership_state()
             .map(|m| (m.id().contact.node, m.clone()))
             .collect();
-        let mut news = vec![];
+        let mut updates = vec![];
         for member in members {
             let before = known.get(&member.id().contact.node);
-            let worth = self.worth_beside(member.id(), before.map(foca::Member::id));
-            self.note(worth, member.id());
-            match worth {
-                Worth::True if before == Some(&member) => {}
-                Worth::True => news.push(member),
-                Worth::Forged => return None,
+            let validity = self.classify_against(member.id(), before.map(foca::Member::id));
+            self.record(validity, member.id());
+            match validity {
+                Validity::Valid if before == Some(&member) => {}
+                Validity::Valid => updates.push(member),
+                Validity::Forged => return None,
                 _ => {}
             }
         }
-        Some(news)
+        Some(updates)
     }
 }

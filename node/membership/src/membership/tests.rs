@@ -1,10 +1,10 @@
-//! What one node makes of what a lying one tells it.
+//! Tests a node's handling of forged gossip.
 
 use super::*;
 use foca::{Header, Message};
 use hale_model::HostName;
 
-/// The clock of all, in milliseconds since the epoch: in 2026.
+/// The time on every node, in Unix milliseconds (2026).
 const NOW_MS: u64 = 1_780_000_000_000;
 
 fn key(n: u8) -> Keypair {
@@ -15,7 +15,7 @@ fn addr(n: u8) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, n], 7118))
 }
 
-fn elsewhere() -> SocketAddr {
+fn other_addr() -> SocketAddr {
     addr(99)
 }
 
@@ -34,7 +34,7 @@ fn profile() -> Profile {
     }
 }
 
-/// A node on a roster of ten.
+/// Creates a node with a roster of 10.
 fn node(n: u8) -> Membership {
     let settings = Settings {
         key: key(n),
@@ -47,15 +47,15 @@ fn node(n: u8) -> Membership {
     Membership::new(settings, &profile()).unwrap()
 }
 
-fn everything(ids: &[Id]) -> Event {
-    let told = Everything {
+fn full_state(ids: &[Id]) -> Event {
+    let input = FullState {
         members: ids.iter().map(|id| foca::Member::alive(*id)).collect(),
         profiles: vec![],
     };
-    Event::Everything(wire::encode(&told).unwrap())
+    Event::Everything(wire::encode(&input).unwrap())
 }
 
-/// A packet of the second node's to the first.
+/// Builds a packet from node 2 to node 1.
 fn packet(message: Message<Id>, members: &[Id]) -> Event {
     use bytes::BufMut;
     use foca::Codec;
@@ -78,16 +78,16 @@ fn packet(message: Message<Id>, members: &[Id]) -> Event {
     }
 }
 
-fn at(member: &Membership, n: u8) -> Option<SocketAddr> {
+fn addr_of(member: &Membership, n: u8) -> Option<SocketAddr> {
     let node = key(n).node_id();
     let members = member.members();
     let found = members.iter().find(|m| m.contact.node == node);
     found.map(|m| m.contact.addr)
 }
 
-/// What a liar may say of the third node: elsewhere, in whatever life.
-fn lies() -> Vec<Id> {
-    let lives = [
+/// Returns identities of node 3 with a forged address or incarnation.
+fn forgeries() -> Vec<Id> {
+    let incarnations = [
         0,
         1,
         NOW_MS - 1,
@@ -96,42 +96,42 @@ fn lies() -> Vec<Id> {
         NOW_MS + 1_000,
         u64::MAX,
     ];
-    let moved = lives.map(|life| {
+    let moved = incarnations.map(|incarnation| {
         let mut moved = id(3);
-        moved.contact.addr = elsewhere();
-        moved.incarnation = life;
+        moved.contact.addr = other_addr();
+        moved.incarnation = incarnation;
         moved
     });
-    let own_key = lives.map(|life| {
-        let mut other = Id::sign(elsewhere(), life, &key(2));
+    let own_key = incarnations.map(|incarnation| {
+        let mut other = Id::sign(other_addr(), incarnation, &key(2));
         other.contact.node = key(3).node_id();
         other
     });
-    let later = lives.map(|life| {
+    let later = incarnations.map(|incarnation| {
         let mut later = id(3);
-        later.incarnation = life;
+        later.incarnation = incarnation;
         later
     });
     let all = moved.into_iter().chain(own_key).chain(later);
-    all.filter(|lie| *lie != id(3)).collect()
+    all.filter(|forgery| *forgery != id(3)).collect()
 }
 
-fn events(lie: Id) -> [Event; 5] {
+fn events(forgery: Id) -> [Event; 5] {
     let probe_number = 0;
     [
-        everything(&[lie, id(4)]),
-        packet(Message::Gossip, &[lie, id(4)]),
-        packet(Message::Feed, &[id(4), lie]),
+        full_state(&[forgery, id(4)]),
+        packet(Message::Gossip, &[forgery, id(4)]),
+        packet(Message::Feed, &[id(4), forgery]),
         packet(
             Message::PingReq {
-                target: lie,
+                target: forgery,
                 probe_number,
             },
             &[],
         ),
         packet(
             Message::IndirectAck {
-                target: lie,
+                target: forgery,
                 probe_number,
             },
             &[],
@@ -140,77 +140,87 @@ fn events(lie: Id) -> [Event; 5] {
 }
 
 #[test]
-fn nobody_is_believed_of_where_another_is_or_which_life_it_lives() {
+fn forged_addresses_and_incarnations_are_rejected() {
     for knows in [true, false] {
-        for lie in lies() {
-            for event in events(lie) {
+        for forgery in forgeries() {
+            for event in events(forgery) {
                 let mut member = node(1);
                 let known: &[Id] = if knows { &[id(2), id(3)] } else { &[id(2)] };
-                member.on(Duration::ZERO, everything(known));
-                let told = format!("{event:?}");
+                member.on(Duration::ZERO, full_state(known));
+                let input = format!("{event:?}");
                 for effect in member.on(Duration::from_millis(1), event) {
                     let dials = match effect {
                         Effect::Send { to, .. } | Effect::Up(to) | Effect::Down(to) => to.addr,
                         _ => continue,
                     };
-                    assert_ne!(dials, elsewhere(), "{told}");
+                    assert_ne!(dials, other_addr(), "{input}");
                 }
-                assert_eq!(at(&member, 3), knows.then(|| addr(3)), "{lie:?} by {told}");
+                assert_eq!(
+                    addr_of(&member, 3),
+                    knows.then(|| addr(3)),
+                    "{forgery:?} by {input}"
+                );
                 let alive = member.foca.iter_members().find(|m| m.id() == &id(3));
-                assert_eq!(alive.is_some(), knows, "{lie:?} by {told}");
-                // What is of the past anyway need not be looked at.
-                let is_past = knows && id(3).is_after(&lie);
+                assert_eq!(alive.is_some(), knows, "{forgery:?} by {input}");
+                // Superseded identities are dropped without verification.
+                let is_superseded = knows && id(3).is_after(&forgery);
                 let refused = member.counts().refused_identities;
-                assert!(is_past || refused == 1, "{lie:?} by {told}: {refused}");
+                assert!(
+                    is_superseded || refused == 1,
+                    "{forgery:?} by {input}: {refused}"
+                );
             }
         }
     }
 }
 
 #[test]
-fn what_a_member_has_signed_is_handed_on() {
-    let moved = Id::sign(elsewhere(), NOW_MS + 1, &key(3));
+fn a_relayed_signed_identity_is_accepted() {
+    let moved = Id::sign(other_addr(), NOW_MS + 1, &key(3));
     for event in [
-        everything(&[moved]),
+        full_state(&[moved]),
         packet(Message::Gossip, &[moved]),
         packet(Message::Feed, &[moved]),
     ] {
         let mut member = node(1);
-        member.on(Duration::ZERO, everything(&[id(2), id(3)]));
+        member.on(Duration::ZERO, full_state(&[id(2), id(3)]));
         member.on(Duration::from_millis(1), event);
-        assert_eq!(at(&member, 3), Some(elsewhere()));
+        assert_eq!(addr_of(&member, 3), Some(other_addr()));
         assert_eq!(member.counts().refused_identities, 0);
-        // And what was said before does not undo it.
+        // The earlier identity does not replace it.
         member.on(Duration::from_millis(2), packet(Message::Gossip, &[id(3)]));
-        assert_eq!(at(&member, 3), Some(elsewhere()));
+        assert_eq!(addr_of(&member, 3), Some(other_addr()));
         assert_eq!(member.counts().refused_packets, 0);
     }
 }
 
 #[test]
-fn a_life_beyond_all_clocks_is_left_out_and_keeps_nobody_else_from_being_heard() {
+fn a_far_future_incarnation_is_dropped_without_affecting_others() {
     let mut member = node(1);
     let last = Id::sign(addr(3), u64::MAX, &key(3));
-    member.on(Duration::ZERO, everything(&[last, id(4)]));
-    assert_eq!((at(&member, 3), at(&member, 4)), (None, Some(addr(4))));
+    member.on(Duration::ZERO, full_state(&[last, id(4)]));
+    assert_eq!(
+        (addr_of(&member, 3), addr_of(&member, 4)),
+        (None, Some(addr(4)))
+    );
     assert_eq!(member.counts().refused_identities, 1);
-    // The node itself, once its clock is right.
-    member.on(Duration::from_millis(1), everything(&[id(3)]));
-    assert_eq!(at(&member, 3), Some(addr(3)));
+    // The node is accepted once its clock is corrected.
+    member.on(Duration::from_millis(1), full_state(&[id(3)]));
+    assert_eq!(addr_of(&member, 3), Some(addr(3)));
 }
 
 #[test]
-fn a_node_that_others_have_on_record_in_a_later_life_begins_one_after_it() {
+fn a_node_supersedes_its_own_later_incarnation() {
     let mut member = node(1);
     let later = Id::sign(addr(1), NOW_MS + 3_600_000, &key(1));
-    let effects = member.on(Duration::ZERO, everything(&[id(2), later]));
+    let effects = member.on(Duration::ZERO, full_state(&[id(2), later]));
     let incarnation = later.incarnation + 1;
     assert!(effects.contains(&Effect::Rejoined { incarnation }));
-    assert!(member.foca.identity().is_genuine() && member.foca.identity().is_after(&later));
-    // Nobody has it begin one by saying that it has.
+    assert!(member.foca.identity().is_authentic() && member.foca.identity().is_after(&later));
+    // A forged report does not start an incarnation.
     let mut forged = *member.foca.identity();
     forged.incarnation += 1;
-    let effects = member.on(Duration::from_millis(1), everything(&[id(2), forged]));
+    let effects = member.on(Duration::from_millis(1), full_state(&[id(2), forged]));
     assert_eq!(effects, []);
     assert_eq!(member.foca.identity().incarnation, incarnation);
     assert_eq!(member.counts().refused_identities, 1);
@@ -234,9 +244,9 @@ fn three_identities_and_the_largest_profile_fit_a_packet() {
     };
     let mut bytes = vec![];
     WireCodec.encode_header(&header, &mut bytes).unwrap();
-    let (tally, length) = (2, 2);
-    let whole = bytes.len() + tally + length + crate::MAX_PROFILE_BYTES;
-    assert!(whole <= MAX_PACKET_BYTES, "{whole}");
+    let (count, length) = (2, 2);
+    let total = bytes.len() + count + length + crate::MAX_PROFILE_BYTES;
+    assert!(total <= MAX_PACKET_BYTES, "{total}");
 }
 
 #[test]
@@ -245,7 +255,7 @@ fn only_a_node_that_has_just_started_repeats_its_exchange_within_seconds() {
         |effects: Vec<Effect>| effects.iter().any(|e| matches!(e, Effect::Exchange { .. }));
     for (uptime, repeats) in [(0, true), (100, false)] {
         let (mut node, now) = (node(1), Duration::from_secs(uptime));
-        assert!(exchanges(node.on(now, everything(&[id(2), id(3)]))));
+        assert!(exchanges(node.on(now, full_state(&[id(2), id(3)]))));
         let later = node.on(now + Duration::from_secs(4), Event::Tick);
         assert_eq!(exchanges(later), repeats);
     }
