@@ -1,9 +1,5 @@
-//! One node of a test: an endpoint on loopback with a gateway, told what to do on standard input,
-//! a line for a line. Process groups and the registry of actors are global to a process, so
-//! several nodes are several processes.
-//!
-//! `peer SEED ROSTER [ADDR] [CLAIM]`: seeds are numbers, the roster's are joined by commas; CLAIM
-//! is the seed of the node that it says it is.
+//! A child process that runs a gateway on loopback. It reads commands from standard input and
+//! prints one line for each. ractor's registry and groups are global, so each node needs a process.
 #![allow(
     clippy::unwrap_used,
     clippy::print_stdout,
@@ -31,9 +27,9 @@ fn node(seed: &str) -> NodeId {
     key(seed.parse().unwrap()).node_id()
 }
 
-/// Answers with what was asked, or does what it says.
-async fn answer(question: PeerRequest) -> Vec<u8> {
-    let text = String::from_utf8_lossy(&question.bytes).into_owned();
+/// Echoes the request, unless it is a test command.
+async fn respond(request: PeerRequest) -> Vec<u8> {
+    let text = String::from_utf8_lossy(&request.bytes).into_owned();
     match text.split_once(' ') {
         Some(("big", n)) => vec![b'y'; n.parse().unwrap()],
         Some(("sleep", ms)) => {
@@ -41,18 +37,18 @@ async fn answer(question: PeerRequest) -> Vec<u8> {
             b"slept".to_vec()
         }
         _ if text == "never" => std::future::pending().await,
-        _ if text == "break" => panic!("as asked"),
-        _ => format!("{} heard {text}", question.from.short()).into_bytes(),
+        _ if text == "break" => panic!("requested by the test"),
+        _ => format!("{} sent {text}", request.from.short()).into_bytes(),
     }
 }
 
 #[derive(Clone)]
-struct Asker {
+struct Client {
     gateway: Gateway,
     endpoint: Endpoint,
 }
 
-impl Asker {
+impl Client {
     async fn ask(
         &self,
         node: NodeId,
@@ -67,14 +63,14 @@ impl Asker {
         self.gateway.ask(node, open, bytes, timeout).await
     }
 
-    /// Asks `n` times, `width` at once, and says how long it took.
+    /// Sends `n` requests, `width` at a time, and reports how many succeeded.
     async fn many(&self, node: NodeId, addr: SocketAddr, n: usize, width: usize) -> String {
-        let (left, answered) = (Arc::new(AtomicUsize::new(n)), AtomicUsize::new(0));
-        let answered = Arc::new(answered);
+        let (left, succeeded) = (Arc::new(AtomicUsize::new(n)), AtomicUsize::new(0));
+        let succeeded = Arc::new(succeeded);
         let start = Instant::now();
         let mut tasks = vec![];
         for _ in 0..width {
-            let (asker, left, answered) = (self.clone(), left.clone(), answered.clone());
+            let (client, left, succeeded) = (self.clone(), left.clone(), succeeded.clone());
             tasks.push(tokio::spawn(async move {
                 let take = |n: usize| n.checked_sub(1);
                 while left
@@ -82,9 +78,9 @@ impl Asker {
                     .is_ok()
                 {
                     let timeout = Duration::from_secs(20);
-                    match asker.ask(node, addr, b"hi".to_vec(), timeout).await {
-                        Ok(_) => drop(answered.fetch_add(1, Ordering::SeqCst)),
-                        Err(e) => eprintln!("{}", told(&e)),
+                    match client.ask(node, addr, b"hi".to_vec(), timeout).await {
+                        Ok(_) => drop(succeeded.fetch_add(1, Ordering::SeqCst)),
+                        Err(e) => eprintln!("{}", error_chain(&e)),
                     }
                 }
             }));
@@ -92,27 +88,27 @@ impl Asker {
         for task in tasks {
             task.await.unwrap();
         }
-        let answered = answered.load(Ordering::SeqCst);
-        format!("ok {answered} {}", start.elapsed().as_micros())
+        let succeeded = succeeded.load(Ordering::SeqCst);
+        format!("ok {succeeded} {}", start.elapsed().as_micros())
     }
 }
 
-fn told(error: &dyn Error) -> String {
-    let cause = error.source().map(|e| format!(": {}", told(e)));
+fn error_chain(error: &dyn Error) -> String {
+    let cause = error.source().map(|e| format!(": {}", error_chain(e)));
     format!("{error}{}", cause.unwrap_or_default())
 }
 
-fn told_of(result: Result<Vec<u8>, GatewayError>) -> String {
+fn describe(result: Result<Vec<u8>, GatewayError>) -> String {
     match result {
         Ok(bytes) => {
             let start = &bytes[..bytes.len().min(60)];
             format!("ok {} {}", bytes.len(), String::from_utf8_lossy(start))
         }
-        Err(e) => format!("err {}", told(&e)),
+        Err(e) => format!("err {}", error_chain(&e)),
     }
 }
 
-fn hand_on(mut arrivals: Arrivals, gateway: Gateway) {
+fn accept_streams(mut arrivals: Arrivals, gateway: Gateway) {
     tokio::spawn(async move {
         while let Some(mut stream) = arrivals.streams.recv().await {
             let gateway = gateway.clone();
@@ -127,37 +123,37 @@ fn hand_on(mut arrivals: Arrivals, gateway: Gateway) {
     });
 }
 
-async fn obey(asker: &Asker, line: &str) -> String {
+async fn execute(client: &Client, line: &str) -> String {
     let words: Vec<&str> = line.splitn(5, ' ').collect();
     match words[..] {
         ["ask", seed, addr, ms, text] => {
             let (addr, ms) = (addr.parse().unwrap(), ms.parse().unwrap());
             let timeout = Duration::from_millis(ms);
-            let asked = asker.ask(node(seed), addr, text.as_bytes().to_vec(), timeout);
-            told_of(asked.await)
+            let response = client.ask(node(seed), addr, text.as_bytes().to_vec(), timeout);
+            describe(response.await)
         }
         ["long", seed, addr, bytes] => {
             let bytes = vec![b' '; bytes.parse().unwrap()];
             let timeout = Duration::from_secs(10);
-            let asked = asker.ask(node(seed), addr.parse().unwrap(), bytes, timeout);
-            told_of(asked.await)
+            let response = client.ask(node(seed), addr.parse().unwrap(), bytes, timeout);
+            describe(response.await)
         }
         ["many", seed, addr, n, width] => {
             let (n, width) = (n.parse().unwrap(), width.parse().unwrap());
             let addr = addr.parse().unwrap();
-            asker.many(node(seed), addr, n, width).await
+            client.many(node(seed), addr, n, width).await
         }
         ["forget", seed] => {
-            asker.gateway.forget(&node(seed));
+            client.gateway.forget(&node(seed));
             "ok".to_owned()
         }
-        ["sessions"] => format!("ok {}", asker.gateway.sessions()),
-        ["counts"] => format!("ok {:?}", asker.gateway.counts()),
+        ["sessions"] => format!("ok {}", client.gateway.sessions()),
+        ["counts"] => format!("ok {:?}", client.gateway.counts()),
         ["stop"] => {
-            asker.gateway.stop().await;
-            format!("ok {}", asker.gateway.sessions())
+            client.gateway.stop().await;
+            format!("ok {}", client.gateway.sessions())
         }
-        _ => format!("err what is {line:?}?"),
+        _ => format!("err unknown command {line:?}"),
     }
 }
 
@@ -184,16 +180,16 @@ async fn main() {
         idle: Duration::from_secs(3),
         ..Limits::default()
     };
-    let gateway = Gateway::start(me, [7; 32], port(answer), limits)
+    let gateway = Gateway::start(me, [7; 32], port(respond), limits)
         .await
         .unwrap();
-    hand_on(arrivals, gateway.clone());
+    accept_streams(arrivals, gateway.clone());
     println!("{}", endpoint.local_addr().unwrap());
-    let asker = Asker { gateway, endpoint };
+    let client = Client { gateway, endpoint };
     let line = || std::io::stdin().lines().next();
     while let Ok(Some(Ok(line))) = spawn_blocking(line).await {
-        println!("{}", obey(&asker, &line).await);
+        println!("{}", execute(&client, &line).await);
     }
-    asker.gateway.stop().await;
-    asker.endpoint.close().await;
+    client.gateway.stop().await;
+    client.endpoint.close().await;
 }

@@ -1,28 +1,28 @@
-//! Bounds, and counts of what they kept out.
+//! Resource limits and counters.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Bounds. All nodes of a cluster are given the same.
+/// Resource limits and timeouts. They must be the same on all nodes of a cluster.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// The largest question, in bytes.
+    /// The maximum request size, in bytes.
     pub question_bytes: usize,
-    /// The largest answer, in bytes.
+    /// The maximum response size, in bytes.
     pub answer_bytes: usize,
-    /// Questions in flight with one peer, each way.
+    /// The maximum number of concurrent requests per peer, in each direction.
     pub per_peer: usize,
-    /// Questions in flight in all, each way.
+    /// The maximum number of concurrent requests in total, in each direction.
     pub in_all: usize,
-    /// Bytes of answers that wait until one peer takes them.
+    /// The maximum size of the responses queued for one peer, in bytes.
     pub waiting_bytes: usize,
-    /// Sessions at a time; the least recently used idle one makes room.
+    /// The maximum number of sessions. At the limit, the least recently used idle one is evicted.
     pub sessions: usize,
-    /// A session without questions for this long is ended.
+    /// The time without requests after which a session is closed.
     pub idle: Duration,
-    /// How long a session may take until it is ready.
+    /// The timeout for establishing a session.
     pub opening: Duration,
-    /// How long a question of a peer is worked on; less if the peer waits less.
+    /// The timeout for handling a request, unless the peer's own is shorter.
     pub answering: Duration,
 }
 
@@ -64,15 +64,15 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Questions that we asked and that were answered.
+    /// Outgoing requests that succeeded.
     answers_got,
-    /// Questions that we asked and that were not.
+    /// Outgoing requests that failed.
     asks_failed,
-    /// Questions of peers that were answered.
+    /// Incoming requests that succeeded.
     answers_given,
-    /// Questions of peers that were turned away: too many at once.
+    /// Incoming requests rejected at a concurrency limit.
     turned_away,
-    /// Questions of peers that got no answer: too slow, too large, or the answerer failed.
+    /// Incoming requests whose handler timed out, failed or returned too much data.
     unanswered,
     /// Sessions that we opened.
     opened,
@@ -80,17 +80,17 @@ counters! {
     accepted,
     /// Sessions that ended, for whatever reason.
     ended,
-    /// Sessions ended to make room.
+    /// Sessions evicted at the session limit.
     evicted,
-    /// Sessions ended because nothing was asked.
+    /// Sessions closed by the idle timeout.
     idle,
-    /// Sessions that were refused: too many.
+    /// Sessions rejected at the session limit.
     refused_full,
-    /// Sessions ended because the peer named itself another than it has proven to be.
+    /// Sessions closed because the peer's name did not match its authenticated ID.
     wrong_names,
-    /// Sessions ended because the peer sent what it may not, or more than it may.
+    /// Sessions closed because the peer sent a forbidden frame or exceeded a limit.
     refused_frames,
-    /// Questions that did not show their session's ticket.
+    /// Requests without a valid session ticket.
     wrong_tickets,
 }
 

@@ -1,78 +1,78 @@
-//! Why a question has no answer.
+//! RPC errors.
 
 use hale_model::NodeId;
 use hale_transport::TransportError;
 use std::time::Duration;
 
-/// Why a question has no answer.
+/// The reason why a request, or the start of the gateway, failed.
 #[derive(Debug, thiserror::Error)]
 pub enum GatewayError {
     /// The gateway could not be started.
     #[error("cannot start the RPC gateway: {0}")]
     Start(String),
-    /// A second one in this process.
+    /// A gateway is already running in this process.
     #[error("an RPC gateway is already running in this process")]
     Second,
-    /// The question is over the limit.
+    /// The request exceeds the size limit.
     #[error("the request has {len} bytes; the limit is {limit}. Send a smaller request")]
     QuestionTooLarge {
-        /// Its size.
+        /// The size in bytes.
         len: usize,
-        /// What is allowed.
+        /// The limit in bytes.
         limit: usize,
     },
-    /// The answer is over the limit.
+    /// The response exceeds the size limit.
     #[error("the response from {} exceeds the limit of {limit} bytes; request less data", .node.short())]
     AnswerTooLarge {
-        /// Who was asked.
+        /// The target node.
         node: NodeId,
-        /// What is allowed.
+        /// The limit in bytes.
         limit: usize,
     },
-    /// A node asked itself.
+    /// The target is this node.
     #[error("a node cannot send an RPC to itself")]
     Myself,
-    /// No stream to the node came about.
+    /// No stream to the node could be opened.
     #[error("cannot reach {}", .node.short())]
     Unreachable {
-        /// Who was asked.
+        /// The target node.
         node: NodeId,
-        /// Why.
+        /// The cause.
         #[source]
         source: TransportError,
     },
     /// The stream that was opened leads to another node.
     #[error("expected node {}, but connected to {}", .wanted.short(), .got.short())]
     WrongPeer {
-        /// Who was to be asked.
+        /// The target node.
         wanted: NodeId,
-        /// Who is there.
+        /// The connected node.
         got: NodeId,
     },
     /// Every session is in use.
     #[error("all {limit} RPC sessions are in use; retry shortly")]
     Full {
-        /// How many there may be.
+        /// The maximum number of sessions.
         limit: usize,
     },
-    /// The peer has too many questions at once.
+    /// The peer has too many concurrent requests.
     #[error("{} has too many concurrent requests; retry shortly", .node.short())]
     Busy {
-        /// Who was asked.
+        /// The target node.
         node: NodeId,
     },
-    /// The peer took the question, and found no answer within its own bound.
+    /// The peer accepted the request, but its handler failed or timed out.
     #[error("{} accepted the request but did not complete it in time; see its log", .node.short())]
     Unanswered {
-        /// Who was asked.
+        /// The target node.
         node: NodeId,
     },
-    /// No answer came in time.
+    /// No response arrived in time.
     #[error("no response from {} within {within:?} ({attempts} sessions tried)", .node.short())]
     TimedOut {
-        /// Who was asked.
+        /// The target node.
         node: NodeId,
-        /// How long it was waited.
+        /// The timeout.
         within: Duration,
         /// How many sessions were tried.
         attempts: u32,

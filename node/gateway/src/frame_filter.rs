@@ -34,20 +34,20 @@ pub(crate) struct Flow {
     replies_out: AtomicU64,
     /// Bytes of responses that are queued but not yet written.
     waiting: AtomicU64,
-    asked: AtomicU64,
+    requested: AtomicU64,
     calls_out: AtomicU64,
     replies_in: AtomicU64,
 }
 
 impl Flow {
     /// Returns the number of the peer's requests whose responses are not yet written.
-    pub(crate) fn owed(&self) -> u64 {
+    pub(crate) fn outstanding(&self) -> u64 {
         difference(&self.calls_in, &self.replies_out)
     }
 
     /// Returns the number of local requests not yet written.
     pub(crate) fn unsent(&self) -> u64 {
-        difference(&self.asked, &self.calls_out)
+        difference(&self.requested, &self.calls_out)
     }
 
     pub(crate) fn waiting(&self) -> u64 {
@@ -56,7 +56,7 @@ impl Flow {
 
     /// Records an outgoing request.
     pub(crate) fn queue_request(&self) {
-        self.asked.fetch_add(1, Ordering::Relaxed);
+        self.requested.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Records a queued response.
@@ -113,7 +113,7 @@ pub(crate) struct FrameFilter {
     name: String,
     call_bytes: usize,
     reply_bytes: usize,
-    owed: u64,
+    outstanding: u64,
     auths: u32,
     announcements: u32,
     pings: u64,
@@ -126,19 +126,19 @@ pub(crate) fn name_of(node: &hale_model::NodeId) -> String {
 
 /// Returns the size limit for any incoming frame.
 pub(crate) fn max_frame_bytes(limits: &Limits) -> usize {
-    let question = limits.question_bytes + crate::ask::HEAD_BYTES;
-    question.max(limits.answer_bytes + 1) + 2 * MAX_OVERHEAD_BYTES
+    let request = limits.question_bytes + crate::message::HEAD_BYTES;
+    request.max(limits.answer_bytes + 1) + 2 * MAX_OVERHEAD_BYTES
 }
 
 impl FrameFilter {
     pub(crate) fn new(peer: &hale_model::NodeId, limits: &Limits) -> Self {
         Self {
             name: name_of(peer),
-            call_bytes: limits.question_bytes + crate::ask::HEAD_BYTES + MAX_OVERHEAD_BYTES,
+            call_bytes: limits.question_bytes + crate::message::HEAD_BYTES + MAX_OVERHEAD_BYTES,
             reply_bytes: limits.answer_bytes + 1 + MAX_OVERHEAD_BYTES,
             // A well-behaved peer may send its next request before the previous response is counted
             // as written, and does so when a request times out on its side.
-            owed: 4 * limits.per_peer as u64,
+            outstanding: 4 * limits.per_peer as u64,
             auths: 0,
             announcements: 0,
             pings: 0,
@@ -192,14 +192,14 @@ impl FrameFilter {
         match only_field(len, head) {
             Some((2, len, _)) if len <= self.call_bytes => {
                 flow.calls_in.fetch_add(1, Ordering::Relaxed);
-                let is_flood = flow.owed() > self.owed;
+                let is_flood = flow.outstanding() > self.outstanding;
                 (!is_flood)
                     .then_some(())
                     .ok_or(Refusal::Frame("too many outstanding requests"))
             }
             Some((3, len, _)) if len <= self.reply_bytes => {
-                let answers = 1 + flow.replies_in.fetch_add(1, Ordering::Relaxed);
-                (answers <= flow.asked.load(Ordering::Relaxed))
+                let responses = 1 + flow.replies_in.fetch_add(1, Ordering::Relaxed);
+                (responses <= flow.requested.load(Ordering::Relaxed))
                     .then_some(())
                     .ok_or(Refusal::Frame("unsolicited response"))
             }

@@ -1,11 +1,10 @@
-//! What reads bytes from outside here, to be held against hostile ones: what a peer sends in a
-//! session, before any actor sees it.
+//! Fuzz targets for the filter that validates a peer's frames.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use crate::config::Limits;
 use crate::frame_filter::{Flow, FrameFilter, HEAD_BYTES, max_frame_bytes, name_of};
-use crate::halves::{FilteredStream, Plug};
+use crate::halves::{FilteredStream, Shutdown};
 use crate::proto;
 use hale_hostile::Parser;
 use hale_model::NodeId;
@@ -14,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 
-/// All of them.
+/// The crate's fuzz targets.
 pub const PARSERS: &[Parser] = &[
     Parser {
         name: "gateway_frame",
@@ -35,7 +34,7 @@ fn peer() -> NodeId {
     NodeId::from_bytes([7; 32])
 }
 
-/// A length-delimited field.
+/// Encodes a length-delimited field.
 fn wrap(number: u8, inner: &[u8]) -> Vec<u8> {
     let (low, high) = (inner.len() as u8 | 0x80, (inner.len() >> 7) as u8);
     [&[number << 3 | 2, low, high], inner].concat()
@@ -68,19 +67,19 @@ fn frame(bytes: &[u8]) {
         let _ = filter.check(Duration::from_secs(n), bytes.len(), head, &flow);
         flow.written(bytes.len(), head);
     }
-    let _ = (flow.owed(), flow.unsent(), flow.waiting());
+    let _ = (flow.outstanding(), flow.unsent(), flow.waiting());
     let mut rest = bytes;
     while proto::field(&mut rest).is_some() {}
 }
 
-/// What passes the filter is what came, as far as it passed.
+/// Checks that the filter's output is a prefix of its input.
 fn session(bytes: &[u8]) {
     let limits = Limits::default();
     let filter = (FrameFilter::new(&peer(), &limits), Arc::<Flow>::default());
-    let plug = Arc::<Plug>::default();
+    let shutdown = Arc::<Shutdown>::default();
     let ends = (std::io::Cursor::new(bytes.to_vec()), tokio::io::sink());
-    let most = max_frame_bytes(&limits);
-    let filtered = FilteredStream::new("1".to_owned(), ends, filter, most, plug, |_| {});
+    let limit = max_frame_bytes(&limits);
+    let filtered = FilteredStream::new("1".to_owned(), ends, filter, limit, shutdown, |_| {});
     let (mut read, _write) = Box::new(filtered).split();
     let runtime = tokio::runtime::Builder::new_current_thread().build();
     let mut passed = vec![];
@@ -94,7 +93,7 @@ mod tests {
     use hale_hostile::hold;
 
     #[test]
-    fn what_a_peer_sends_in_a_session_may_be_anything() {
+    fn handles_arbitrary_session_bytes() {
         PARSERS.iter().for_each(hold);
     }
 }

@@ -1,6 +1,5 @@
-//! The gateway: asks, takes over streams, and keeps sessions bounded.
+//! Sends requests, accepts streams and limits the number of sessions.
 
-use crate::ask::{Ask, Status, encode, read_answer};
 use crate::config::{Counters, Counts, Limits, count};
 use crate::error::GatewayError;
 use crate::events::{Events, GROUP, SCOPE};
@@ -8,6 +7,7 @@ use crate::frame_filter::{FrameFilter, Refusal, max_frame_bytes, name_of};
 use crate::halves::FilteredStream;
 use crate::handler::{RequestHandler, Responder};
 use crate::listener;
+use crate::message::{Request, Status, decode_response, encode};
 use crate::sessions::{Peer, Session, Stale, State, Table};
 use hale_model::{Digest, NodeId};
 use hale_transport::{Stream, TransportError};
@@ -25,20 +25,19 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 /// The kind of the first frame on a stream that is for [`Gateway::accept`]. Its payload is empty.
 pub const FRAME_KIND: u8 = b'?';
 
-/// Pauses between attempts within one question.
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
-const LONGEST_PAUSE: Duration = Duration::from_millis(250);
-/// How long actors may take to stop.
-const STOPPING: Duration = Duration::from_secs(2);
+/// The initial backoff between attempts of one request.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(10);
+const MAX_BACKOFF: Duration = Duration::from_millis(250);
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Process groups and the registry of actors are global to a process.
-static RUNS: AtomicBool = AtomicBool::new(false);
+/// Whether a gateway is running. ractor's registry and groups are global to the process.
+static IS_RUNNING: AtomicBool = AtomicBool::new(false);
 
-/// Live questions to other nodes. Cloning shares it; [`Gateway::stop`] ends it.
+/// A handle for RPCs to other nodes. Clones share the gateway until [`Gateway::stop`].
 #[derive(Clone)]
 pub struct Gateway {
     inner: Arc<Inner>,
-    handler: ActorRef<Ask>,
+    handler: ActorRef<Request>,
     sweeper: AbortHandle,
 }
 
@@ -46,34 +45,34 @@ pub(crate) struct Inner {
     me: NodeId,
     pub(crate) limits: Limits,
     pub(crate) counters: Counters,
-    pub(crate) answer: Responder,
-    /// Room for questions of peers.
-    pub(crate) answering: Arc<Semaphore>,
-    /// Room for our own.
-    asking: Semaphore,
+    pub(crate) responder: Responder,
+    /// Limits concurrent incoming requests.
+    pub(crate) incoming_permits: Arc<Semaphore>,
+    /// Limits concurrent outgoing requests.
+    outgoing_permits: Semaphore,
     server: ActorRef<NodeServerMessage>,
     table: Mutex<Table>,
     stopped: AtomicBool,
 }
 
 impl Gateway {
-    /// Starts it, within a tokio runtime. One process has one gateway at a time. `cookie` follows
-    /// from the cluster's id, so it is a second factor only: the first is the transport's.
+    /// Starts the process's only gateway on the current Tokio runtime. `cookie` derives from the
+    /// cluster ID, so it only supplements the transport's authentication.
     ///
     /// # Errors
-    /// If one runs already, or its actors can't be started.
+    /// Fails if a gateway is already running or its actors cannot be started.
     pub async fn start(
         me: NodeId,
         cookie: [u8; 32],
-        answer: Responder,
+        responder: Responder,
         limits: Limits,
     ) -> Result<Self, GatewayError> {
-        if RUNS.swap(true, Ordering::SeqCst) {
+        if IS_RUNNING.swap(true, Ordering::SeqCst) {
             return Err(GatewayError::Second);
         }
-        let started = Self::start_actors(me, cookie, answer, limits).await;
+        let started = Self::start_actors(me, cookie, responder, limits).await;
         if started.is_err() {
-            RUNS.store(false, Ordering::SeqCst);
+            IS_RUNNING.store(false, Ordering::SeqCst);
         }
         started
     }
@@ -81,13 +80,13 @@ impl Gateway {
     async fn start_actors(
         me: NodeId,
         cookie: [u8; 32],
-        answer: Responder,
+        responder: Responder,
         limits: Limits,
     ) -> Result<Self, GatewayError> {
         let failed = |e: &dyn std::fmt::Display| GatewayError::Start(e.to_string());
         let cookie = cookie.iter().map(|b| format!("{b:02x}")).collect();
-        // ractor_cluster takes a node for itself if host and port are its own: the port is one of
-        // loopback, so the host has to tell nodes apart.
+        // ractor_cluster mistakes a node with the same host and port for itself. Loopback ports can
+        // coincide, so the host must be unique.
         let (name, host) = name_of(&me)
             .split_once('@')
             .map(|(name, host)| (name.to_owned(), host.to_owned()))
@@ -97,7 +96,7 @@ impl Gateway {
             cookie,
             name,
             host,
-            Some(listener::shut()?),
+            Some(listener::reject_all()?),
             Some(NodeConnectionMode::Isolated),
         )
         .with_listen_addr(listener::ADDR)
@@ -109,9 +108,9 @@ impl Gateway {
             me,
             limits,
             counters: Counters::default(),
-            answer,
-            answering: Arc::new(Semaphore::new(limits.in_all)),
-            asking: Semaphore::new(limits.in_all),
+            responder,
+            incoming_permits: Arc::new(Semaphore::new(limits.in_all)),
+            outgoing_permits: Semaphore::new(limits.in_all),
             server: server.clone(),
             table: Mutex::default(),
             stopped: AtomicBool::new(false),
@@ -135,24 +134,24 @@ impl Gateway {
         })
     }
 
-    /// Takes over a stream that a peer opened for questions: its first frame was a [`FRAME_KIND`].
+    /// Accepts an incoming stream whose first frame was of kind [`FRAME_KIND`].
     pub fn accept(&self, stream: Stream) {
         let (inner, peer) = (&self.inner, stream.peer());
-        // A peer that opens anew has lost its old session, or is about to lose it to this one.
+        // A peer that opens a new session has lost its old one, or is about to replace it.
         let old = inner.table().ready(&peer);
         old.iter().for_each(|s| inner.end(s));
-        match inner.begin(stream, true) {
+        match inner.start_session(stream, true) {
             Ok(_) => count(&inner.counters.accepted),
             Err(e) => tracing::debug!(peer = %peer.short(), error = %e, "rejected an RPC session"),
         }
     }
 
-    /// Asks a node. `open` is called to open a stream when there is no session with it, and again
-    /// if a session breaks before the answer is here: the question is then put once more.
+    /// Sends a request to a node, calling `open` for a stream if there is no session. If the
+    /// session breaks before the response arrives, the request is repeated on a new one.
     ///
     /// # Errors
-    /// If the question is too large, the node can't be reached, has no answer, or gives none
-    /// within `timeout`.
+    /// Fails if the request is too large, the node is unreachable, its handler fails, or `timeout`
+    /// elapses.
     pub async fn ask<O, F>(
         &self,
         to: NodeId,
@@ -164,32 +163,32 @@ impl Gateway {
         O: Fn() -> F,
         F: Future<Output = Result<Stream, TransportError>>,
     {
-        let answer = self.inner.ask(to, open, bytes, timeout).await;
-        count(match answer {
+        let response = self.inner.ask(to, open, bytes, timeout).await;
+        count(match response {
             Ok(_) => &self.inner.counters.answers_got,
             Err(_) => &self.inner.counters.asks_failed,
         });
-        answer
+        response
     }
 
-    /// Ends all sessions with a node: it is down, or off the roster.
+    /// Closes all sessions with a node that is down or was removed.
     pub fn forget(&self, node: &NodeId) {
         let all = self.inner.table().all();
         let of_node = all.iter().filter(|s| s.peer == *node);
         of_node.for_each(|s| self.inner.end(s));
     }
 
-    /// How many sessions there are.
+    /// Returns the number of sessions.
     pub fn sessions(&self) -> usize {
         self.inner.table().len()
     }
 
-    /// What was asked, and what was refused.
+    /// Returns the request and session counters.
     pub fn counts(&self) -> Counts {
         self.inner.counters.counts()
     }
 
-    /// Ends all sessions and stops all actors; waits for them, a few seconds at most.
+    /// Closes all sessions, and waits a few seconds at most for the actors to stop.
     pub async fn stop(&self) {
         if self.inner.stopped.swap(true, Ordering::SeqCst) {
             return;
@@ -199,22 +198,27 @@ impl Gateway {
         all.iter().for_each(|s| self.inner.end(s));
         // The listener is a child of the server, and outlives it by a moment.
         let children = self.inner.server.get_children();
-        // What takes longer than this is killed with its runtime.
-        drop(self.inner.server.stop_and_wait(None, Some(STOPPING)).await);
+        // An actor that exceeds the timeout is dropped with its runtime.
+        drop(
+            self.inner
+                .server
+                .stop_and_wait(None, Some(STOP_TIMEOUT))
+                .await,
+        );
         for child in children {
-            drop(child.wait(Some(STOPPING)).await);
+            drop(child.wait(Some(STOP_TIMEOUT)).await);
         }
-        drop(self.handler.stop_and_wait(None, Some(STOPPING)).await);
-        RUNS.store(false, Ordering::SeqCst);
+        drop(self.handler.stop_and_wait(None, Some(STOP_TIMEOUT)).await);
+        IS_RUNNING.store(false, Ordering::SeqCst);
     }
 }
 
-/// How one attempt to ask went.
+/// The result of one attempt.
 enum Outcome {
-    Answer(Status, Vec<u8>),
-    /// The session ended before the answer came.
+    Response(Status, Vec<u8>),
+    /// The session ended before the response arrived.
     Ended,
-    Late,
+    TimedOut,
 }
 
 impl Inner {
@@ -222,18 +226,18 @@ impl Inner {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Ends a session, now.
+    /// Closes a session immediately.
     pub(crate) fn end(&self, session: &Session) {
-        session.plug.pull();
+        session.shutdown.trigger();
         self.ended(session.serial, None);
         session.state.send_replace(State::Ended);
     }
 
-    /// A session has ended by itself, or its peer was refused.
+    /// Removes a session that has ended, and counts the peer's violation if there was one.
     pub(crate) fn ended(&self, serial: u64, refusal: Option<Refusal>) {
         let removed = self.table().remove(serial);
         if let Some(session) = &removed {
-            session.plug.pull();
+            session.shutdown.trigger();
             session.state.send_replace(State::Ended);
             count(&self.counters.ended);
         }
@@ -247,29 +251,29 @@ impl Inner {
         }
     }
 
-    /// Makes a session of a stream.
-    fn begin(
+    /// Starts a session on a stream.
+    fn start_session(
         self: &Arc<Self>,
         stream: Stream,
         is_server: bool,
     ) -> Result<Arc<Session>, GatewayError> {
         let peer = stream.peer();
         let lost = |source| GatewayError::Unreachable { node: peer, source };
-        // Only the two ends of the connection can know it, and no two streams have the same.
+        // The ticket is known only to the two ends, and is unique to the stream.
         let secret = stream.link().export(b"hale gateway").map_err(lost)?;
         let id = stream.id().to_be_bytes();
         let ticket = Digest::of_parts(&[b"hale-gateway-v1\0", &secret, &id]);
         if self.stopped.load(Ordering::SeqCst) {
             return Err(GatewayError::Stopped);
         }
-        let (limit, room) = (self.limits.sessions, self.limits.per_peer);
-        let made = self.table().insert(peer, ticket, (limit, room));
-        let (session, evicted) = made.map_err(|_| {
+        let (limit, permits) = (self.limits.sessions, self.limits.per_peer);
+        let inserted = self.table().insert(peer, ticket, (limit, permits));
+        let (session, evicted) = inserted.map_err(|_| {
             count(&self.counters.refused_full);
             GatewayError::Full { limit }
         })?;
         if let Some(old) = evicted {
-            old.plug.pull();
+            old.shutdown.trigger();
             old.state.send_replace(State::Ended);
             count(&self.counters.evicted);
             count(&self.counters.ended);
@@ -285,7 +289,7 @@ impl Inner {
             stream.into_halves(),
             (FrameFilter::new(&peer, &self.limits), session.flow.clone()),
             max_frame_bytes(&self.limits),
-            session.plug.clone(),
+            session.shutdown.clone(),
             on_end,
         );
         let opened = NodeServerMessage::ConnectionOpenedExternal {
@@ -317,16 +321,21 @@ impl Inner {
         if to == self.me {
             return Err(GatewayError::Myself);
         }
-        let (deadline, mut attempts, mut pause) = (Instant::now() + within, 0, FIRST_PAUSE);
-        let late = |attempts| GatewayError::TimedOut {
+        let (deadline, mut attempts, mut backoff) = (Instant::now() + within, 0, INITIAL_BACKOFF);
+        let timed_out = |attempts| GatewayError::TimedOut {
             node: to,
             within,
             attempts,
         };
         let peer = self.table().peer(to, self.limits.per_peer);
-        let room = async { (peer.room.acquire().await, self.asking.acquire().await) };
-        let Ok(_room) = timeout_at(deadline, room).await else {
-            return Err(late(attempts));
+        let permits = async {
+            (
+                peer.permits.acquire().await,
+                self.outgoing_permits.acquire().await,
+            )
+        };
+        let Ok(_permits) = timeout_at(deadline, permits).await else {
+            return Err(timed_out(attempts));
         };
         loop {
             if self.stopped.load(Ordering::SeqCst) {
@@ -339,27 +348,27 @@ impl Inner {
                     Some(session) => self.call(&session, &bytes, deadline).await,
                     None => Outcome::Ended,
                 },
-                Err(_) => Outcome::Late,
+                Err(_) => Outcome::TimedOut,
             };
             match outcome {
-                Outcome::Answer(Status::Answered, bytes) => return Ok(bytes),
-                Outcome::Answer(Status::Busy, _) => return Err(GatewayError::Busy { node: to }),
-                Outcome::Answer(Status::TooLarge, _) => {
+                Outcome::Response(Status::Answered, bytes) => return Ok(bytes),
+                Outcome::Response(Status::Busy, _) => return Err(GatewayError::Busy { node: to }),
+                Outcome::Response(Status::TooLarge, _) => {
                     let limit = self.limits.answer_bytes;
                     return Err(GatewayError::AnswerTooLarge { node: to, limit });
                 }
-                Outcome::Answer(Status::Unanswered, _) => {
+                Outcome::Response(Status::Unanswered, _) => {
                     return Err(GatewayError::Unanswered { node: to });
                 }
-                Outcome::Late => return Err(late(attempts)),
-                Outcome::Ended | Outcome::Answer(Status::Stranger, _) => {}
+                Outcome::TimedOut => return Err(timed_out(attempts)),
+                Outcome::Ended | Outcome::Response(Status::UnknownSession, _) => {}
             }
-            sleep_until((Instant::now() + pause).min(deadline)).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
+            sleep_until((Instant::now() + backoff).min(deadline)).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 
-    /// A session that can be asked; none if the one that was opened ended.
+    /// Returns a ready session, or `None` if the new one ended before it was ready.
     async fn session<O, F>(
         self: &Arc<Self>,
         to: NodeId,
@@ -373,7 +382,7 @@ impl Inner {
         if let Some(session) = self.table().ready(&to) {
             return Ok(Some(session));
         }
-        let _turn = peer.turn.lock().await;
+        let _guard = peer.open_lock.lock().await;
         let (ready, opening) = {
             let table = self.table();
             (table.ready(&to), table.opening(&to))
@@ -399,7 +408,7 @@ impl Inner {
         Ok(session.ready().is_some().then_some(session))
     }
 
-    /// Opens a session; none if that is worth another attempt.
+    /// Opens a session. Returns `None` after a retryable failure.
     async fn open<O, F>(
         self: &Arc<Self>,
         to: NodeId,
@@ -415,7 +424,7 @@ impl Inner {
                 tokio::time::sleep(left).await;
                 return Ok(None);
             }
-            // The connection is one that was open before, and has just turned out to be gone.
+            // A pooled connection turned out to be closed.
             Err(TransportError::Lost(_)) => return Ok(None),
             Err(source) => return Err(GatewayError::Unreachable { node: to, source }),
         };
@@ -426,7 +435,7 @@ impl Inner {
         if stream.send(FRAME_KIND, &[]).await.is_err() {
             return Ok(None);
         }
-        let session = self.begin(stream, false)?;
+        let session = self.start_session(stream, false)?;
         count(&self.counters.opened);
         Ok(Some(session))
     }
@@ -437,44 +446,44 @@ impl Inner {
         };
         let _waiting = session.wait();
         let left = deadline.saturating_duration_since(Instant::now());
-        let (reply, answer) = ractor::concurrency::oneshot();
-        // The reply port has no timeout of its own: with one, ractor_cluster would drop answers
-        // that come too late, and what is owed could not be counted.
-        let ask = Ask {
+        let (reply, response) = ractor::concurrency::oneshot();
+        // The reply port has no timeout, because ractor_cluster would then drop late responses and
+        // outstanding requests could not be counted.
+        let request = Request {
             bytes: encode(&session.ticket, left, bytes),
             reply: reply.into(),
         };
         session.flow.queue_request();
-        if actor.send_message(ask).is_err() {
+        if actor.send_message(request).is_err() {
             return Outcome::Ended;
         }
         let mut state = session.state.subscribe();
         tokio::select! {
-            // An answer that is here counts, even if the session has ended since.
+            // Prefer a received response, even if the session has since ended.
             biased;
-            answer = answer => match answer {
+            response = response => match response {
                 Ok(bytes) => {
-                    let (status, bytes) = read_answer(bytes);
-                    Outcome::Answer(status, bytes)
+                    let (status, bytes) = decode_response(bytes);
+                    Outcome::Response(status, bytes)
                 }
                 Err(_) => Outcome::Ended,
             },
             _ = state.wait_for(|s| matches!(s, State::Ended)) => Outcome::Ended,
-            () = sleep_until(deadline) => Outcome::Late,
+            () = sleep_until(deadline) => Outcome::TimedOut,
         }
     }
 }
 
-/// Ends sessions that are of no use any more.
+/// Periodically closes idle and stuck sessions.
 async fn sweep(inner: Weak<Inner>, limits: Limits) {
-    let every = (limits.idle.min(limits.opening) / 4)
+    let interval = (limits.idle.min(limits.opening) / 4)
         .clamp(Duration::from_millis(20), Duration::from_secs(1));
     loop {
         let filled = inner.upgrade().and_then(|inner| inner.table().if_empty());
         if let Some(filled) = filled {
             filled.notified().await;
         }
-        tokio::time::sleep(every).await;
+        tokio::time::sleep(interval).await;
         let Some(inner) = inner.upgrade() else {
             return;
         };

@@ -1,5 +1,5 @@
-//! A stream's two halves as ractor_cluster gets them: what comes in is filtered, what goes out
-//! is counted, and both end at once when the plug is pulled.
+//! Wraps a stream's halves for ractor_cluster: filters incoming frames, counts outgoing ones, and
+//! ends both directions on shutdown.
 
 use crate::frame_filter::{Flow, FrameFilter, HEAD_BYTES, Refusal};
 use ractor_cluster::{BoxRead, BoxWrite, ClusterBidiStream};
@@ -11,20 +11,20 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Instant;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A frame's length comes before it.
+/// The size of a frame's length prefix.
 const LEN_BYTES: usize = 8;
 
-/// Ends a session from outside: its reader then reads the end, and its writer fails, even one that
-/// waits for a peer that takes nothing. ractor_cluster takes its actors down from there.
+/// Ends a session from outside. The reader returns EOF and the writer fails, even if it is blocked
+/// on the peer. ractor_cluster then stops the session's actors.
 #[derive(Default)]
-pub(crate) struct Plug {
-    is_out: AtomicBool,
+pub(crate) struct Shutdown {
+    is_triggered: AtomicBool,
     wakers: Mutex<[Option<Waker>; 2]>,
 }
 
-impl Plug {
-    pub(crate) fn pull(&self) {
-        self.is_out.store(true, Ordering::SeqCst);
+impl Shutdown {
+    pub(crate) fn trigger(&self) {
+        self.is_triggered.store(true, Ordering::SeqCst);
         let mut wakers = self.wakers.lock().unwrap_or_else(PoisonError::into_inner);
         wakers
             .iter_mut()
@@ -32,13 +32,13 @@ impl Plug {
             .for_each(Waker::wake);
     }
 
-    /// Whether it is out; if not, the task is woken when it is pulled.
+    /// Returns whether shutdown was triggered, and registers the task to be woken when it is.
     fn poll(&self, half: usize, cx: &Context<'_>) -> bool {
         let mut wakers = self.wakers.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(slot) = wakers.get_mut(half) {
             *slot = Some(cx.waker().clone());
         }
-        self.is_out.load(Ordering::SeqCst)
+        self.is_triggered.load(Ordering::SeqCst)
     }
 }
 
@@ -50,33 +50,33 @@ pub(crate) struct FilteredStream<R, W> {
 }
 
 impl<R, W> FilteredStream<R, W> {
-    /// `label` tells the session apart in ractor_cluster's events. `on_end` is called once: with
-    /// what the peer was refused for, if it was.
+    /// Wraps a stream. `label` identifies the session in ractor_cluster's events. `on_end` is
+    /// called once, with the peer's violation if there was one.
     pub(crate) fn new(
         label: String,
         (read, write): (R, W),
         (filter, flow): (FrameFilter, Arc<Flow>),
         max_frame: usize,
-        plug: Arc<Plug>,
+        shutdown: Arc<Shutdown>,
         on_end: impl FnOnce(Option<Refusal>) + Send + 'static,
     ) -> Self {
         let reader = Reader {
             inner: read,
             filter,
             flow: flow.clone(),
-            plug: plug.clone(),
+            shutdown: shutdown.clone(),
             since: Instant::now(),
             max_frame,
             head: Vec::with_capacity(LEN_BYTES + HEAD_BYTES),
-            given: 0,
-            through: 0,
+            head_pos: 0,
+            body_left: 0,
             refusal: None,
             on_end: Some(Box::new(on_end)),
         };
         let writer = Writer {
             inner: write,
             flow,
-            plug,
+            shutdown,
             head: Vec::with_capacity(LEN_BYTES + HEAD_BYTES),
             left: 0,
         };
@@ -108,28 +108,28 @@ struct Reader<R> {
     inner: R,
     filter: FrameFilter,
     flow: Arc<Flow>,
-    plug: Arc<Plug>,
+    shutdown: Arc<Shutdown>,
     since: Instant,
     max_frame: usize,
-    /// The length and the head of the frame that comes.
+    /// The length prefix and head of the current frame.
     head: Vec<u8>,
-    /// How much of a judged head was given on.
-    given: usize,
-    /// How much of the frame follows its head.
-    through: usize,
+    /// The bytes of the validated head that were already returned.
+    head_pos: usize,
+    /// The bytes of the frame that remain after its head.
+    body_left: usize,
     refusal: Option<Refusal>,
     on_end: Option<OnEnd>,
 }
 
 impl<R> Reader<R> {
-    /// How long the frame is, once that is known.
+    /// Returns the frame's length once its prefix has been read.
     fn len(&self) -> Option<u64> {
         self.head
             .first_chunk::<LEN_BYTES>()
             .map(|len| u64::from_be_bytes(*len))
     }
 
-    /// How much of the head is still to come; none means that it can be judged.
+    /// Returns how many more bytes are needed to validate the head.
     fn missing(&self) -> Result<usize, Refusal> {
         let Some(len) = self.len() else {
             return Ok(LEN_BYTES - self.head.len());
@@ -144,14 +144,14 @@ impl<R> Reader<R> {
     fn check(&mut self) -> Result<(), Refusal> {
         let len = self.len().unwrap_or_default() as usize;
         let head = &self.head[LEN_BYTES..];
-        self.through = len - head.len();
+        self.body_left = len - head.len();
         self.filter
             .check(self.since.elapsed(), len, head, &self.flow)
     }
 }
 
 impl<R: AsyncRead + Unpin> Reader<R> {
-    /// Reads until a head is whole and passed; `false` at the end of the stream.
+    /// Reads and validates a head. Returns `false` at the end of the stream.
     fn poll_head(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<bool>> {
         loop {
             let missing = match self.missing() {
@@ -164,8 +164,8 @@ impl<R: AsyncRead + Unpin> Reader<R> {
                     Err(why) => self.refuse(why),
                 }));
             }
-            let mut room = [0; HEAD_BYTES];
-            let mut part = ReadBuf::new(&mut room[..missing.min(HEAD_BYTES)]);
+            let mut buffer = [0; HEAD_BYTES];
+            let mut part = ReadBuf::new(&mut buffer[..missing.min(HEAD_BYTES)]);
             ready!(Pin::new(&mut self.inner).poll_read(cx, &mut part))?;
             if part.filled().is_empty() {
                 return Poll::Ready(Ok(false));
@@ -176,7 +176,7 @@ impl<R: AsyncRead + Unpin> Reader<R> {
 
     fn refuse(&mut self, why: Refusal) -> bool {
         self.refusal = Some(why);
-        self.plug.pull();
+        self.shutdown.trigger();
         false
     }
 }
@@ -188,28 +188,28 @@ impl<R: AsyncRead + Unpin> AsyncRead for Reader<R> {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
-        if this.plug.poll(0, cx) || buf.remaining() == 0 {
+        if this.shutdown.poll(0, cx) || buf.remaining() == 0 {
             return Poll::Ready(Ok(()));
         }
-        // A judged head goes first, then the rest of its frame; then the next head is read.
-        if this.given == 0 && this.through == 0 && !ready!(this.poll_head(cx))? {
+        // Return the validated head, then the rest of its frame, before reading the next head.
+        if this.head_pos == 0 && this.body_left == 0 && !ready!(this.poll_head(cx))? {
             return Poll::Ready(Ok(()));
         }
-        if this.given < this.head.len() {
-            let n = buf.remaining().min(this.head.len() - this.given);
-            buf.put_slice(&this.head[this.given..this.given + n]);
-            this.given += n;
+        if this.head_pos < this.head.len() {
+            let n = buf.remaining().min(this.head.len() - this.head_pos);
+            buf.put_slice(&this.head[this.head_pos..this.head_pos + n]);
+            this.head_pos += n;
         } else {
-            let n = buf.remaining().min(this.through);
+            let n = buf.remaining().min(this.body_left);
             let mut part = ReadBuf::new(buf.initialize_unfilled_to(n));
             ready!(Pin::new(&mut this.inner).poll_read(cx, &mut part))?;
             let n = part.filled().len();
             buf.advance(n);
-            this.through -= n;
+            this.body_left -= n;
         }
-        if this.given == this.head.len() && this.through == 0 {
+        if this.head_pos == this.head.len() && this.body_left == 0 {
             this.head.clear();
-            this.given = 0;
+            this.head_pos = 0;
         }
         Poll::Ready(Ok(()))
     }
@@ -217,7 +217,7 @@ impl<R: AsyncRead + Unpin> AsyncRead for Reader<R> {
 
 impl<R> Drop for Reader<R> {
     fn drop(&mut self) {
-        self.plug.pull();
+        self.shutdown.trigger();
         if let Some(on_end) = self.on_end.take() {
             on_end(self.refusal);
         }
@@ -227,7 +227,7 @@ impl<R> Drop for Reader<R> {
 struct Writer<W> {
     inner: W,
     flow: Arc<Flow>,
-    plug: Arc<Plug>,
+    shutdown: Arc<Shutdown>,
     /// The length and the head of the frame that is being written.
     head: Vec<u8>,
     left: usize,
@@ -271,7 +271,7 @@ impl<W: AsyncWrite + Unpin> AsyncWrite for Writer<W> {
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
         let this = &mut *self;
-        if this.plug.poll(1, cx) {
+        if this.shutdown.poll(1, cx) {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
         let n = ready!(Pin::new(&mut this.inner).poll_write(cx, buf))?;

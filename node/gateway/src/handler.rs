@@ -1,9 +1,9 @@
 //! Receives requests from peers. This is the only actor that peers can see. It never blocks: each
 //! request runs in its own task.
 
-use crate::ask::{Ask, Status, answer, decode};
 use crate::config::count;
 use crate::gateway::Inner;
+use crate::message::{Request, Status, decode, encode_response};
 use crate::sessions::Session;
 use hale_model::NodeId;
 use hale_model::port::Port;
@@ -27,13 +27,13 @@ pub type Responder = Port<PeerRequest, Vec<u8>>;
 pub(crate) struct RequestHandler;
 
 impl Actor for RequestHandler {
-    type Msg = Ask;
+    type Msg = Request;
     type State = Weak<Inner>;
     type Arguments = Weak<Inner>;
 
     async fn pre_start(
         &self,
-        _: ActorRef<Ask>,
+        _: ActorRef<Request>,
         inner: Weak<Inner>,
     ) -> Result<Weak<Inner>, ActorProcessingErr> {
         Ok(inner)
@@ -41,12 +41,12 @@ impl Actor for RequestHandler {
 
     async fn handle(
         &self,
-        _: ActorRef<Ask>,
-        ask: Ask,
+        _: ActorRef<Request>,
+        message: Request,
         inner: &mut Weak<Inner>,
     ) -> Result<(), ActorProcessingErr> {
         if let Some(inner) = inner.upgrade() {
-            dispatch(inner, ask);
+            dispatch(inner, message);
         }
         Ok(())
     }
@@ -54,48 +54,52 @@ impl Actor for RequestHandler {
 
 /// Dispatches a request. Every request gets a response, even if only an error status, because
 /// outstanding responses are counted per peer.
-fn dispatch(inner: Arc<Inner>, ask: Ask) {
-    let asked = decode(ask.bytes);
-    let session = asked
+fn dispatch(inner: Arc<Inner>, message: Request) {
+    let decoded = decode(message.bytes);
+    let session = decoded
         .as_ref()
         .and_then(|(ticket, ..)| inner.table().by_ticket(ticket));
-    let (Some((_, timeout, bytes)), Some(session)) = (asked, session) else {
+    let (Some((_, timeout, bytes)), Some(session)) = (decoded, session) else {
         count(&inner.counters.wrong_tickets);
-        drop(ask.reply.send(answer(Status::Stranger, vec![])));
+        drop(
+            message
+                .reply
+                .send(encode_response(Status::UnknownSession, vec![])),
+        );
         return;
     };
     session.touch();
     let limits = &inner.limits;
-    let is_overloaded = session.flow.owed() > 2 * limits.per_peer as u64
+    let is_overloaded = session.flow.outstanding() > 2 * limits.per_peer as u64
         || session.flow.waiting() > limits.waiting_bytes as u64;
     let permits = (
-        session.room.clone().try_acquire_owned(),
-        inner.answering.clone().try_acquire_owned(),
+        session.permits.clone().try_acquire_owned(),
+        inner.incoming_permits.clone().try_acquire_owned(),
     );
     let (false, (Ok(session_permit), Ok(global_permit))) = (is_overloaded, permits) else {
         count(&inner.counters.turned_away);
-        return respond(&session, ask.reply, Status::Busy, vec![]);
+        return respond(&session, message.reply, Status::Busy, vec![]);
     };
-    let question = PeerRequest {
+    let request = PeerRequest {
         from: session.peer,
         bytes,
     };
     tokio::spawn(async move {
-        let (status, bytes) = work(&inner, question, timeout).await;
+        let (status, bytes) = work(&inner, request, timeout).await;
         count(match status {
             Status::Answered => &inner.counters.answers_given,
             _ => &inner.counters.unanswered,
         });
         // Release the permits first: the response lets the peer send its next request.
         drop((session_permit, global_permit));
-        respond(&session, ask.reply, status, bytes);
+        respond(&session, message.reply, status, bytes);
     });
 }
 
-async fn work(inner: &Inner, question: PeerRequest, timeout: Duration) -> (Status, Vec<u8>) {
-    let (from, answerer) = (question.from, inner.answer.clone());
+async fn work(inner: &Inner, request: PeerRequest, timeout: Duration) -> (Status, Vec<u8>) {
+    let (from, responder) = (request.from, inner.responder.clone());
     // A separate task, so that the peer gets a response even after a panic.
-    let mut work = tokio::spawn(async move { answerer(question).await });
+    let mut work = tokio::spawn(async move { responder(request).await });
     match tokio::time::timeout(timeout.min(inner.limits.answering), &mut work).await {
         Ok(Ok(bytes)) if bytes.len() <= inner.limits.answer_bytes => (Status::Answered, bytes),
         Ok(Ok(bytes)) => {
@@ -115,7 +119,7 @@ async fn work(inner: &Inner, question: PeerRequest, timeout: Duration) -> (Statu
 }
 
 fn respond(session: &Session, reply: RpcReplyPort<Vec<u8>>, status: Status, bytes: Vec<u8>) {
-    let bytes = answer(status, bytes);
+    let bytes = encode_response(status, bytes);
     session.flow.queue_response(bytes.len());
     // Sending fails only if the session has ended.
     drop(reply.send(bytes));

@@ -6,7 +6,6 @@
 //! The transport authenticates the peer. `frame_filter` checks each frame against that identity
 //! before any actor sees it.
 
-mod ask;
 mod config;
 mod error;
 mod events;
@@ -17,6 +16,7 @@ mod gateway;
 mod halves;
 mod handler;
 mod listener;
+mod message;
 mod proto;
 mod sessions;
 

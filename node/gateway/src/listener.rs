@@ -1,9 +1,8 @@
-//! The door that stays shut.
+//! Disables ractor_cluster's TCP listener. All sessions use QUIC.
 //!
-//! `NodeServer` opens a TCP listener whatever it is told, and is of no use if it can't. So it gets
-//! one on loopback, on any port, behind TLS that has no certificate to show: no handshake ever
-//! completes (RFC 8446 section 4.4.2: a server always sends one), so no byte that comes in there
-//! reaches an actor, and there is no key that could leak. All sessions come over QUIC.
+//! `NodeServer` always opens a listener and fails if it cannot. It therefore gets an ephemeral
+//! loopback port behind TLS without a certificate. No handshake can complete (RFC 8446 section
+//! 4.4.2), so no input reaches an actor and there is no key to leak.
 
 use crate::error::GatewayError;
 use ractor_cluster::IncomingEncryptionMode;
@@ -14,7 +13,7 @@ use rustls::sign::CertifiedKey;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-/// Where it is.
+/// The listen address.
 pub(crate) const ADDR: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 #[derive(Debug)]
@@ -26,8 +25,8 @@ impl ResolvesServerCert for NoCertificate {
     }
 }
 
-/// TLS with which nobody gets in.
-pub(crate) fn shut() -> Result<IncomingEncryptionMode, GatewayError> {
+/// Returns a TLS configuration that fails every handshake.
+pub(crate) fn reject_all() -> Result<IncomingEncryptionMode, GatewayError> {
     let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(|e| GatewayError::Start(e.to_string()))?

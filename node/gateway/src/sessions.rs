@@ -1,8 +1,8 @@
-//! Which sessions there are, and whose.
+//! The session table.
 
-use crate::ask::Ask;
 use crate::frame_filter::Flow;
-use crate::halves::Plug;
+use crate::halves::Shutdown;
+use crate::message::Request;
 use hale_model::{Digest, NodeId};
 use ractor::ActorRef;
 use std::collections::BTreeMap;
@@ -11,38 +11,38 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, Semaphore, watch};
 
-/// Sessions that one peer may have: one, and those that lose against it when both ends open at
-/// once, or that have not noticed yet that they ended.
-const PER_PEER: usize = 4;
+/// The maximum number of sessions per peer. Besides the active one, there may be duplicates from a
+/// simultaneous open and sessions whose end has not been detected.
+const MAX_SESSIONS_PER_PEER: usize = 4;
 
-/// How far a session has come.
+/// The lifecycle of a session.
 #[derive(Clone)]
 pub(crate) enum State {
     Opening,
-    /// The peer's actor can be asked.
-    Ready(ActorRef<Ask>),
+    /// The peer's actor accepts requests.
+    Ready(ActorRef<Request>),
     Ended,
 }
 
 /// One session with one peer.
 pub(crate) struct Session {
     pub(crate) serial: u64,
-    /// Proven by the transport.
+    /// The peer, authenticated by the transport.
     pub(crate) peer: NodeId,
-    /// What its questions have to show: known to its two ends alone.
+    /// A secret of the two ends, which every request must carry.
     pub(crate) ticket: Digest,
     pub(crate) flow: Arc<Flow>,
-    pub(crate) plug: Arc<Plug>,
+    pub(crate) shutdown: Arc<Shutdown>,
     pub(crate) state: watch::Sender<State>,
-    /// Room for the peer's questions.
-    pub(crate) room: Arc<Semaphore>,
-    /// Questions of ours that wait for their answers.
+    /// Limits the peer's concurrent requests.
+    pub(crate) permits: Arc<Semaphore>,
+    /// The number of outgoing requests that await a response.
     waiting: AtomicUsize,
     used: Mutex<Instant>,
 }
 
 impl Session {
-    pub(crate) fn ready(&self) -> Option<ActorRef<Ask>> {
+    pub(crate) fn ready(&self) -> Option<ActorRef<Request>> {
         match &*self.state.borrow() {
             State::Ready(actor) => Some(actor.clone()),
             State::Opening | State::Ended => None,
@@ -53,12 +53,12 @@ impl Session {
         matches!(*self.state.borrow(), State::Opening)
     }
 
-    /// Something was asked.
+    /// Resets the idle timer.
     pub(crate) fn touch(&self) {
         *self.used.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
     }
 
-    /// How long nothing was asked.
+    /// Returns the time since the last request.
     pub(crate) fn unused(&self) -> Duration {
         self.used
             .lock()
@@ -67,10 +67,12 @@ impl Session {
     }
 
     fn is_idle(&self) -> bool {
-        self.ready().is_some() && self.waiting.load(Ordering::Relaxed) == 0 && self.flow.owed() == 0
+        self.ready().is_some()
+            && self.waiting.load(Ordering::Relaxed) == 0
+            && self.flow.outstanding() == 0
     }
 
-    /// A question of ours waits, until this is dropped.
+    /// Counts an outgoing request as pending until the guard is dropped.
     pub(crate) fn wait(&self) -> Waiting<'_> {
         self.touch();
         self.waiting.fetch_add(1, Ordering::Relaxed);
@@ -78,7 +80,7 @@ impl Session {
     }
 }
 
-/// A question of ours that waits for its answer.
+/// The guard for a pending outgoing request.
 pub(crate) struct Waiting<'a>(&'a Session);
 
 impl Drop for Waiting<'_> {
@@ -88,24 +90,24 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// One peer that is asked.
+/// The state shared by all outgoing requests to one peer.
 pub(crate) struct Peer {
-    /// One session is opened at a time; the others wait for it.
-    pub(crate) turn: tokio::sync::Mutex<()>,
-    /// Room for questions.
-    pub(crate) room: Semaphore,
+    /// Ensures that only one session is opened at a time.
+    pub(crate) open_lock: tokio::sync::Mutex<()>,
+    /// Limits concurrent requests.
+    pub(crate) permits: Semaphore,
 }
 
-/// No session more.
+/// The session limit is reached.
 #[derive(Debug)]
 pub(crate) struct Full;
 
-/// Why a session is to be ended.
+/// The reason for closing a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stale {
-    /// Nothing was asked.
+    /// The idle timeout elapsed.
     Idle,
-    /// It did not become ready, or takes nothing.
+    /// The session did not become ready, or the peer does not read.
     Stuck,
 }
 
@@ -119,7 +121,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// If the table is empty, returns what is notified when a session or a peer is added.
+    /// If the table is empty, returns a notifier that fires when a session or a peer is added.
     pub(crate) fn if_empty(&self) -> Option<Arc<Notify>> {
         (self.sessions.is_empty() && self.peers.is_empty()).then(|| Arc::clone(&self.filled))
     }
@@ -136,37 +138,39 @@ impl Table {
         self.sessions.values().cloned().collect()
     }
 
-    /// The newest ready session with a peer.
+    /// Returns the newest ready session with a peer.
     pub(crate) fn ready(&self, peer: &NodeId) -> Option<Arc<Session>> {
         self.newest(peer, |s| s.ready().is_some())
     }
 
-    /// The newest session with a peer that may become ready.
+    /// Returns the newest session with a peer that may become ready.
     pub(crate) fn opening(&self, peer: &NodeId) -> Option<Arc<Session>> {
         self.newest(peer, Session::is_opening)
     }
 
-    fn newest(&self, peer: &NodeId, is_so: impl Fn(&Session) -> bool) -> Option<Arc<Session>> {
+    fn newest(&self, peer: &NodeId, predicate: impl Fn(&Session) -> bool) -> Option<Arc<Session>> {
         let mut newest_first = self.sessions.values().rev();
-        newest_first.find(|s| s.peer == *peer && is_so(s)).cloned()
+        newest_first
+            .find(|s| s.peer == *peer && predicate(s))
+            .cloned()
     }
 
-    /// Whose session has this ticket.
+    /// Returns the session with this ticket.
     pub(crate) fn by_ticket(&self, ticket: &[u8; 32]) -> Option<Arc<Session>> {
         let mut all = self.sessions.values();
         all.find(|s| s.ticket.as_bytes() == ticket).cloned()
     }
 
-    /// Makes a session, and gives the one that has to be ended to make room for it: the least
-    /// recently used idle one. `room` is for how many questions of the peer at once.
+    /// Creates a session that allows `permits` concurrent incoming requests. At the limit, also
+    /// evicts and returns the least recently used idle session, which the caller must close.
     pub(crate) fn insert(
         &mut self,
         peer: NodeId,
         ticket: Digest,
-        (limit, room): (usize, usize),
+        (limit, permits): (usize, usize),
     ) -> Result<(Arc<Session>, Option<Arc<Session>>), Full> {
         let of_peer = self.sessions.values().filter(|s| s.peer == peer).count();
-        if of_peer >= PER_PEER {
+        if of_peer >= MAX_SESSIONS_PER_PEER {
             return Err(Full);
         }
         let evicted = if self.len() < limit {
@@ -185,9 +189,9 @@ impl Table {
             peer,
             ticket,
             flow: Arc::default(),
-            plug: Arc::default(),
+            shutdown: Arc::default(),
             state: watch::Sender::new(State::Opening),
-            room: Arc::new(Semaphore::new(room)),
+            permits: Arc::new(Semaphore::new(permits)),
             waiting: AtomicUsize::new(0),
             used: Mutex::new(Instant::now()),
         });
@@ -199,24 +203,24 @@ impl Table {
         self.sessions.remove(&serial)
     }
 
-    /// A peer to ask.
-    pub(crate) fn peer(&mut self, node: NodeId, room: usize) -> Arc<Peer> {
+    /// Returns a peer's state, creating it if needed.
+    pub(crate) fn peer(&mut self, node: NodeId, permits: usize) -> Arc<Peer> {
         self.filled.notify_one();
         let fresh = || {
             Arc::new(Peer {
-                turn: tokio::sync::Mutex::default(),
-                room: Semaphore::new(room),
+                open_lock: tokio::sync::Mutex::default(),
+                permits: Semaphore::new(permits),
             })
         };
         self.peers.entry(node).or_insert_with(fresh).clone()
     }
 
-    /// Drops peers that nobody asks at the moment.
+    /// Removes peers without a request in progress.
     pub(crate) fn sweep_peers(&mut self) {
         self.peers.retain(|_, peer| Arc::strong_count(peer) > 1);
     }
 
-    /// Sessions that are to be ended: idle, not ready in time, or stuck.
+    /// Returns the sessions that are idle, not ready in time, or stuck.
     pub(crate) fn stale(
         &self,
         idle: Duration,
@@ -229,8 +233,8 @@ impl Table {
             } else if s.flow.unsent() > unsent {
                 Some(Stale::Stuck)
             } else {
-                // A peer that does not take what it asked for holds a session no longer either.
-                let is_idle = s.is_idle() || s.flow.owed() > 0 && s.unused() >= 2 * idle;
+                // A peer cannot keep a session open by leaving its responses unread.
+                let is_idle = s.is_idle() || s.flow.outstanding() > 0 && s.unused() >= 2 * idle;
                 (is_idle && s.unused() >= idle).then_some(Stale::Idle)
             }
         };
@@ -253,9 +257,9 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_gets_only_so_many_sessions() {
+    fn sessions_per_peer_are_limited() {
         let mut table = Table::default();
-        for n in 0..PER_PEER {
+        for n in 0..MAX_SESSIONS_PER_PEER {
             assert!(table.insert(node(1), ticket(n as u8), (64, 1)).is_ok());
         }
         assert!(table.insert(node(1), ticket(99), (64, 1)).is_err());
@@ -263,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_that_is_not_idle_makes_no_room() {
+    fn only_idle_sessions_are_evicted() {
         let mut table = Table::default();
         let (first, _) = table.insert(node(1), ticket(1), (1, 1)).unwrap();
         assert!(table.insert(node(2), ticket(2), (1, 1)).is_err());
@@ -273,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ticket_tells_its_session() {
+    fn a_ticket_identifies_its_session() {
         let mut table = Table::default();
         let (first, _) = table.insert(node(1), ticket(1), (64, 1)).unwrap();
         let (second, _) = table.insert(node(2), ticket(2), (64, 1)).unwrap();
@@ -285,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_become_ready_is_stale() {
+    fn a_session_that_never_becomes_ready_is_stale() {
         let mut table = Table::default();
         table.insert(node(1), ticket(1), (64, 1)).unwrap();
         let (long, none) = (Duration::from_secs(3600), Duration::ZERO);

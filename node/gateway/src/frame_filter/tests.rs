@@ -3,7 +3,7 @@ use hale_model::NodeId;
 
 const AGE: Duration = Duration::from_secs(1);
 
-/// A length-delimited field.
+/// Encodes a length-delimited field.
 fn wrap(number: u8, inner: &[u8]) -> Vec<u8> {
     let mut out = vec![number << 3 | 2];
     let mut len = inner.len();
@@ -123,17 +123,17 @@ fn announcements_and_pings_are_limited() {
 #[test]
 fn outstanding_requests_are_limited() {
     let (mut filter, flow) = (filter(), Flow::default());
-    let question = call(100);
+    let request = call(100);
     let limit = 4 * Limits::default().per_peer;
     for _ in 0..limit {
-        assert_eq!(check(&mut filter, &question, &flow), Ok(()));
+        assert_eq!(check(&mut filter, &request, &flow), Ok(()));
     }
     flow.queue_response(5);
-    let answer = reply(5);
-    flow.written(answer.len(), &answer);
-    assert_eq!((flow.owed(), flow.waiting()), (limit as u64 - 1, 0));
-    assert_eq!(check(&mut filter, &question, &flow), Ok(()));
-    assert!(check(&mut filter, &question, &flow).is_err());
+    let response = reply(5);
+    flow.written(response.len(), &response);
+    assert_eq!((flow.outstanding(), flow.waiting()), (limit as u64 - 1, 0));
+    assert_eq!(check(&mut filter, &request, &flow), Ok(()));
+    assert!(check(&mut filter, &request, &flow).is_err());
 }
 
 #[test]
@@ -154,11 +154,11 @@ fn request_and_response_sizes_are_limited() {
     let limits = Limits::default();
     let (mut filter, flow) = (filter(), Flow::default());
     flow.queue_request();
-    let largest = call(limits.question_bytes + crate::ask::HEAD_BYTES);
+    let largest = call(limits.question_bytes + crate::message::HEAD_BYTES);
     assert_eq!(check(&mut filter, &largest, &flow), Ok(()));
-    let answer = reply(limits.answer_bytes + 1);
-    assert_eq!(check(&mut filter, &answer, &flow), Ok(()));
-    assert!(answer.len() <= max_frame_bytes(&limits));
-    let too_large = call(limits.question_bytes + crate::ask::HEAD_BYTES + MAX_OVERHEAD_BYTES);
+    let response = reply(limits.answer_bytes + 1);
+    assert_eq!(check(&mut filter, &response, &flow), Ok(()));
+    assert!(response.len() <= max_frame_bytes(&limits));
+    let too_large = call(limits.question_bytes + crate::message::HEAD_BYTES + MAX_OVERHEAD_BYTES);
     assert!(check(&mut filter, &too_large, &flow).is_err());
 }

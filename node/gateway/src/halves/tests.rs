@@ -5,40 +5,40 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex, split};
 
 const MAX_FRAME: usize = 1 << 20;
 
-type Ends = (BoxRead, BoxWrite, DuplexStream, Arc<Plug>, Arc<Flow>);
+type Ends = (BoxRead, BoxWrite, DuplexStream, Arc<Shutdown>, Arc<Flow>);
 
 fn filtered() -> (Ends, Arc<Mutex<Option<Option<Refusal>>>>) {
     let (near, far) = duplex(4096);
-    let (plug, flow) = (Arc::<Plug>::default(), Arc::<Flow>::default());
+    let (shutdown, flow) = (Arc::<Shutdown>::default(), Arc::<Flow>::default());
     let ended = Arc::new(Mutex::new(None));
-    let told = ended.clone();
+    let reported = ended.clone();
     let filter = FrameFilter::new(&NodeId::from_bytes([7; 32]), &Limits::default());
     let filtered = FilteredStream::new(
         "1".to_owned(),
         split(near),
         (filter, flow.clone()),
         MAX_FRAME,
-        plug.clone(),
-        move |why| *told.lock().unwrap() = Some(why),
+        shutdown.clone(),
+        move |why| *reported.lock().unwrap() = Some(why),
     );
     let (read, write) = Box::new(filtered).split();
-    ((read, write, far, plug, flow), ended)
+    ((read, write, far, shutdown, flow), ended)
 }
 
 fn framed(message: &[u8]) -> Vec<u8> {
     [&(message.len() as u64).to_be_bytes()[..], message].concat()
 }
 
-/// A call with so many bytes; its lengths take three bytes each.
+/// Encodes a call with a payload of this size, using 3-byte lengths.
 fn call(bytes: u32) -> Vec<u8> {
     let varint = |n: u32| [n as u8 | 0x80, (n >> 7) as u8 | 0x80, (n >> 14) as u8];
-    let what = [&[0x12][..], &varint(bytes), &vec![7; bytes as usize]].concat();
-    let inner = [&[0x12][..], &varint(what.len() as u32), &what].concat();
+    let payload = [&[0x12][..], &varint(bytes), &vec![7; bytes as usize]].concat();
+    let inner = [&[0x12][..], &varint(payload.len() as u32), &payload].concat();
     [&[0x12][..], &varint(inner.len() as u32), &inner].concat()
 }
 
 #[tokio::test]
-async fn frames_pass_unchanged_whatever_pieces_they_come_in() {
+async fn fragmented_frames_pass_unchanged() {
     let ((mut read, _write, mut far, ..), _) = filtered();
     let sent: Vec<u8> = [3, 490, 512, 30_000, 1]
         .iter()
@@ -56,7 +56,7 @@ async fn frames_pass_unchanged_whatever_pieces_they_come_in() {
 }
 
 #[tokio::test]
-async fn a_frame_that_may_not_come_ends_the_session_before_an_actor_sees_it() {
+async fn an_invalid_frame_ends_the_session_without_being_forwarded() {
     for frame in [
         framed(b"nonsense"),
         framed(&[]),
@@ -75,19 +75,19 @@ async fn a_frame_that_may_not_come_ends_the_session_before_an_actor_sees_it() {
 }
 
 #[tokio::test]
-async fn the_plug_ends_both_halves_even_those_that_wait() {
-    let ((mut read, mut write, _far, plug, _), ended) = filtered();
+async fn shutdown_wakes_and_ends_both_halves() {
+    let ((mut read, mut write, _far, shutdown, _), ended) = filtered();
     let reads = tokio::spawn(async move { read.read_u8().await.is_err() });
-    // More than the peer makes room for.
+    // This exceeds the peer's buffer, so the write blocks.
     let writes = tokio::spawn(async move { write.write_all(&[0; 9000]).await.is_err() });
     tokio::task::yield_now().await;
-    plug.pull();
+    shutdown.trigger();
     assert!(reads.await.unwrap() && writes.await.unwrap());
     assert_eq!(*ended.lock().unwrap(), Some(None));
 }
 
 #[tokio::test]
-async fn what_is_written_is_counted_whatever_pieces_it_goes_in() {
+async fn fragmented_writes_are_counted() {
     let ((_read, mut write, mut far, _, flow), _) = filtered();
     for _ in 0..3 {
         flow.queue_request();
@@ -97,13 +97,13 @@ async fn what_is_written_is_counted_whatever_pieces_it_goes_in() {
         .flat_map(|n| framed(&call(*n)))
         .collect();
     let total = bytes.len();
-    let taken = tokio::spawn(async move {
+    let reader = tokio::spawn(async move {
         let mut got = vec![0; total];
         far.read_exact(&mut got).await.unwrap();
     });
     for piece in bytes.chunks(11) {
         write.write_all(piece).await.unwrap();
     }
-    taken.await.unwrap();
+    reader.await.unwrap();
     assert_eq!(flow.unsent(), 0);
 }

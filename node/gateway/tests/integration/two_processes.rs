@@ -1,4 +1,4 @@
-//! Several nodes, each a process of its own: `examples/peer.rs`, which cargo builds with the tests.
+//! RPCs between nodes that each run in a child process; see [`crate::peer`].
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
@@ -49,7 +49,7 @@ impl Node {
         }
     }
 
-    fn tell(&mut self, line: &str) {
+    fn send(&mut self, line: &str) {
         writeln!(self.to, "{line}").unwrap();
     }
 
@@ -59,22 +59,22 @@ impl Node {
         line.trim_end().to_owned()
     }
 
-    fn say(&mut self, line: &str) -> String {
-        self.tell(line);
+    fn command(&mut self, line: &str) -> String {
+        self.send(line);
         self.read()
     }
 
-    fn ask(&mut self, of: &Node, text: &str) -> String {
-        self.ask_within(of, 10_000, text)
+    fn request(&mut self, target: &Node, text: &str) -> String {
+        self.request_within(target, 10_000, text)
     }
 
-    fn ask_within(&mut self, of: &Node, ms: u64, text: &str) -> String {
-        self.say(&format!("ask {} {} {ms} {text}", of.seed, of.addr))
+    fn request_within(&mut self, target: &Node, ms: u64, text: &str) -> String {
+        self.command(&format!("ask {} {} {ms} {text}", target.seed, target.addr))
     }
 
-    /// One of its counts.
+    /// Returns a counter by name.
     fn count(&mut self, name: &str) -> u64 {
-        let counts = self.say("counts");
+        let counts = self.command("counts");
         let (_, rest) = counts.split_once(&format!(" {name}: ")).unwrap();
         let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
         digits.parse().unwrap()
@@ -95,47 +95,47 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // It fails only if the process has ended.
+        // This fails only if the process has already exited.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-fn two() -> (Node, Node) {
+fn pair() -> (Node, Node) {
     (Node::start(1, "1,2"), Node::start(2, "1,2"))
 }
 
-fn until(mut what: impl FnMut() -> bool) {
+fn until(mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
-    while !what() {
-        assert!(start.elapsed() < Duration::from_secs(20), "it never came");
+    while !condition() {
+        assert!(start.elapsed() < Duration::from_secs(20), "timed out");
         std::thread::yield_now();
     }
 }
 
 #[test]
-fn each_asks_the_other_over_one_session() {
-    let (mut a, mut b) = two();
-    let heard = a.ask(&b, "how are you");
-    assert!(heard.ends_with(" heard how are you"), "{heard}");
-    let back = b.ask(&a, "fine");
-    assert!(back.ends_with(" heard fine"), "{back}");
-    // Each was told who asks.
-    assert_ne!(heard.split(' ').nth(2), back.split(' ').nth(2));
+fn one_session_carries_requests_in_both_directions() {
+    let (mut a, mut b) = pair();
+    let response = a.request(&b, "how are you");
+    assert!(response.ends_with(" sent how are you"), "{response}");
+    let back = b.request(&a, "fine");
+    assert!(back.ends_with(" sent fine"), "{back}");
+    // Each handler saw the other node as the sender.
+    assert_ne!(response.split(' ').nth(2), back.split(' ').nth(2));
     for node in [&mut a, &mut b] {
-        assert_eq!(node.say("sessions"), "ok 1");
+        assert_eq!(node.command("sessions"), "ok 1");
         assert_eq!(node.count("answers_given"), 1);
     }
     assert_eq!((a.count("opened"), b.count("accepted")), (1, 1));
 }
 
 #[test]
-fn many_at_once_and_how_long_they_take() {
-    let (mut a, b) = two();
-    assert!(a.ask(&b, "warm up").starts_with("ok"));
+fn concurrent_requests_share_one_session() {
+    let (mut a, b) = pair();
+    assert!(a.request(&b, "warm up").starts_with("ok"));
     for (n, width) in [(2_000, 1), (10_000, 64), (2_000, 200)] {
-        let said = a.say(&format!("many 2 {} {n} {width}", b.addr));
-        let mut words = said.split(' ').skip(1).map(|w| w.parse::<f64>().unwrap());
+        let output = a.command(&format!("many 2 {} {n} {width}", b.addr));
+        let mut words = output.split(' ').skip(1).map(|w| w.parse::<f64>().unwrap());
         let (answered, micros) = (words.next().unwrap(), words.next().unwrap());
         println!(
             "{width} at once: {:.0} calls/s, {:.0} µs a call",
@@ -144,7 +144,7 @@ fn many_at_once_and_how_long_they_take() {
         );
         assert_eq!(answered, f64::from(n));
     }
-    assert_eq!(a.say("sessions"), "ok 1");
+    assert_eq!(a.command("sessions"), "ok 1");
     println!(
         "resident: {} and {} KiB",
         a.resident_kib(),
@@ -153,148 +153,157 @@ fn many_at_once_and_how_long_they_take() {
 }
 
 #[test]
-fn a_big_answer_comes_whole_and_one_over_the_limit_is_an_error() {
-    let (mut a, mut b) = two();
+fn responses_are_delivered_up_to_the_size_limit() {
+    let (mut a, mut b) = pair();
     let big = 4 << 20;
     assert!(
-        a.ask(&b, &format!("big {big}"))
+        a.request(&b, &format!("big {big}"))
             .starts_with(&format!("ok {big} yyy"))
     );
     let largest = 8 << 20;
     assert!(
-        a.ask(&b, &format!("big {largest}"))
+        a.request(&b, &format!("big {largest}"))
             .starts_with(&format!("ok {largest} "))
     );
-    let over = a.ask(&b, &format!("big {}", largest + 1));
+    let over = a.request(&b, &format!("big {}", largest + 1));
     assert!(over.starts_with("err the response from "), "{over}");
     assert_eq!(
-        (a.say("sessions"), b.count("unanswered")),
+        (a.command("sessions"), b.count("unanswered")),
         ("ok 1".to_owned(), 1)
     );
 }
 
 #[test]
-fn a_question_over_the_limit_is_refused_here() {
-    let (mut a, mut b) = two();
+fn an_oversized_request_is_rejected_locally() {
+    let (mut a, mut b) = pair();
     let limit = 256 << 10;
-    let said = a.say(&format!("long 2 {} {}", b.addr, limit + 1));
+    let output = a.command(&format!("long 2 {} {}", b.addr, limit + 1));
     assert_eq!(
-        said,
+        output,
         format!(
             "err the request has {} bytes; the limit is {limit}. Send a smaller request",
             limit + 1
         )
     );
-    assert_eq!(a.say("sessions"), "ok 0");
-    let largest = a.say(&format!("long 2 {} {limit}", b.addr));
+    assert_eq!(a.command("sessions"), "ok 0");
+    let largest = a.command(&format!("long 2 {} {limit}", b.addr));
     assert!(largest.starts_with("ok "), "{largest}");
     assert_eq!(b.count("answers_given"), 1);
 }
 
 #[test]
-fn an_answer_that_takes_too_long_is_an_error_that_says_so() {
-    let (mut a, mut b) = two();
-    assert!(a.ask(&b, "hi").starts_with("ok"));
-    let late = a.ask_within(&b, 300, "sleep 1000");
+fn a_stuck_or_panicking_handler_fails_only_its_request() {
+    let (mut a, mut b) = pair();
+    assert!(a.request(&b, "hi").starts_with("ok"));
+    let late = a.request_within(&b, 300, "sleep 1000");
     assert!(
         late.contains("within 300ms") || late.contains("did not complete it in time"),
         "{late}"
     );
-    // What never answers is given up at the other end too, after its own bound.
-    let never = a.ask(&b, "never");
+    // The peer's own timeout ends a handler that never returns.
+    let never = a.request(&b, "never");
     assert!(never.contains("did not complete it in time"), "{never}");
-    let broken = a.ask(&b, "break");
+    let broken = a.request(&b, "break");
     assert!(broken.contains("did not complete it in time"), "{broken}");
-    assert!(a.ask(&b, "and now").contains("heard and now"));
+    assert!(a.request(&b, "and now").contains("sent and now"));
     assert_eq!(
-        (a.say("sessions"), b.count("unanswered")),
+        (a.command("sessions"), b.count("unanswered")),
         ("ok 1".to_owned(), 3)
     );
 }
 
 #[test]
-fn a_peer_that_was_killed_and_is_back_is_asked_again() {
-    let (mut a, mut b) = two();
-    assert!(a.ask(&b, "hi").starts_with("ok"));
+fn reconnects_to_a_restarted_peer() {
+    let (mut a, mut b) = pair();
+    assert!(a.request(&b, "hi").starts_with("ok"));
     for round in 0..3 {
         b.kill();
         b = Node::start_with(2, "1,2", &[&b.addr]);
         let start = Instant::now();
-        // First from this end, then from the other, which knows nothing of the old session.
-        let said = if round == 1 {
-            b.ask(&a, "back")
+        // In round 1 the restarted node sends first, unaware of the old session.
+        let output = if round == 1 {
+            b.request(&a, "back")
         } else {
-            a.ask(&b, "back")
+            a.request(&b, "back")
         };
-        assert!(said.ends_with(" heard back"), "{said}");
+        assert!(output.ends_with(" sent back"), "{output}");
         println!("asked again {:?} after it was back", start.elapsed());
-        assert!(a.ask(&b, "still").starts_with("ok") && b.ask(&a, "still").starts_with("ok"));
+        assert!(
+            a.request(&b, "still").starts_with("ok") && b.request(&a, "still").starts_with("ok")
+        );
     }
 }
 
 #[test]
-fn a_peer_that_is_gone_is_an_error_in_time() {
-    let (mut a, mut b) = two();
-    assert!(a.ask(&b, "hi").starts_with("ok"));
+fn a_request_to_a_dead_peer_fails() {
+    let (mut a, mut b) = pair();
+    assert!(a.request(&b, "hi").starts_with("ok"));
     b.kill();
     let start = Instant::now();
-    let said = a.ask_within(&b, 1500, "hello?");
-    assert!(said.starts_with("err "), "{said}");
+    let output = a.request_within(&b, 1500, "hello?");
+    assert!(output.starts_with("err "), "{output}");
     assert!(start.elapsed() < Duration::from_secs(3));
 }
 
 #[test]
-fn both_may_ask_first_at_the_same_time() {
+fn simultaneous_opens_converge_on_one_session() {
     for _ in 0..8 {
-        let (mut a, mut b) = two();
-        a.tell(&format!("many 2 {} 50 8", b.addr));
-        b.tell(&format!("many 1 {} 50 8", a.addr));
-        for said in [a.read(), b.read()] {
-            assert!(said.starts_with("ok 50 "), "{said}");
+        let (mut a, mut b) = pair();
+        a.send(&format!("many 2 {} 50 8", b.addr));
+        b.send(&format!("many 1 {} 50 8", a.addr));
+        for output in [a.read(), b.read()] {
+            assert!(output.starts_with("ok 50 "), "{output}");
         }
-        until(|| a.say("sessions") == "ok 1" && b.say("sessions") == "ok 1");
+        until(|| a.command("sessions") == "ok 1" && b.command("sessions") == "ok 1");
     }
 }
 
 #[test]
-fn a_peer_that_claims_another_name_gets_no_session_and_ends_nobody_elses() {
+fn an_impostor_is_rejected_without_affecting_the_real_node() {
     let mut a = Node::start(1, "1,2,3");
     let mut honest = Node::start(3, "1,2,3");
-    assert!(a.ask(&honest, "hi").starts_with("ok"));
-    // Node 2 says that it is node 3.
-    let mut liar = Node::start_with(2, "1,2,3", &["127.0.0.1:0", "3"]);
-    let said = liar.ask_within(&a, 700, "let me in");
-    assert!(said.starts_with("err "), "{said}");
+    assert!(a.request(&honest, "hi").starts_with("ok"));
+    // Node 2 claims to be node 3.
+    let mut impostor = Node::start_with(2, "1,2,3", &["127.0.0.1:0", "3"]);
+    let output = impostor.request_within(&a, 700, "let me in");
+    assert!(output.starts_with("err "), "{output}");
     assert!(a.count("wrong_names") >= 1);
-    let said = a.ask_within(&liar, 700, "who are you");
-    assert!(said.starts_with("err "), "{said}");
+    let output = a.request_within(&impostor, 700, "who are you");
+    assert!(output.starts_with("err "), "{output}");
     assert!(a.count("wrong_names") >= 2);
-    assert!(a.ask(&honest, "still there").contains("heard still there"));
-    assert!(honest.ask(&a, "still there").contains("heard still there"));
+    assert!(
+        a.request(&honest, "still there")
+            .contains("sent still there")
+    );
+    assert!(
+        honest
+            .request(&a, "still there")
+            .contains("sent still there")
+    );
     assert_eq!(honest.count("ended"), 0);
 }
 
 #[test]
-fn an_idle_session_ends_and_a_forgotten_one_at_once() {
-    let (mut a, mut b) = two();
-    assert!(a.ask(&b, "hi").starts_with("ok"));
-    assert_eq!(a.say("forget 2"), "ok");
-    assert_eq!(a.say("sessions"), "ok 0");
-    until(|| b.say("sessions") == "ok 0");
-    assert!(a.ask(&b, "hi again").starts_with("ok"));
-    assert_eq!(b.say("sessions"), "ok 1");
-    // Pings alone don't keep it.
-    until(|| a.say("sessions") == "ok 0" && b.say("sessions") == "ok 0");
+fn idle_and_forgotten_sessions_are_closed() {
+    let (mut a, mut b) = pair();
+    assert!(a.request(&b, "hi").starts_with("ok"));
+    assert_eq!(a.command("forget 2"), "ok");
+    assert_eq!(a.command("sessions"), "ok 0");
+    until(|| b.command("sessions") == "ok 0");
+    assert!(a.request(&b, "hi again").starts_with("ok"));
+    assert_eq!(b.command("sessions"), "ok 1");
+    // Pings do not reset the idle timer.
+    until(|| a.command("sessions") == "ok 0" && b.command("sessions") == "ok 0");
     assert!(a.count("idle") + b.count("idle") >= 1);
-    assert!(b.ask(&a, "and again").starts_with("ok"));
+    assert!(b.request(&a, "and again").starts_with("ok"));
 }
 
 #[test]
-fn one_that_stopped_asks_nobody_and_the_others_go_on() {
-    let (mut a, mut b) = two();
-    assert!(a.ask(&b, "hi").starts_with("ok"));
-    assert_eq!(b.say("stop"), "ok 0");
-    assert_eq!(b.ask(&a, "hi"), "err this node is stopping");
-    until(|| a.say("sessions") == "ok 0");
-    assert!(a.ask_within(&b, 500, "hello?").starts_with("err "));
+fn a_stopped_gateway_neither_sends_nor_serves_requests() {
+    let (mut a, mut b) = pair();
+    assert!(a.request(&b, "hi").starts_with("ok"));
+    assert_eq!(b.command("stop"), "ok 0");
+    assert_eq!(b.request(&a, "hi"), "err this node is stopping");
+    until(|| a.command("sessions") == "ok 0");
+    assert!(a.request_within(&b, 500, "hello?").starts_with("err "));
 }

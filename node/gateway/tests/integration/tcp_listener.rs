@@ -1,4 +1,4 @@
-//! The TCP listener that ractor_cluster insists on: nobody gets in, and it goes with the gateway.
+//! ractor_cluster's mandatory TCP listener rejects every client and closes with the gateway.
 
 use hale_gateway::{Gateway, GatewayError, Limits};
 use hale_model::{NodeId, port::port};
@@ -7,7 +7,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
-/// The ports on loopback, or anywhere, that this process listens on.
+/// Returns the TCP addresses that this process listens on.
 fn ports() -> Vec<(String, u16)> {
     let own: Vec<String> = fs::read_dir("/proc/self/fd")
         .unwrap()
@@ -21,10 +21,10 @@ fn ports() -> Vec<(String, u16)> {
             .lines()
             .skip(1)
         {
-            let words: Vec<&str> = line.split_whitespace().collect();
-            let (addr, port) = words[1].split_once(':').unwrap();
-            let is_own = own.contains(&format!("socket:[{}]", words[9]));
-            if words[3] == "0A" && is_own {
+            let fields: Vec<&str> = line.split_whitespace().collect();
+            let (addr, port) = fields[1].split_once(':').unwrap();
+            let is_own = own.contains(&format!("socket:[{}]", fields[9]));
+            if fields[3] == "0A" && is_own {
                 found.push((addr.to_owned(), u16::from_str_radix(port, 16).unwrap()));
             }
         }
@@ -32,20 +32,20 @@ fn ports() -> Vec<(String, u16)> {
     found
 }
 
-/// What a client that says this hears until the end.
-fn says(port: u16, bytes: &[u8]) -> Vec<u8> {
+/// Sends bytes and reads the response until the connection closes.
+fn exchange(port: u16, bytes: &[u8]) -> Vec<u8> {
     let mut client = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
     client
         .set_read_timeout(Some(Duration::from_secs(5)))
         .unwrap();
-    // It may be closed before all is said.
+    // The server may close the connection before the write completes.
     let _ = client.write_all(bytes);
-    let mut heard = vec![];
-    let _ = client.read_to_end(&mut heard);
-    heard
+    let mut response = vec![];
+    let _ = client.read_to_end(&mut response);
+    response
 }
 
-/// A TLS 1.3 client's first message, as OpenSSL sends it (RFC 8446 section 4.1.2).
+/// Builds a TLS 1.3 ClientHello as OpenSSL sends it (RFC 8446 section 4.1.2).
 fn client_hello() -> Vec<u8> {
     let key_share = [&[0, 0x33, 0, 0x26, 0, 0x24, 0, 0x1d, 0, 0x20][..], &[9; 32]].concat();
     let extensions = [
@@ -75,13 +75,13 @@ fn client_hello() -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_gets_in_by_tcp() {
+async fn the_tcp_listener_rejects_every_client() {
     let start = || {
-        let answer = port(|_| async { vec![] });
+        let responder = port(|_| async { vec![] });
         Gateway::start(
             NodeId::from_bytes([1; 32]),
             [0; 32],
-            answer,
+            responder,
             Limits::default(),
         )
     };
@@ -101,12 +101,12 @@ async fn nobody_gets_in_by_tcp() {
     .concat();
     for bytes in [plain, b"GET / HTTP/1.0\r\n\r\n".to_vec(), client_hello()] {
         let port = *port;
-        let heard = tokio::task::spawn_blocking(move || says(port, &bytes))
+        let response = tokio::task::spawn_blocking(move || exchange(port, &bytes))
             .await
             .unwrap();
-        // At most an alert (RFC 8446 section 6), and nothing of the server's.
-        let is_alert = heard.is_empty() || heard.len() == 7 && heard[0] == 0x15;
-        assert!(is_alert, "{heard:x?}");
+        // The server sends at most an alert (RFC 8446 section 6).
+        let is_alert = response.is_empty() || response.len() == 7 && response[0] == 0x15;
+        assert!(is_alert, "{response:x?}");
         assert_eq!((gateway.sessions(), gateway.counts().accepted), (0, 0));
     }
     gateway.stop().await;

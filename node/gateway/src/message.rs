@@ -1,24 +1,24 @@
-//! The one message that may cross the network, and what its bytes are.
+//! The only actor message that crosses the network, and its encoding.
 //!
-//! A question is `ticket(32) timeout_ms(4) bytes`, its answer `status(1) bytes`.
+//! A request is `ticket(32) timeout_ms(4) bytes`, and a response is `status(1) bytes`.
 
 use hale_model::Digest;
 use ractor::RpcReplyPort;
 use ractor::message::{BoxedDowncastErr, SerializedMessage};
 use std::time::Duration;
 
-/// What comes before a question's own bytes.
+/// The size of a request's header.
 pub(crate) const HEAD_BYTES: usize = 36;
 const VARIANT: &str = "ask";
 
-/// A question on its way.
-pub(crate) struct Ask {
+/// An encoded request and the port for its response.
+pub(crate) struct Request {
     pub(crate) bytes: Vec<u8>,
     pub(crate) reply: RpcReplyPort<Vec<u8>>,
 }
 
-/// By hand, not derived: what can't be read is an error here, where the derived code panics.
-impl ractor::Message for Ask {
+/// Implemented manually, because the derived code panics on malformed input.
+impl ractor::Message for Request {
     fn serializable() -> bool {
         true
     }
@@ -45,13 +45,13 @@ impl ractor::Message for Ask {
     }
 }
 
-/// A question's bytes. The timeout goes along, so that nobody works on what nobody waits for.
+/// Encodes a request. It carries the timeout, so that the peer can stop when the caller gives up.
 pub(crate) fn encode(ticket: &Digest, timeout: Duration, bytes: &[u8]) -> Vec<u8> {
     let ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
     [ticket.as_bytes(), &ms.to_be_bytes()[..], bytes].concat()
 }
 
-/// The ticket, the timeout and the question.
+/// Decodes a request into its ticket, timeout and body.
 pub(crate) fn decode(mut bytes: Vec<u8>) -> Option<([u8; 32], Duration, Vec<u8>)> {
     let (ticket, rest) = bytes.split_first_chunk::<32>()?;
     let (ms, _) = rest.split_first_chunk::<4>()?;
@@ -60,29 +60,29 @@ pub(crate) fn decode(mut bytes: Vec<u8>) -> Option<([u8; 32], Duration, Vec<u8>)
     Some((ticket, Duration::from_millis(ms.into()), bytes))
 }
 
-/// What became of a question.
+/// The outcome of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Status {
     Answered = 0,
     Busy = 1,
     TooLarge = 2,
     Unanswered = 3,
-    /// The other end does not know this session any more.
-    Stranger = 4,
+    /// The peer no longer has this session.
+    UnknownSession = 4,
 }
 
-pub(crate) fn answer(status: Status, mut bytes: Vec<u8>) -> Vec<u8> {
+pub(crate) fn encode_response(status: Status, mut bytes: Vec<u8>) -> Vec<u8> {
     bytes.insert(0, status as u8);
     bytes
 }
 
-/// What became of it, and the answer's bytes; what is no answer counts as none found.
-pub(crate) fn read_answer(mut bytes: Vec<u8>) -> (Status, Vec<u8>) {
+/// Decodes a response into its status and body. A malformed one counts as failed.
+pub(crate) fn decode_response(mut bytes: Vec<u8>) -> (Status, Vec<u8>) {
     let status = match bytes.first() {
         Some(0) => Status::Answered,
         Some(1) => Status::Busy,
         Some(2) => Status::TooLarge,
-        Some(4) => Status::Stranger,
+        Some(4) => Status::UnknownSession,
         _ => Status::Unanswered,
     };
     bytes.drain(..bytes.len().min(1));
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_question_is_read_as_it_was_asked_and_half_a_one_is_none() {
+    fn requests_round_trip_and_truncated_ones_are_rejected() {
         let ticket = Digest::of(b"t");
         let bytes = encode(&ticket, Duration::from_secs(3), b"how are you");
         let read = decode(bytes.clone()).unwrap();
@@ -112,18 +112,18 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_carries_its_status() {
+    fn responses_carry_their_status() {
         for status in [
             Status::Answered,
             Status::Busy,
             Status::TooLarge,
             Status::Unanswered,
-            Status::Stranger,
+            Status::UnknownSession,
         ] {
-            let read = read_answer(answer(status, b"fine".to_vec()));
+            let read = decode_response(encode_response(status, b"fine".to_vec()));
             assert_eq!(read, (status, b"fine".to_vec()));
         }
-        assert_eq!(read_answer(vec![]), (Status::Unanswered, vec![]));
-        assert_eq!(read_answer(vec![99]), (Status::Unanswered, vec![]));
+        assert_eq!(decode_response(vec![]), (Status::Unanswered, vec![]));
+        assert_eq!(decode_response(vec![99]), (Status::Unanswered, vec![]));
     }
 }
