@@ -1,10 +1,10 @@
-//! Durable writes a second into a group of one: `cargo run --example writes -- [seconds]`.
-//! Each write is a signed record of some 256 bytes, on the log's disk before it counts.
+//! Measures durable writes per second on a single node: `cargo run --example writes -- [seconds]`.
+//! Each write is a signed record of about 256 bytes and counts once the log is synced.
 
 #![allow(
     clippy::unwrap_used,
     clippy::print_stdout,
-    reason = "an example prints what it found and ends where something is wrong"
+    reason = "the example prints its results and exits on any error"
 )]
 
 #[path = "../tests/integration"]
@@ -22,29 +22,29 @@ use std::time::{Duration, Instant};
 use support::*;
 
 fn record(client: usize, n: u64) -> Command {
-    let what = format!("{client:04} {n:08} {}", "x".repeat(220));
+    let text = format!("{client:04} {n:08} {}", "x".repeat(220));
     Command::Append {
-        entry: signed_record(&what),
+        entry: signed_record(&text),
     }
 }
 
-fn signed_record(what: &str) -> Signed {
-    signed(EntryKind::Record, 0, what)
+fn signed_record(text: &str) -> Signed {
+    signed(EntryKind::Record, 0, text)
 }
 
 async fn measure(node: &Arc<Consensus>, clients: usize, run: Duration) {
     let before = node.metrics();
-    let began = Instant::now();
+    let started = Instant::now();
     let tasks: Vec<_> = (0..clients)
         .map(|client| {
             let node = Arc::clone(node);
             tokio::spawn(async move {
                 let mut times = vec![];
-                while began.elapsed() < run {
-                    let command = record(client, began.elapsed().as_nanos() as u64);
-                    let asked = Instant::now();
+                while started.elapsed() < run {
+                    let command = record(client, started.elapsed().as_nanos() as u64);
+                    let sent_at = Instant::now();
                     node.propose(command).await.unwrap();
-                    times.push(asked.elapsed());
+                    times.push(sent_at.elapsed());
                 }
                 times
             })
@@ -54,7 +54,7 @@ async fn measure(node: &Arc<Consensus>, clients: usize, run: Duration) {
     for task in tasks {
         times.extend(task.await.unwrap());
     }
-    let elapsed = began.elapsed().as_secs_f64();
+    let elapsed = started.elapsed().as_secs_f64();
     times.sort();
     let at = |q: f64| times[((times.len() - 1) as f64 * q) as usize];
     let after = node.metrics();

@@ -3,8 +3,8 @@
 //! is limited per peer, so a flooding peer delays only itself.
 
 use crate::chain_store::ChainStore;
+use crate::context::Context;
 use crate::network::{MAX_FRAME_BYTES, Reply};
-use crate::shell::Shell;
 use crate::store::locked;
 use hale_model::NodeId;
 use hale_model::chain::Entry;
@@ -60,7 +60,7 @@ impl PeerLimits {
     }
 }
 
-impl Shell {
+impl Context {
     /// Serves a follow request from a node outside the group.
     pub(crate) async fn serve_follow(&self, to: NodeId, after: u64, wait_ms: u32) -> Reply {
         let Some(_permit) = self.peer_limits.follow(to) else {

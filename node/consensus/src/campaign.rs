@@ -1,34 +1,35 @@
-//! When a node stands for election, as a pure machine: only after it has missed the leader for a
-//! lease, and only if a majority says before the term rises that it misses the leader too (the
-//! pre-vote of Ongaro's thesis, §9.6). So a node that was cut off disturbs nobody when it is back.
+//! A pure state machine that decides when to start an election. A node campaigns only after the
+//! leader's lease has expired and a majority has granted a pre-vote (Ongaro's thesis, §9.6), so a
+//! node that returns from a partition does not disrupt the leader.
 //!
-//! It takes the place of openraft's own timer (`enable_elect(false)`). The lease is the one that
-//! openraft's followers give their leader, `election_timeout_max`: sooner no vote is granted.
+//! It replaces openraft's election timer (`enable_elect(false)`). The lease is openraft's
+//! `election_timeout_max`, during which followers grant no vote.
 
 use hale_model::NodeId;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// openraft refuses a vote up to and including the lease's last moment.
-const PAST: Duration = Duration::from_millis(1);
-/// A handover that did not succeed within this is given up.
-const HANDOVER: Duration = Duration::from_secs(3);
-/// A handover stands so often, then it is an election like any other: each try raises the term.
-const HANDOVER_TRIES: u32 = 5;
+const LEASE_MARGIN: Duration = Duration::from_millis(1);
+/// The time after which a leadership transfer is abandoned.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Each attempt raises the term, so a transfer falls back to normal elections after this many.
+const MAX_HANDOVER_ATTEMPTS: u32 = 5;
 
-/// How long things may take.
+/// Election timing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settings {
-    /// A leader that was heard is not contested for so long; openraft's `election_timeout_max`.
+    /// The time after leader contact in which no election starts; openraft's
+    /// `election_timeout_max`.
     pub lease: Duration,
-    /// After the lease each node waits up to so much longer, so that not all stand at once.
+    /// The maximum random delay after the lease, which avoids split votes.
     pub spread: Duration,
-    /// A pre-vote may take so long.
+    /// The timeout of a pre-vote round.
     pub retry: Duration,
 }
 
 impl Default for Settings {
-    /// For heartbeats every 60 ms: five may be missed.
+    /// Tolerates 5 missed heartbeats at an interval of 60 ms.
     fn default() -> Self {
         Self {
             lease: Duration::from_millis(300),
@@ -38,102 +39,102 @@ impl Default for Settings {
     }
 }
 
-/// What happened.
+/// An input to the state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// Time passed.
     Tick,
-    /// A leader's append or heartbeat was answered, and its term is not old.
+    /// An append or heartbeat from a current leader was accepted.
     HeardLeader,
-    /// This node leads from now on.
+    /// This node became the leader.
     Leading,
-    /// It does not lead any more.
+    /// This node is no longer the leader.
     Following,
-    /// A peer answered whether it would vote for this node.
+    /// A peer responded to a pre-vote.
     PreVoted {
-        /// The round that was asked.
+        /// The round of the request.
         round: u64,
-        /// Who answers.
+        /// The responding voter.
         from: NodeId,
-        /// Whether it would: it misses the leader, and its log is not ahead of ours.
+        /// Whether the peer has lost the leader too, and its log is not ahead of this node's.
         granted: bool,
     },
-    /// Who votes; of a joint group all of both halves.
+    /// The voter set changed.
     Group {
-        /// Who votes.
+        /// The voters, from both configurations during joint consensus.
         voters: BTreeSet<NodeId>,
         /// This node, whether it votes or not.
         me: NodeId,
     },
-    /// The leader hands over to this node, and falls silent.
+    /// The leader is transferring leadership to this node and has stopped its heartbeats.
     TakeOver,
-    /// Whether this node may stand: its disk takes writes, and it is not about to stop.
+    /// Whether this node may campaign: its disk accepts writes and it is not about to stop.
     Able(bool),
     /// An election that this node started ended without success.
     Lost,
 }
 
-/// What is to be done.
+/// An action for the driver.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Ask these whether they would vote for this node.
+    /// Request pre-votes.
     AskPreVotes {
-        /// To be named in the answer.
+        /// The round, which each response must repeat.
         round: u64,
         /// All other voters.
         of: Vec<NodeId>,
     },
-    /// Stand: openraft's `trigger().elect()`.
+    /// Start an election with openraft's `trigger().elect()`.
     Elect,
 }
 
 #[derive(Debug)]
 enum Phase {
-    /// Another leads, or nobody: what comes next begins at `due`.
+    /// Starts a pre-vote at `due` unless a leader makes contact.
     Waiting {
         due: Duration,
     },
-    /// The others were asked whether they miss the leader too.
-    Asking {
+    /// Collects pre-votes.
+    PreVoting {
         until: Duration,
         granted: BTreeSet<NodeId>,
     },
-    /// Stands; if nothing comes of it, it begins again at `until`.
-    Standing {
+    /// Awaits the election's result, and starts over at `until`.
+    Candidate {
         until: Duration,
     },
-    /// Was told to lead; stands at `due`.
+    /// Was chosen as the successor, and starts an election at `due`.
     TakingOver {
         due: Duration,
         until: Duration,
-        tries: u32,
+        attempts: u32,
     },
     Leading,
 }
 
-/// The machine. Times are since the process started; a leader is taken to have been heard then.
+/// The election timer. Times are relative to the process's start, which counts as leader contact.
 #[derive(Debug)]
 pub struct Campaign {
     settings: Settings,
     rng: SplitMix,
     voters: BTreeSet<NodeId>,
     me: Option<NodeId>,
-    able: bool,
-    heard: Duration,
+    is_eligible: bool,
+    last_contact: Duration,
     round: u64,
     phase: Phase,
 }
 
 impl Campaign {
-    /// Of a node that knows no group yet. `seed` differs between nodes and between starts.
+    /// Creates a timer with no known voters. `seed` must differ between nodes and between starts.
     pub fn new(settings: Settings, seed: u64) -> Self {
         let mut this = Self {
             settings,
             rng: SplitMix(seed),
             voters: BTreeSet::new(),
             me: None,
-            able: true,
-            heard: Duration::ZERO,
+            is_eligible: true,
+            last_contact: Duration::ZERO,
             round: 0,
             phase: Phase::Waiting {
                 due: Duration::ZERO,
@@ -143,106 +144,107 @@ impl Campaign {
         this
     }
 
-    /// Takes in what happened, and does what is due by now.
+    /// Handles an event and returns the effects that are due.
     pub fn on(&mut self, now: Duration, event: Event) -> Vec<Effect> {
         match event {
             Event::Tick => {}
-            Event::HeardLeader => self.hear(now),
+            Event::HeardLeader => self.record_contact(now),
             Event::Leading => self.phase = Phase::Leading,
             Event::Following => self.follow(now),
             Event::PreVoted {
                 round,
                 from,
                 granted,
-            } => self.count(round, from, granted),
-            Event::Group { voters, me } => self.regroup(now, voters, me),
+            } => self.count_pre_vote(round, from, granted),
+            Event::Group { voters, me } => self.set_voters(now, voters, me),
             Event::TakeOver => self.take_over(now),
-            Event::Able(able) => {
-                let is_new = able && !self.able;
-                self.able = able;
+            Event::Able(is_eligible) => {
+                let is_new = is_eligible && !self.is_eligible;
+                self.is_eligible = is_eligible;
                 if is_new {
-                    self.pause(now);
-                    self.if_alone_at_once(now);
+                    self.back_off(now);
+                    self.skip_wait_if_alone(now);
                 }
             }
             Event::Lost => {
-                if matches!(self.phase, Phase::Standing { .. }) {
-                    self.pause(now);
+                if matches!(self.phase, Phase::Candidate { .. }) {
+                    self.back_off(now);
                 }
             }
         }
         self.advance(now)
     }
 
-    /// When a [`Event::Tick`] is due.
+    /// Returns when the next [`Event::Tick`] is due.
     pub fn next_due(&self) -> Option<Duration> {
-        if !self.may_stand() {
+        if !self.may_campaign() {
             return None;
         }
         match &self.phase {
             Phase::Waiting { due } => Some(*due),
-            Phase::Asking { until, .. } | Phase::Standing { until } => Some(*until),
+            Phase::PreVoting { until, .. } | Phase::Candidate { until } => Some(*until),
             Phase::TakingOver { due, until, .. } => Some(*due.min(until)),
             Phase::Leading => None,
         }
     }
 
-    /// What to answer another node's pre-vote, if its log is not behind this one's: whether this
-    /// node leads or heard a leader within the lease.
+    /// Returns whether to grant a pre-vote to a node whose log is up to date. That requires that
+    /// this node is not the leader and has had no leader contact within the lease.
     pub fn would_grant(&self, now: Duration) -> bool {
-        !matches!(self.phase, Phase::Leading) && now > self.heard + self.settings.lease
+        !matches!(self.phase, Phase::Leading) && now > self.last_contact + self.settings.lease
     }
 
-    fn may_stand(&self) -> bool {
-        self.able && self.me.is_some_and(|me| self.voters.contains(&me))
+    fn may_campaign(&self) -> bool {
+        self.is_eligible && self.me.is_some_and(|me| self.voters.contains(&me))
     }
 
     fn is_alone(&self) -> bool {
         self.me.is_some_and(|me| self.voters.iter().eq([&me]))
     }
 
-    fn hear(&mut self, now: Duration) {
-        self.heard = now;
+    fn record_contact(&mut self, now: Duration) {
+        self.last_contact = now;
         match &mut self.phase {
-            // The old leader may be heard once more; the lease begins anew.
-            Phase::TakingOver { due, .. } => *due = now + self.settings.lease + PAST,
+            // A late message from the old leader restarts the lease.
+            Phase::TakingOver { due, .. } => *due = now + self.settings.lease + LEASE_MARGIN,
             Phase::Leading => {}
             _ => self.await_leader(),
         }
     }
 
-    /// A leader's own lease ends no sooner than those that it was given.
+    /// Steps down and waits a full lease, as this node's followers do.
     fn follow(&mut self, now: Duration) {
         if matches!(self.phase, Phase::Leading) {
-            self.heard = now;
+            self.last_contact = now;
             self.await_leader();
         }
     }
 
-    fn count(&mut self, round: u64, from: NodeId, yes: bool) {
-        let is_asked = round == self.round && self.voters.contains(&from) && Some(from) != self.me;
-        if let Phase::Asking { granted, .. } = &mut self.phase
-            && is_asked
-            && yes
+    fn count_pre_vote(&mut self, round: u64, from: NodeId, is_granted: bool) {
+        let is_expected =
+            round == self.round && self.voters.contains(&from) && Some(from) != self.me;
+        if let Phase::PreVoting { granted, .. } = &mut self.phase
+            && is_expected
+            && is_granted
         {
             granted.insert(from);
         }
     }
 
-    fn regroup(&mut self, now: Duration, voters: BTreeSet<NodeId>, me: NodeId) {
+    fn set_voters(&mut self, now: Duration, voters: BTreeSet<NodeId>, me: NodeId) {
         if self.voters == voters && self.me == Some(me) {
             return;
         }
-        if let Phase::Asking { granted, .. } = &mut self.phase {
+        if let Phase::PreVoting { granted, .. } = &mut self.phase {
             granted.retain(|from| voters.contains(from));
         }
         self.voters = voters;
         self.me = Some(me);
-        self.if_alone_at_once(now);
+        self.skip_wait_if_alone(now);
     }
 
-    /// Nobody else can lead a group of one: there is nothing to wait for.
-    fn if_alone_at_once(&mut self, now: Duration) {
+    /// Skips the wait for a sole voter, because no other node can be the leader.
+    fn skip_wait_if_alone(&mut self, now: Duration) {
         if self.is_alone()
             && let Phase::Waiting { due } = &mut self.phase
         {
@@ -251,61 +253,68 @@ impl Campaign {
     }
 
     fn take_over(&mut self, now: Duration) {
-        if matches!(self.phase, Phase::Leading) || !self.may_stand() {
+        if matches!(self.phase, Phase::Leading) || !self.may_campaign() {
             return;
         }
         self.phase = Phase::TakingOver {
-            due: now.max(self.heard + self.settings.lease + PAST),
-            until: now + HANDOVER,
-            tries: HANDOVER_TRIES,
+            due: now.max(self.last_contact + self.settings.lease + LEASE_MARGIN),
+            until: now + HANDOVER_TIMEOUT,
+            attempts: MAX_HANDOVER_ATTEMPTS,
         };
     }
 
-    /// A lease and some from when the leader was last heard.
+    /// Schedules a pre-vote for a random time after the leader's lease expires.
     fn await_leader(&mut self) {
-        let due = self.heard + self.settings.lease + PAST + self.random(self.settings.spread);
+        let due = self.last_contact
+            + self.settings.lease
+            + LEASE_MARGIN
+            + self.random(self.settings.spread);
         self.phase = Phase::Waiting { due };
     }
 
-    /// Some time from now, but not before the lease has run out.
-    fn pause(&mut self, now: Duration) {
+    /// Schedules a pre-vote after a random delay that starts no earlier than the lease's end.
+    fn back_off(&mut self, now: Duration) {
         if !matches!(self.phase, Phase::Leading) {
-            let earliest = self.heard + self.settings.lease + PAST;
+            let earliest = self.last_contact + self.settings.lease + LEASE_MARGIN;
             let due = earliest.max(now) + self.random(self.settings.spread);
             self.phase = Phase::Waiting { due };
         }
     }
 
     fn advance(&mut self, now: Duration) -> Vec<Effect> {
-        if !self.may_stand() {
+        if !self.may_campaign() {
             return vec![];
         }
-        if let Phase::Asking { until, granted } = &self.phase {
-            // Itself is one of the majority.
+        if let Phase::PreVoting { until, granted } = &self.phase {
+            // This node counts towards the majority.
             if granted.len() + 1 > self.voters.len() / 2 {
-                return self.stand(now);
+                return self.start_election(now);
             }
             if *until <= now {
-                // Shorter than the spread: the others have their own timers running.
+                // Retry sooner than the spread, because the other voters' timers are running too.
                 let due = now + self.random(self.settings.retry / 2);
                 self.phase = Phase::Waiting { due };
             }
         }
         match self.phase {
-            Phase::Waiting { due } if due <= now => self.begin(now),
-            Phase::Standing { until } if until <= now => self.begin(now),
-            Phase::TakingOver { due, until, tries } => self.press(now, due, until, tries),
+            Phase::Waiting { due } if due <= now => self.start_pre_vote(now),
+            Phase::Candidate { until } if until <= now => self.start_pre_vote(now),
+            Phase::TakingOver {
+                due,
+                until,
+                attempts,
+            } => self.attempt_takeover(now, due, until, attempts),
             _ => vec![],
         }
     }
 
-    fn begin(&mut self, now: Duration) -> Vec<Effect> {
+    fn start_pre_vote(&mut self, now: Duration) -> Vec<Effect> {
         if self.is_alone() {
-            return self.stand(now);
+            return self.start_election(now);
         }
         self.round += 1;
-        self.phase = Phase::Asking {
-            until: now + self.settings.retry.max(PAST),
+        self.phase = Phase::PreVoting {
+            until: now + self.settings.retry.max(LEASE_MARGIN),
             granted: BTreeSet::new(),
         };
         let others = self.voters.iter().copied().filter(|v| Some(*v) != self.me);
@@ -315,29 +324,35 @@ impl Campaign {
         }]
     }
 
-    fn stand(&mut self, now: Duration) -> Vec<Effect> {
-        let until = now + self.settings.lease + PAST + self.random(self.settings.spread);
-        self.phase = Phase::Standing { until };
+    fn start_election(&mut self, now: Duration) -> Vec<Effect> {
+        let until = now + self.settings.lease + LEASE_MARGIN + self.random(self.settings.spread);
+        self.phase = Phase::Candidate { until };
         vec![Effect::Elect]
     }
 
-    /// Stands without being asked for its reasons, a few times in a row: the others may have heard
-    /// the old leader a little later than this node.
-    fn press(&mut self, now: Duration, due: Duration, until: Duration, tries: u32) -> Vec<Effect> {
+    /// Starts elections without a pre-vote. Several may be needed, because the old leader's lease
+    /// can end slightly later on other voters.
+    fn attempt_takeover(
+        &mut self,
+        now: Duration,
+        due: Duration,
+        until: Duration,
+        attempts: u32,
+    ) -> Vec<Effect> {
         if until <= now {
-            self.pause(now);
+            self.back_off(now);
             return vec![];
         }
         if now < due {
             return vec![];
         }
-        if tries <= 1 {
-            return self.stand(now);
+        if attempts <= 1 {
+            return self.start_election(now);
         }
         self.phase = Phase::TakingOver {
-            due: now + (self.settings.spread / 4).max(PAST),
+            due: now + (self.settings.spread / 4).max(LEASE_MARGIN),
             until,
-            tries: tries - 1,
+            attempts: attempts - 1,
         };
         vec![Effect::Elect]
     }
@@ -349,7 +364,7 @@ impl Campaign {
     }
 }
 
-/// SplitMix64 (Steele, Lea, Flood 2014): spreads the timers; nothing secret hangs on it.
+/// SplitMix64 (Steele, Lea, Flood 2014), for timer jitter. It is not cryptographically secure.
 #[derive(Debug)]
 struct SplitMix(u64);
 

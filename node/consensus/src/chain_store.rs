@@ -1,5 +1,5 @@
-//! Where the chain's entries are kept. The ledger says which entries there are; whoever implements
-//! [`ChainStore`] keeps their bytes.
+//! The storage interface of the audit log. The ledger determines the entries, and a [`ChainStore`]
+//! persists them.
 
 use hale_audit::log::Summary;
 use hale_audit::merkle::{self, Frontier};
@@ -8,49 +8,47 @@ use hale_model::chain::Entry;
 use std::io;
 use std::ops::Range;
 
-/// Keeps the chain's entries in order. One caller writes; any number may read.
+/// Stores audit log entries in order, for one writer and any number of readers.
 ///
-/// An entry reaches the chain after its command is on the Raft log's disk, so what a crash takes
-/// from the chain's end is made again from the log. Two things are asked of an implementation: what
-/// a crash leaves is a prefix of what was appended, and what [`ChainStore::sync`] returned for is
-/// in that prefix.
+/// An entry is appended only after its command is durable in the Raft log, so a tail lost in a
+/// crash can be rebuilt. After a crash, an implementation must hold a prefix of the appended
+/// entries that includes everything before the last successful [`ChainStore::sync`].
 pub trait ChainStore: Send + Sync + 'static {
-    /// Puts entries at the end. They may still be on their way to the disk.
+    /// Appends entries, which need not be durable yet.
     ///
     /// # Errors
-    /// If they can't be written. A first part of them may be there then, each entry whole, and
-    /// [`ChainStore::len`] says so.
+    /// Fails if they cannot be written. A prefix of complete entries may have been stored, which
+    /// [`ChainStore::len`] then reflects.
     fn append(&self, entries: &[Entry]) -> io::Result<()>;
 
-    /// Returns when all that was appended is on the disk (fdatasync). May be a no-op if `append`
-    /// waits for it.
+    /// Makes all appended entries durable (fdatasync). May be a no-op if `append` already does.
     ///
     /// # Errors
-    /// If the disk does not take it.
+    /// Fails if the disk reports an error.
     fn sync(&self) -> io::Result<()>;
 
-    /// How many entries there are.
+    /// Returns the number of entries.
     fn len(&self) -> u64;
 
-    /// Whether there are none.
+    /// Returns whether the log is empty.
     fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The hash of the last entry; [`Digest::ZERO`] if there is none.
+    /// Returns the hash of the last entry, or [`Digest::ZERO`] if there is none.
     fn tip(&self) -> Digest;
 
-    /// Entries by number, as many of the range as there are.
+    /// Returns the entries that exist in a range of indexes.
     ///
     /// # Errors
-    /// If they can't be read or are damaged.
+    /// Fails if they are unreadable or damaged.
     fn read(&self, range: Range<u64>) -> io::Result<Vec<Entry>>;
 
-    /// Called before the ledger starts, and again before it starts anew after a write failed: a
-    /// store that stopped at the failure looks at its files again here.
+    /// Lets a failed store reopen its files. Called before the ledger starts, and before each
+    /// restart after a failed write.
     ///
     /// # Errors
-    /// If they still can't be used.
+    /// Fails if the files are still unusable.
     fn reopen(&self) -> io::Result<()> {
         Ok(())
     }

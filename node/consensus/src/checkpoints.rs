@@ -14,8 +14,8 @@ pub use gossip::Conflict;
 pub use signed::{Refused, SigningState};
 pub(crate) use voter::CosignRequest;
 
+use crate::context::Context;
 use crate::network::{Lane, Reply, Request};
-use crate::shell::Shell;
 use crate::store::locked;
 use crate::{Consensus, Ledger};
 use hale_audit::note::{Note, SignatureLine};
@@ -53,10 +53,10 @@ pub(crate) struct Checkpoints {
 impl Consensus {
     /// Starts collecting checkpoints whenever this node leads, and comparing them with other nodes.
     pub fn start_checkpoints(&mut self, witnesses: Option<Witnesses>) {
-        let collect = driver::run(Arc::clone(&self.shell), witnesses);
+        let collect = driver::run(Arc::clone(&self.ctx), witnesses);
         self.tasks.spawn_on(collect, &self.threads);
         self.tasks
-            .spawn_on(gossip::run(Arc::clone(&self.shell)), &self.threads);
+            .spawn_on(gossip::run(Arc::clone(&self.ctx)), &self.threads);
     }
 
     /// Returns a checkpoint that the voters cosigned after this call, or `None` if they cannot within
@@ -65,13 +65,13 @@ impl Consensus {
         if self.read_stale(Ledger::rules) < crate::ledger::RULES_WITH_CHECKPOINTS {
             return None;
         }
-        let shell = &self.shell;
-        let ask = async {
+        let ctx = &self.ctx;
+        let fetch = async {
             loop {
-                let note = match shell.leader() {
-                    Some(leader) if leader.node == shell.me.node => shell.refresh().await,
-                    Some(leader) => match shell
-                        .asker
+                let note = match ctx.leader() {
+                    Some(leader) if leader.node == ctx.me.node => ctx.refresh().await,
+                    Some(leader) => match ctx
+                        .client
                         .ask(&leader, Lane::Urgent, &Request::Refresh, REFRESH_TIMEOUT)
                         .await
                     {
@@ -80,9 +80,9 @@ impl Consensus {
                     },
                     None => None,
                 };
-                // The leader's word is not enough, and this node's ledger may lack the handover yet.
+                // Verify the leader's response. This node's ledger may not have the handover yet.
                 let is_endorsed = |note: &Note| {
-                    let ledger = shell.view();
+                    let ledger = ctx.view();
                     let active = ledger
                         .cosigners()
                         .active
@@ -96,21 +96,21 @@ impl Consensus {
                 }
             }
         };
-        timeout(REFRESH_TIMEOUT, ask).await.ok()
+        timeout(REFRESH_TIMEOUT, fetch).await.ok()
     }
 
     /// Returns why this node, as the leader, could not collect its last checkpoint.
     pub fn checkpoint_problem(&self) -> Option<String> {
-        locked(&self.shell.checkpoints.problem).clone()
+        locked(&self.ctx.checkpoints.problem).clone()
     }
 
     /// Returns the evidence that two checkpoints disagree, until an operator removes its file.
     pub fn checkpoint_conflict(&self) -> Option<Conflict> {
-        self.shell.conflict()
+        self.ctx.conflict()
     }
 }
 
-impl Shell {
+impl Context {
     /// Waits for the next round of this leader. Concurrent requests share one round.
     pub(crate) async fn refresh(&self) -> Option<Note> {
         let state = &self.checkpoints;

@@ -1,5 +1,5 @@
-//! The node's own monotonic clock. It decides when this leader proposes that something ran out; it
-//! never enters the state machine.
+//! The node's monotonic clock. The leader uses it to propose expiries; the state machine never
+//! reads it.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::{Duration, Instant};
@@ -18,8 +18,8 @@ impl Clock {
     }
 }
 
-/// A number from 0 up to 1, so that nodes do not act in step. A fresh `RandomState` is seeded from
-/// the system's randomness.
+/// Returns a random number in `[0, 1)` to desynchronize nodes. A fresh `RandomState` is seeded by
+/// the operating system.
 pub(crate) fn jitter() -> f64 {
     let random = RandomState::new().build_hasher().finish();
     (random % 1024) as f64 / 1024.0

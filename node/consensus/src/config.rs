@@ -1,4 +1,4 @@
-//! What a node's consensus needs to know.
+//! Consensus configuration.
 
 use crate::ConsensusError;
 use crate::voters::planner::Policy;
@@ -13,20 +13,20 @@ use tokio::runtime::Handle;
 /// heartbeats, and `network` limits the time of a replication request.
 const OPENRAFT_TICK_MS: u64 = 1200;
 
-/// How long things may take.
+/// Raft and client timeouts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timeouts {
     /// The timeout of a replication request. A leader sends heartbeats at 1.5 times this.
     pub heartbeat: Duration,
-    /// How long an answer to a vote is waited for.
+    /// The timeout of a vote request.
     pub election_min: Duration,
-    /// For so long after a leader was heard nobody votes for another: the leader's lease.
+    /// The leader's lease: no vote is granted for this long after leader contact.
     pub election_max: Duration,
-    /// A voter whose leader's lease ran out asks for votes after a random part of this.
+    /// The maximum random delay between the lease's end and a pre-vote.
     pub spread: Duration,
-    /// A write or a linearizable read waits so long for a leader.
+    /// How long a write or a linearizable read waits for a leader.
     pub write: Duration,
-    /// One attempt to forward a write to the leader.
+    /// The timeout of one attempt to forward a write to the leader.
     pub forward: Duration,
     /// A group slows its heartbeats after this long without a write.
     pub idle_after: Duration,
@@ -53,38 +53,38 @@ impl Default for Timeouts {
     }
 }
 
-/// What a node's consensus needs to know.
+/// The configuration of a [`crate::Consensus`].
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// Where the log, the state and the snapshot are kept. The chain is kept by its own store.
+    /// The directory of the Raft log, state and snapshot. The audit log has its own store.
     pub dir: PathBuf,
-    /// Who this node is.
+    /// The key that identifies this node.
     pub key: Keypair,
-    /// Which cluster it belongs to; frames of others are refused.
+    /// The cluster ID. Frames from other clusters are rejected.
     pub cluster: u64,
-    /// On which host it runs.
+    /// This node's host name.
     pub host: HostName,
-    /// Where peers find it, `host:port`.
+    /// The advertised address, as `host:port`.
     pub addr: String,
-    /// How long things may take.
+    /// Raft and client timeouts.
     pub timeouts: Timeouts,
-    /// Below so many free bytes on the disk nothing is written any more.
+    /// Writes are rejected while the disk has fewer free bytes than this.
     pub reserve_bytes: u64,
-    /// A snapshot is taken every so many log entries; the log before it is then purged.
+    /// The number of log entries between snapshots. Each snapshot lets earlier entries be purged.
     pub snapshot_every: u64,
     /// The host's failure domain.
     pub zone: String,
-    /// How the group's seats are given.
+    /// The policy for choosing voters and learners.
     pub seats: Policy,
-    /// On whose threads it runs: those of the port, so that no message has to change threads, and
-    /// nothing but the two runs there. None: on two of its own.
+    /// A runtime shared only with the transport, so that messages need not change threads. `None`
+    /// creates a dedicated runtime.
     pub threads: Option<Handle>,
     /// The node has no cluster port, so it never sends a heartbeat.
     pub is_standalone: bool,
 }
 
 impl Config {
-    /// With the usual limits: 32 MiB kept free, a snapshot every 5,000 entries.
+    /// Creates a configuration that reserves 32 MiB and takes a snapshot every 5,000 entries.
     pub fn new(dir: PathBuf, key: Keypair, cluster: u64, host: HostName) -> Self {
         Self {
             dir,
@@ -110,7 +110,7 @@ impl Config {
             heartbeat_interval: ms(t.heartbeat),
             election_timeout_min: ms(t.election_min),
             election_timeout_max: ms(t.election_max),
-            // Who stands and when is decided by `campaign`, which asks before it disturbs.
+            // `campaign` starts elections instead, after a pre-vote.
             enable_elect: false,
             enable_heartbeat: false,
             install_snapshot_timeout: 10_000,

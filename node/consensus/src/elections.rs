@@ -1,9 +1,8 @@
-//! The shell around [`crate::campaign`]: feeds it what this node hears of leaders, asks the others
-//! whether they would vote, and has openraft stand for election.
+//! Drives [`crate::campaign`]: reports leader contact, sends pre-votes and triggers elections.
 
 use crate::campaign::{Campaign, Effect, Event, Settings};
+use crate::context::{Context, Running};
 use crate::network::{Lane, Reply, Request};
-use crate::shell::{Running, Shell};
 use crate::types::LogId;
 use hale_model::NodeId;
 use openraft::ServerState;
@@ -13,23 +12,23 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
 /// The longest sleep of a voter that follows, and of any other node.
-const LOOK: Duration = Duration::from_secs(1);
-const IDLE_LOOK: Duration = Duration::from_secs(60);
-/// Answers that wait to be heard.
-const ANSWERS: usize = 64;
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(60);
+/// The capacity of the queue of pre-vote responses.
+const MAX_QUEUED_RESPONSES: usize = 64;
 
-/// A round, who answered, and whether it would vote for this node.
+/// The round, the responding voter, and whether it granted the pre-vote.
 type PreVoted = (u64, NodeId, bool);
 
-/// Runs for as long as the node does, over every restart of its Raft.
-pub(crate) async fn run(shell: Arc<Shell>) {
-    let mut runs = shell.watch_running();
+/// Runs until the node stops, across Raft restarts.
+pub(crate) async fn run(ctx: Arc<Context>) {
+    let mut runs = ctx.watch_running();
     loop {
         let running = runs.borrow_and_update().clone();
         if let Some(running) = running {
             tokio::select! {
-                () = stand(&shell, &running) => {}
-                () = crate::heartbeats::send(&shell, &running) => {}
+                () = drive(&ctx, &running) => {}
+                () = crate::heartbeats::send(&ctx, &running) => {}
             }
         }
         if runs.changed().await.is_err() {
@@ -38,28 +37,28 @@ pub(crate) async fn run(shell: Arc<Shell>) {
     }
 }
 
-/// Until this Raft ends.
-async fn stand(shell: &Arc<Shell>, running: &Running) {
-    let began = Instant::now();
-    let timeouts = &shell.config.timeouts;
+/// Runs until this Raft instance stops.
+async fn drive(ctx: &Arc<Context>, running: &Running) {
+    let started = Instant::now();
+    let timeouts = &ctx.config.timeouts;
     let settings = Settings {
         lease: timeouts.election_max,
         spread: timeouts.spread,
         retry: timeouts.spread,
     };
-    let seed = (crate::clock::jitter() * 1e9) as u64 ^ shell.me.node.raft_id();
+    let seed = (crate::clock::jitter() * 1e9) as u64 ^ ctx.me.node.raft_id();
     let mut campaign = Campaign::new(settings, seed);
     let mut server = running.raft.server_metrics();
-    let mut take_over = shell.role.take_over.subscribe();
+    let mut take_over = ctx.role.take_over.subscribe();
     take_over.mark_unchanged();
-    let (send, mut answers) = mpsc::channel::<PreVoted>(ANSWERS);
-    let (mut heard, mut leads, mut able) = (None, None, None);
+    let (send, mut responses) = mpsc::channel::<PreVoted>(MAX_QUEUED_RESPONSES);
+    let (mut known_contact, mut leads, mut eligible) = (None, None, None);
     let (mut voters, mut takes_over) = (BTreeSet::new(), false);
-    let mut idle = shell.asker.idle.watch();
+    let mut idle = ctx.client.idle.watch();
     let idle_timeout = crate::idle::HEARTBEAT_INTERVAL + timeouts.election_max;
     loop {
-        if leads == Some(false) && shell.role.silence() >= idle_timeout {
-            shell.wake();
+        if leads == Some(false) && ctx.role.silence() >= idle_timeout {
+            ctx.wake();
         }
         let is_idle = *idle.borrow_and_update();
         let mut events = vec![];
@@ -81,51 +80,51 @@ async fn stand(shell: &Arc<Shell>, running: &Running) {
                 .collect();
             if now_voters != voters {
                 voters.clone_from(&now_voters);
-                let me = shell.me.node;
+                let me = ctx.me.node;
                 events.push(Event::Group {
                     voters: now_voters,
                     me,
                 });
             }
         }
-        let now_able = !is_idle && shell.is_able();
-        if able != Some(now_able) {
-            able = Some(now_able);
-            events.push(Event::Able(now_able));
+        let now_eligible = !is_idle && ctx.may_campaign();
+        if eligible != Some(now_eligible) {
+            eligible = Some(now_eligible);
+            events.push(Event::Able(now_eligible));
         }
         if std::mem::take(&mut takes_over) {
             events.push(Event::TakeOver);
         }
         let mut effects = vec![];
-        let last_heard = shell.role.heard_at().max(shell.woken_lease_start());
-        let last_heard = last_heard.filter(|at| *at >= began);
-        if last_heard != heard
-            && let Some(at) = last_heard
+        let last_contact = ctx.role.last_contact_at().max(ctx.woken_lease_start());
+        let last_contact = last_contact.filter(|at| *at >= started);
+        if last_contact != known_contact
+            && let Some(at) = last_contact
         {
-            heard = last_heard;
-            effects.extend(campaign.on(at.duration_since(began), Event::HeardLeader));
+            known_contact = last_contact;
+            effects.extend(campaign.on(at.duration_since(started), Event::HeardLeader));
         }
         for event in events {
-            effects.extend(campaign.on(began.elapsed(), event));
+            effects.extend(campaign.on(started.elapsed(), event));
         }
-        effects.extend(campaign.on(began.elapsed(), Event::Tick));
+        effects.extend(campaign.on(started.elapsed(), Event::Tick));
         for effect in effects {
-            perform(shell, running, effect, &send).await;
+            perform(ctx, running, effect, &send).await;
         }
-        let longest = match leads == Some(false) {
-            true if is_idle => idle_timeout.saturating_sub(shell.role.silence()),
-            true if voters.contains(&shell.me.node) => LOOK,
-            _ => IDLE_LOOK,
+        let max_wait = match leads == Some(false) {
+            true if is_idle => idle_timeout.saturating_sub(ctx.role.silence()),
+            true if voters.contains(&ctx.me.node) => POLL_INTERVAL,
+            _ => IDLE_POLL_INTERVAL,
         };
-        let wait = campaign
-            .next_due()
-            .map_or(longest, |due| due.saturating_sub(began.elapsed()).min(LOOK));
+        let wait = campaign.next_due().map_or(max_wait, |due| {
+            due.saturating_sub(started.elapsed()).min(POLL_INTERVAL)
+        });
         tokio::select! {
             changed = server.changed() => if changed.is_err() { return },
-            Some((round, from, granted)) = answers.recv() => {
+            Some((round, from, granted)) = responses.recv() => {
                 let event = Event::PreVoted { round, from, granted };
-                for effect in campaign.on(began.elapsed(), event) {
-                    perform(shell, running, effect, &send).await;
+                for effect in campaign.on(started.elapsed(), event) {
+                    perform(ctx, running, effect, &send).await;
                 }
             }
             Ok(()) = take_over.changed() => takes_over = true,
@@ -136,10 +135,10 @@ async fn stand(shell: &Arc<Shell>, running: &Running) {
 }
 
 async fn perform(
-    shell: &Arc<Shell>,
+    ctx: &Arc<Context>,
     running: &Running,
     effect: Effect,
-    answers: &mpsc::Sender<PreVoted>,
+    responses: &mpsc::Sender<PreVoted>,
 ) {
     match effect {
         Effect::Elect => {
@@ -155,17 +154,14 @@ async fn perform(
                 let Some(peer) = group.voters.iter().find(|p| p.node == node).cloned() else {
                     continue;
                 };
-                let (shell, answers) = (Arc::clone(shell), answers.clone());
+                let (ctx, responses) = (Arc::clone(ctx), responses.clone());
                 tokio::spawn(async move {
-                    let patience = shell.config.timeouts.election_max;
+                    let timeout = ctx.config.timeouts.election_max;
                     let request = Request::PreVote(last);
-                    let asked = shell
-                        .asker
-                        .ask(&peer, Lane::Urgent, &request, patience)
-                        .await;
-                    if let Ok(Reply::PreVoted(granted)) = asked {
-                        // Nobody waits for it once this Raft has ended.
-                        let _ = answers.try_send((round, node, granted));
+                    let reply = ctx.client.ask(&peer, Lane::Urgent, &request, timeout).await;
+                    if let Ok(Reply::PreVoted(granted)) = reply {
+                        // The receiver is gone once this Raft instance has stopped.
+                        let _ = responses.try_send((round, node, granted));
                     }
                 });
             }
@@ -173,15 +169,15 @@ async fn perform(
     }
 }
 
-impl Shell {
-    /// Whether this node would vote for one whose log ends at `last`: it does not lead, no leader
-    /// was heard within the lease, and its own log is no longer (Raft §5.4.1, §9.6).
+impl Context {
+    /// Returns whether to grant a pre-vote to a node whose log ends at `last`. This node must not
+    /// lead, have leader contact within the lease, or have a newer log (Raft §5.4.1, §9.6).
     pub(crate) fn would_vote(&self, running: &Running, last: Option<LogId>) -> bool {
         let lease = self.config.timeouts.election_max;
-        // A leader that lost its quorum is none any more.
+        // A leader without a quorum does not count.
         let leads = self.leads() && self.age().is_some_and(|age| age < lease);
         // The successor needs no pre-votes, and no other voter should overtake it.
         let is_handing_over = self.role.is_in_handover(lease * 2);
-        !leads && !is_handing_over && !self.hears_leader() && last >= running.log.last()
+        !leads && !is_handing_over && !self.has_leader_lease() && last >= running.log.last()
     }
 }

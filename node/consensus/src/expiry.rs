@@ -1,6 +1,6 @@
-//! When leases, approvals and all else that is counted in time run out, as a pure machine: the
-//! leader runs the full ttl on its own clock from the moment it applied the grant, anew after an
-//! election or a restart. So nothing ever ends early, whatever the clocks of others say.
+//! A pure state machine that expires leases, approvals and other timed state. The leader counts the
+//! full TTL on its own clock from when it applies the grant, and starts over after an election or a
+//! restart. Nothing expires early, regardless of other nodes' clocks.
 
 pub(crate) mod driver;
 
@@ -10,25 +10,25 @@ use hale_model::{ApprovalId, ExecutionId, Fence, TokenId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// What is proposed is proposed again after this long, if the ledger has not said it happened.
-const AGAIN: Duration = Duration::from_secs(1);
-/// As many are proposed at once, so that they fit the queue of commands beside those of others.
-const AT_ONCE: usize = 256;
+/// The delay before an expiry that the ledger has not confirmed is proposed again.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Limits the proposals per tick, so that they leave queue capacity for other commands.
+const MAX_PROPOSALS: usize = 256;
 
-/// What can run out.
+/// An item that can expire.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
     /// A lease.
     Lease(Fence),
-    /// A question to a human, or an answer that was not used.
+    /// An approval that is pending, or granted but unused.
     Approval(ApprovalId),
     /// A join token.
     Token(TokenId),
-    /// A place in the line for a lease.
+    /// A position in the lease queue.
     Wait(ExecutionId),
-    /// A mark on an hourly budget.
+    /// A charge to an hourly budget.
     Mark(String, Fence),
-    /// The grant of a node that was removed: after its ttl the node can't act under it any more.
+    /// A removed node's grant, which the node can no longer use after its TTL.
     Orphan(Fence),
     /// A shared lease.
     Look(Fence),
@@ -36,38 +36,38 @@ pub enum Subject {
     Rules,
 }
 
-/// Something that runs out `ttl` from now.
+/// A timer that expires `ttl` from now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Watch {
-    /// What.
+    /// The item that expires.
     pub subject: Subject,
-    /// Of a lease: how often it was renewed. Of a place in the line: its last question.
+    /// A lease's renewal count, or the log index of a queued execution's latest request.
     pub generation: u64,
-    /// In how long.
+    /// The time until expiry.
     pub ttl: Duration,
 }
 
-/// What the machine is told.
+/// An input to the state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// This node leads from now on; all this is open.
+    /// This node became the leader and must start these timers.
     Leading(Vec<Watch>),
-    /// It does not lead any more.
+    /// This node is no longer the leader.
     Following,
-    /// Granted, renewed, asked, or answered: the full ttl from now.
+    /// An item was granted, renewed, requested or approved, which restarts its TTL.
     Began(Watch),
-    /// Closed, run out, used.
+    /// An item was closed, expired or used.
     Ended(Subject),
     /// Time passed.
     Tick,
 }
 
-/// What has to be done.
+/// An action for the driver.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Propose that it ran out.
+    /// Propose this expiry command.
     Propose(Box<Command>),
-    /// Propose that nobody answered in time.
+    /// Propose to close an approval as expired.
     CloseApproval(ApprovalId),
     /// Propose to close the grant of a node that was removed.
     CloseOrphan(Fence),
@@ -79,17 +79,17 @@ struct Timer {
     due: Duration,
 }
 
-/// The machine.
+/// The leader's expiry timers.
 #[derive(Debug, Default)]
 pub struct Expiry {
     leading: bool,
     timers: BTreeMap<Subject, Timer>,
-    /// The same, by when they are due.
+    /// An index of `timers` by deadline.
     by_due: BTreeSet<(Duration, Subject)>,
 }
 
 impl Expiry {
-    /// Tells it what happened at a moment of the leader's monotonic clock.
+    /// Handles an event at `now` on the leader's monotonic clock.
     pub fn on(&mut self, now: Duration, event: Event) -> Vec<Effect> {
         match event {
             Event::Leading(open) => {
@@ -106,7 +106,7 @@ impl Expiry {
         vec![]
     }
 
-    /// When the next thing runs out.
+    /// Returns the earliest deadline.
     pub fn next_due(&self) -> Option<Duration> {
         self.by_due.first().map(|(due, _)| *due)
     }
@@ -130,12 +130,12 @@ impl Expiry {
 
     fn due_by(&mut self, now: Duration) -> Vec<Effect> {
         let due = self.by_due.iter().take_while(|(due, _)| *due <= now);
-        let due: Vec<_> = due.take(AT_ONCE).map(|(_, s)| s.clone()).collect();
+        let due: Vec<_> = due.take(MAX_PROPOSALS).map(|(_, s)| s.clone()).collect();
         let mut effects = vec![];
         for subject in due {
             let generation = self.timers.get(&subject).map_or(0, |t| t.generation);
             effects.push(effect_of(&subject, generation));
-            self.set(subject, generation, now.saturating_add(AGAIN));
+            self.set(subject, generation, now.saturating_add(RETRY_DELAY));
         }
         effects
     }
@@ -193,7 +193,7 @@ impl Watch {
         }
     }
 
-    fn look(l: &SharedLease) -> Self {
+    fn shared_lease(l: &SharedLease) -> Self {
         Self::new(Subject::Look(l.fence), Duration::from_millis(l.look.ttl_ms))
     }
 
@@ -203,12 +203,12 @@ impl Watch {
     }
 }
 
-/// An approval that was given waits once more, to be used.
+/// Returns whether an approval can expire. A granted one has another TTL in which to be used.
 fn is_open(state: ApprovalState) -> bool {
     matches!(state, ApprovalState::Waiting | ApprovalState::Approved)
 }
 
-/// All that can run out in this ledger.
+/// Returns a timer for everything in the ledger that can expire.
 pub fn open(ledger: &Ledger) -> Vec<Watch> {
     let mut open = vec![];
     open.extend(ledger.leases().filter(|l| l.live).map(Watch::lease));
@@ -219,7 +219,7 @@ pub fn open(ledger: &Ledger) -> Vec<Watch> {
     let tokens = ledger.tokens().filter(|t| t.live);
     open.extend(tokens.map(|t| Watch::token(&t.id, t.ttl_ms)));
     open.extend(ledger.waiting().map(Watch::wait));
-    open.extend(ledger.looks().map(Watch::look));
+    open.extend(ledger.looks().map(Watch::shared_lease));
     open.extend(ledger.marks().map(|(b, f)| Watch::mark(b, f)));
     if ledger.rules() < RULES {
         open.push(Watch::new(Subject::Rules, Duration::ZERO));
@@ -227,10 +227,10 @@ pub fn open(ledger: &Ledger) -> Vec<Watch> {
     open
 }
 
-/// What news of the ledger means here.
-pub fn events_of(news: &LedgerEvent) -> Vec<Event> {
+/// Translates a ledger event into timer events.
+pub fn events_of(event: &LedgerEvent) -> Vec<Event> {
     use Event::{Began, Ended};
-    match news {
+    match event {
         LedgerEvent::Granted(l) | LedgerEvent::Renewed(l) => vec![Began(Watch::lease(l))],
         LedgerEvent::Expired(l) => vec![Ended(Subject::Lease(l.fence))],
         LedgerEvent::Orphaned(l) => vec![Began(Watch::orphan(l))],
@@ -252,7 +252,7 @@ pub fn events_of(news: &LedgerEvent) -> Vec<Event> {
         } => vec![Ended(Subject::Token(id.clone()))],
         LedgerEvent::Waits(w) => vec![Began(Watch::wait(w))],
         LedgerEvent::WaitEnded(execution) => vec![Ended(Subject::Wait(execution.clone()))],
-        LedgerEvent::Looks(share) => vec![Began(Watch::look(share))],
+        LedgerEvent::Looks(lease) => vec![Began(Watch::shared_lease(lease))],
         LedgerEvent::LookEnded(fence) => vec![Ended(Subject::Look(*fence))],
         LedgerEvent::Marked { budget, fence } => vec![Began(Watch::mark(budget, *fence))],
         LedgerEvent::Refilled { budget, fence } => {
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn an_election_runs_the_full_ttl_anew() {
+    fn an_election_restarts_the_ttl() {
         let mut e = Expiry::default();
         e.on(at(0), Event::Leading(vec![lease(1, 0, 100)]));
         e.on(at(90), Event::Following);
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_runs_the_full_ttl_anew_and_an_end_stops_it() {
+    fn a_renewal_restarts_the_ttl_and_closing_cancels_it() {
         let mut e = Expiry::default();
         e.on(at(0), Event::Leading(vec![]));
         e.on(at(0), Event::Began(lease(1, 0, 100)));
@@ -323,12 +323,12 @@ mod tests {
         assert_eq!(e.on(at(199), Event::Tick), expire(1, 1));
         assert!(
             e.on(at(200), Event::Tick).is_empty(),
-            "asked once, not at every tick"
+            "proposed once, not at every tick"
         );
         assert_eq!(
             e.on(at(1199), Event::Tick),
             expire(1, 1),
-            "asked again if nothing came of it"
+            "retried until confirmed"
         );
         e.on(at(1200), Event::Ended(Subject::Lease(Fence(1))));
         assert_eq!(e.next_due(), None);
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn each_thing_that_runs_out_is_proposed_in_its_own_words() {
+    fn each_subject_has_its_own_expiry_effect() {
         let mut e = Expiry::default();
         let token = TokenId::new("tok_1").unwrap();
         let execution = ExecutionId::new("exe_1").unwrap();
@@ -364,19 +364,19 @@ mod tests {
         assert_eq!(e.on(at(0), Event::Tick), [proposed(rules)]);
         e.on(at(0), Event::Ended(Subject::Rules));
         assert!(e.on(at(4_999), Event::Tick).is_empty());
-        let gone = Command::ExpireWait {
+        let expiry = Command::ExpireWait {
             execution: execution.clone(),
             generation: 7,
         };
-        assert_eq!(e.on(at(5_000), Event::Tick), [proposed(gone)]);
+        assert_eq!(e.on(at(5_000), Event::Tick), [proposed(expiry)]);
         e.on(at(5_000), Event::Ended(Subject::Wait(execution)));
         assert_eq!(
             e.on(at(30_000), Event::Tick),
             [Effect::CloseOrphan(Fence(4))]
         );
         e.on(at(30_000), Event::Ended(Subject::Orphan(Fence(4))));
-        let gone = Command::ExpireToken { id: token.clone() };
-        assert_eq!(e.on(at(60_000), Event::Tick), [proposed(gone)]);
+        let expiry = Command::ExpireToken { id: token.clone() };
+        assert_eq!(e.on(at(60_000), Event::Tick), [proposed(expiry)]);
         e.on(at(60_000), Event::Ended(Subject::Token(token)));
         assert!(e.on(at(3_599_999), Event::Tick).is_empty());
         let refill = Command::Refill {
@@ -388,7 +388,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_runs_out_before_its_ttl_or_while_following(
+        fn nothing_expires_early_or_on_a_follower(
             ttls in proptest::collection::vec(1u64..500, 1..20),
             ticks in proptest::collection::vec(0u64..50, 1..60),
             lead_from in 0u64..300,

@@ -1,6 +1,5 @@
-//! What reads bytes from outside here, to be held against hostile ones: peers' frames, and all that
-//! lies on the disk. Where a checksum guards it, the checksum is made to fit, so that what is behind
-//! it is reached.
+//! Fuzz targets for the parsers of peer frames and stored files. Checksums are recomputed, so that
+//! the input reaches the code behind them.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -10,7 +9,7 @@ use crate::ledger::Ledger;
 use crate::mirror::Copy;
 use crate::network::{self, Request};
 use crate::store::snapshot;
-use crate::types::{Group, LogId, Pack, Peer, SnapshotMeta, Vote};
+use crate::types::{Batch, Group, LogId, Peer, SnapshotMeta, Vote};
 use hale_hostile::Parser;
 use hale_model::ledger::Command;
 use hale_model::{Digest, NodeId, wire};
@@ -18,7 +17,7 @@ use openraft::raft::{AppendEntriesRequest, InstallSnapshotRequest, VoteRequest};
 use openraft::{CommittedLeaderId, EntryPayload};
 use std::path::Path;
 
-/// All of them.
+/// The crate's fuzz targets.
 pub const PARSERS: &[Parser] = &[
     Parser {
         name: "raft_frame",
@@ -55,7 +54,7 @@ pub const PARSERS: &[Parser] = &[
 ];
 
 const CLUSTER: u64 = 7;
-/// The bytes before a state's rows.
+/// The size of the header before a state's rows.
 const STATE_HEADER: usize = 4 + 1 + 32;
 const COMMANDS: &str = include_str!("ledger/tests/golden/commands.hex");
 const STATE: &str = include_str!("ledger/tests/golden/state.hex");
@@ -83,8 +82,8 @@ fn id(index: u64) -> LogId {
 }
 
 fn entries() -> Vec<crate::types::LogEntry> {
-    let packs = commands().chunks(3).map(<[_]>::to_vec).collect::<Vec<_>>();
-    let payloads = packs.into_iter().map(|p| EntryPayload::Normal(Pack(p)));
+    let batches = commands().chunks(3).map(<[_]>::to_vec).collect::<Vec<_>>();
+    let payloads = batches.into_iter().map(|p| EntryPayload::Normal(Batch(p)));
     let payloads = [EntryPayload::Blank].into_iter().chain(payloads);
     let entry = |(payload, n)| crate::types::LogEntry {
         log_id: id(n),
@@ -118,7 +117,7 @@ fn frames() -> Vec<Vec<u8>> {
             done: true,
         }),
         Request::Entries(0, 10),
-        Request::Propose(Pack(commands())),
+        Request::Propose(Batch(commands())),
         Request::ReadIndex,
         Request::Follow {
             after: 300,
@@ -131,20 +130,20 @@ fn frames() -> Vec<Vec<u8>> {
     requests.iter().map(frame).collect()
 }
 
-/// A question that is read is written as one that is read alike.
+/// Checks that a request that parses also round-trips.
 fn frame(bytes: &[u8]) {
     if let Ok(request) = network::parse_request(CLUSTER, bytes) {
         let again = network::frame_request(CLUSTER, &request).unwrap();
         let again = network::parse_request(CLUSTER, &again).unwrap();
         assert_eq!(format!("{request:?}"), format!("{again:?}"));
-        if let Request::Propose(pack) = request {
-            let _ = pack.sorted(|c| crate::ledger::may_forward(&peer().node, c));
+        if let Request::Propose(batch) = request {
+            let _ = batch.partition(|c| crate::ledger::may_forward(&peer().node, c));
         }
     }
     let _ = network::parse_reply(CLUSTER, bytes);
 }
 
-/// Rows under a checksum that fits: a state that is read is one that can be gone on from.
+/// Checks that a state that decodes also round-trips and accepts further commands.
 fn ledger_state(rows: &[u8]) {
     let mut bytes = unhex(STATE)[..STATE_HEADER].to_vec();
     bytes[5..].copy_from_slice(Digest::of(rows).as_bytes());
@@ -160,7 +159,7 @@ fn ledger_state(rows: &[u8]) {
     let _ = (ledger.tip(), ledger.leases().count(), ledger.encode());
 }
 
-/// What a peer proposes, or the log holds, is applied to a ledger that knows some of it.
+/// Applies an arbitrary command to a populated ledger.
 fn command(bytes: &[u8]) {
     let Ok(command) = wire::decode::<Command>(bytes) else {
         return;
@@ -225,37 +224,37 @@ mod tests {
     }
 
     #[test]
-    fn a_peers_frame_may_be_anything() {
+    fn handles_arbitrary_frames() {
         hold(named("raft_frame"));
     }
 
     #[test]
-    fn a_state_may_be_anything_and_one_that_is_read_can_be_gone_on_from() {
+    fn handles_arbitrary_ledger_states() {
         hold(named("ledger_state"));
     }
 
     #[test]
-    fn a_command_may_say_anything() {
+    fn handles_arbitrary_commands() {
         hold(named("ledger_command"));
     }
 
     #[test]
-    fn a_copy_of_the_ledger_may_be_anything() {
+    fn handles_arbitrary_ledger_copies() {
         hold(named("ledger_copy"));
     }
 
     #[test]
-    fn a_snapshot_may_be_anything() {
+    fn handles_arbitrary_snapshots() {
         hold(named("raft_snapshot"));
     }
 
     #[test]
-    fn a_log_on_the_disk_may_be_spoilt_anywhere() {
+    fn handles_a_corrupt_raft_log() {
         hold_for(named("raft_log"), 48);
     }
 
     #[test]
-    fn a_state_on_the_disk_may_be_spoilt_anywhere() {
+    fn handles_a_corrupt_state_store() {
         hold_for(named("state_store"), 24);
     }
 }

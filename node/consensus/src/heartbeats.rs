@@ -1,9 +1,9 @@
 //! The leader's heartbeat timer. It replaces openraft's, which also wakes nodes that do not lead
 //! and cannot slow down while the group is [idle](crate::idle).
 
+use crate::context::{Context, Running};
 use crate::idle;
 use crate::network::{Lane, Reply, Request};
-use crate::shell::{Running, Shell};
 use crate::store::locked;
 use crate::types::LogId;
 use openraft::ServerState;
@@ -12,8 +12,8 @@ use std::time::Instant;
 use tokio::task::JoinSet;
 
 /// Sends heartbeats whenever this node leads other members. Returns when this Raft instance stops.
-pub(crate) async fn send(shell: &Shell, running: &Running) {
-    let timeouts = &shell.config.timeouts;
+pub(crate) async fn send(ctx: &Context, running: &Running) {
+    let timeouts = &ctx.config.timeouts;
     let mut server = running.raft.server_metrics();
     let (mut written, mut active_at) = (None, Instant::now());
     loop {
@@ -35,13 +35,13 @@ pub(crate) async fn send(shell: &Shell, running: &Running) {
         if std::mem::replace(&mut written, last) != last {
             active_at = Instant::now();
         }
-        active_at = active_at.max(shell.asker.idle.woken_at().unwrap_or(active_at));
+        active_at = active_at.max(ctx.client.idle.woken_at().unwrap_or(active_at));
         if let Some(last) = last.filter(|_| active_at.elapsed() >= timeouts.idle_after)
-            && !stay_idle(shell, running, last).await
+            && !stay_idle(ctx, running, last).await
         {
             active_at = Instant::now();
         }
-        let is_silent = shell.role.is_silent.load(Ordering::Relaxed);
+        let is_silent = ctx.role.is_silent.load(Ordering::Relaxed);
         if server.has_changed().is_err()
             || !is_silent && running.raft.trigger().heartbeat().await.is_err()
         {
@@ -52,24 +52,24 @@ pub(crate) async fn send(shell: &Shell, running: &Running) {
 
 /// Sends idle heartbeats until there is Raft traffic or a wake-up. Returns false if it ends because
 /// the group cannot be idle.
-async fn stay_idle(shell: &Shell, running: &Running, last: LogId) -> bool {
-    let (idle, timeouts) = (&shell.asker.idle, &shell.config.timeouts);
+async fn stay_idle(ctx: &Context, running: &Running, last: LogId) -> bool {
+    let (idle, timeouts) = (&ctx.client.idle, &ctx.config.timeouts);
     // A member that rejects the first one must get a normal heartbeat before its lease ends.
     let mut timeout = timeouts.heartbeat;
     let mut state = idle.watch();
-    while shell.leads() && !shell.role.stepping_down.load(Ordering::Relaxed) {
+    while ctx.leads() && !ctx.role.stepping_down.load(Ordering::Relaxed) {
         let next = tokio::time::Instant::now() + idle::HEARTBEAT_INTERVAL;
         idle.enter();
         let mut sent = JoinSet::new();
         let group = running.group();
-        for member in group.members().filter(|p| p.node != shell.me.node) {
-            let (asker, member) = (shell.asker.clone(), member.clone());
+        for member in group.members().filter(|p| p.node != ctx.me.node) {
+            let (client, member) = (ctx.client.clone(), member.clone());
             sent.spawn(async move {
                 let request = Request::Idle(last);
-                let reply = asker.ask(&member, Lane::Urgent, &request, timeout).await;
+                let reply = client.ask(&member, Lane::Urgent, &request, timeout).await;
                 let is_accepted = matches!(reply, Ok(Reply::Taken));
                 if is_accepted {
-                    locked(&asker.acks).insert(member.node, Instant::now());
+                    locked(&client.acks).insert(member.node, Instant::now());
                 }
                 is_accepted
             });
@@ -89,6 +89,6 @@ async fn stay_idle(shell: &Shell, running: &Running, last: LogId) -> bool {
         }
         timeout = timeouts.election_max;
     }
-    shell.wake();
+    ctx.wake();
     false
 }

@@ -8,8 +8,8 @@
 //!
 //! Safety does not depend on this module: no read or write relies on a leader's lease.
 
-use crate::network::{AskError, Lane, Reply, Request};
-use crate::shell::{Running, Shell};
+use crate::context::{Context, Running};
+use crate::network::{Lane, Reply, Request, RpcFailure};
 use crate::store::locked;
 use crate::types::{LogId, Peer};
 use hale_model::NodeId;
@@ -27,7 +27,7 @@ const WAKE_DELAY: Duration = Duration::from_millis(50);
 /// The minimum time between two wake-up calls for unanswered requests.
 const CALL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Whether this node takes the group for idle. Clones share the state.
+/// Whether this node considers the group idle. Clones share the state.
 #[derive(Clone, Default)]
 pub(crate) struct Idle(Arc<State>);
 
@@ -71,16 +71,16 @@ impl Idle {
         self.0.is_idle.send_if_modified(std::mem::take)
     }
 
-    /// Returns when [`Shell::wake`] last ended an idle period.
+    /// Returns when [`Context::wake`] last ended an idle period.
     pub(crate) fn woken_at(&self) -> Option<Instant> {
         *locked(&self.0.woken_at)
     }
 }
 
-impl Shell {
+impl Context {
     /// Ends an idle period on this node and on the other voters. Returns whether there was one.
     pub(crate) fn wake(&self) -> bool {
-        let idle = &self.asker.idle;
+        let idle = &self.client.idle;
         if !idle.is_idle() {
             return false;
         }
@@ -88,11 +88,11 @@ impl Shell {
         *locked(&idle.0.woken_at) = Some(Instant::now());
         idle.leave();
         for voter in self.other_voters() {
-            let (asker, timeout) = (self.asker.clone(), self.config.timeouts.election_max);
+            let (client, timeout) = (self.client.clone(), self.config.timeouts.election_max);
             // A voter that misses this is woken by a heartbeat or a pre-vote.
             tokio::spawn(async move {
                 let request = Request::Wake;
-                asker.ask(&voter, Lane::Urgent, &request, timeout).await
+                client.ask(&voter, Lane::Urgent, &request, timeout).await
             });
         }
         true
@@ -100,14 +100,14 @@ impl Shell {
 
     /// Returns when the leader's lease on a woken node began: one heartbeat before the wake-up.
     pub(crate) fn woken_lease_start(&self) -> Option<Instant> {
-        let woken_at = self.asker.idle.woken_at()?;
+        let woken_at = self.client.idle.woken_at()?;
         woken_at.checked_sub(self.config.timeouts.heartbeat_interval())
     }
 
     /// Returns whether the leader counts as present although no recent heartbeat shows it.
     pub(crate) fn has_idle_lease(&self) -> bool {
         let lease = self.config.timeouts.election_max;
-        self.asker.idle.is_idle()
+        self.client.idle.is_idle()
             || (self.woken_lease_start()).is_some_and(|at| at.elapsed() < lease)
     }
 
@@ -118,32 +118,32 @@ impl Shell {
             return Reply::Unable("this node is not in step with the sender".into());
         }
         self.role.record_leader_contact();
-        self.asker.idle.enter();
-        self.asker.idle.record_heartbeat();
+        self.client.idle.enter();
+        self.client.idle.record_heartbeat();
         Reply::Taken
     }
 
     /// Sends a request to the leader, and wakes the voters if it fails or takes long. Returns
     /// `None` if the leader changes first, because the former one may never respond.
-    pub(crate) async fn ask_leader(
+    pub(crate) async fn call_leader(
         &self,
         leader: &Peer,
         request: &Request,
         timeout: Duration,
-    ) -> Option<Result<Reply, AskError>> {
+    ) -> Option<Result<Reply, RpcFailure>> {
         let replaced = async {
             tokio::time::sleep(WAKE_DELAY).await;
             self.call_voters(&leader.node);
             self.leader_is_not(&leader.node).await;
         };
-        let answer = tokio::select! {
-            answer = self.asker.ask(leader, Lane::Urgent, request, timeout) => answer,
+        let response = tokio::select! {
+            response = self.client.ask(leader, Lane::Urgent, request, timeout) => response,
             () = replaced => return None,
         };
-        if answer.is_err() {
+        if response.is_err() {
             self.call_voters(&leader.node);
         }
-        Some(answer)
+        Some(response)
     }
 
     /// Wakes the voters. A node outside the Raft group does not know whether they are idle, so it
@@ -152,16 +152,16 @@ impl Shell {
         if self.wake() || self.is_raft_member() {
             return;
         }
-        let mut called_at = locked(&self.asker.idle.0.called_at);
+        let mut called_at = locked(&self.client.idle.0.called_at);
         if called_at.is_some_and(|at| at.elapsed() < CALL_INTERVAL) {
             return;
         }
         *called_at = Some(Instant::now());
         let voters: Vec<Peer> = self.other_voters().filter(|p| p.node != *leader).collect();
-        let (asker, timeout) = (self.asker.clone(), self.config.timeouts.heartbeat);
+        let (client, timeout) = (self.client.clone(), self.config.timeouts.heartbeat);
         tokio::spawn(async move {
             for voter in &voters {
-                let called = asker.ask(voter, Lane::Urgent, &Request::Wake, timeout);
+                let called = client.ask(voter, Lane::Urgent, &Request::Wake, timeout);
                 if called.await.is_ok() {
                     break;
                 }

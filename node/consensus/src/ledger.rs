@@ -1,6 +1,6 @@
-//! The ledger: the replicated state machine. A command and its log index go in; an answer, the
-//! entries it puts on the chain, and what changed come out. No clock, no float, no hash map, no
-//! I/O: the same commands give the same bytes on every node.
+//! The replicated state machine. It applies a command at a log index and returns a response, audit
+//! log entries and events. It uses no clock, floating point, hash map or I/O, so the same commands
+//! produce the same bytes on every node.
 
 mod access_state;
 mod approvals;
@@ -37,7 +37,7 @@ pub use access_state::AccessRow;
 pub use authority::may_forward;
 pub use events::{Applied, LedgerEvent};
 use levels::Earned;
-use record::{Outcomes, Place, Sightings};
+use record::{HistoryKey, Outcomes, Sightings};
 pub use rows::{Change, Row, StateError};
 pub use votes::ApprovalRule;
 
@@ -53,21 +53,21 @@ use hale_model::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Why and by whom execution is stopped.
+/// A cluster-wide pause of remediation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Freeze {
-    /// By whom.
+    /// The operator who paused it.
     pub by: String,
-    /// Why.
+    /// The operator's reason.
     pub reason: String,
 }
 
-/// The end of the chain.
+/// The head of the audit log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tip {
-    /// How many entries there are: the number the next one gets.
+    /// The number of entries, which is also the next entry's index.
     pub entries: u64,
-    /// The hash of the last one; [`Digest::ZERO`] if there is none.
+    /// The hash of the last entry, or [`Digest::ZERO`] if there is none.
     pub hash: Digest,
 }
 
@@ -91,43 +91,42 @@ impl Default for Head {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Asked {
+struct StoredApproval {
     approval: Approval,
-    /// The log index of its last change, by which ended ones are forgotten.
+    /// The log index of the last change, which orders closed approvals for eviction.
     since: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Made {
+struct StoredToken {
     token: Token,
-    /// The log index at which it was made, by which ended ones are forgotten.
+    /// The log index of its creation, which orders inactive tokens for eviction.
     since: u64,
 }
 
-/// A record that was written, to recognise its repetition.
+/// A recently written record, kept to detect retries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Recent {
-    /// Over its signature: one signed body is one record.
+    /// The hash of the signature, which identifies the record.
     signature: Digest,
     entry: EntryRef,
-    /// The grant it closed, and for which run.
+    /// The grant that it closed, and that grant's execution.
     closed: Option<(Fence, ExecutionId)>,
 }
 
-/// The rules that this binary follows when told to. The first are those of a ledger that was
-/// never told any.
+/// The newest rules version that this binary supports. A ledger uses version 1 until a
+/// [`Command::Rules`] raises it.
 pub const RULES: u32 = RULES_WITH_DRY_RUNS;
 const FIRST_RULES: u32 = 1;
-/// From these on an execution whose scope is held waits in line.
+/// Adds the queue for executions whose scope is leased.
 const RULES_WITH_QUEUE: u32 = 2;
-/// From these on a signature is checked with the cofactor, so that many can be checked at once.
+/// Switches to cofactored signature verification, which allows batching.
 const RULES_WITH_COFACTOR: u32 = 3;
-/// From these on the ledger knows which text a playbook has, and what was seen of those that did not
-/// run.
+/// Adds playbook versions, and the outcomes of incidents for which a playbook did not run.
 pub const RULES_WITH_EDITIONS: u32 = 4;
-/// From these on there are shared leases.
+/// Adds shared leases.
 pub const RULES_WITH_LOOKS: u32 = 5;
-/// From these on outcomes count by environment, and levels and root-cause notes are on the chain.
+/// Counts outcomes per environment, and logs autonomy levels and root-cause notes.
 pub const RULES_WITH_LEVELS: u32 = 6;
 /// Adds maintenance windows and the limit on the share of a service's hosts. A success counts only
 /// when its incident has resolved.
@@ -141,7 +140,7 @@ pub const RULES_WITH_SIGNALS: u32 = 10;
 /// From this version, the audit log records dry runs that set parameters.
 pub const RULES_WITH_DRY_RUNS: u32 = 11;
 
-/// From which rules on a command means something: an older binary can't read a later one's.
+/// Returns the rules version that a command requires. Older binaries cannot decode the command.
 pub fn rules_for(command: &Command) -> u32 {
     match command {
         _ if matches!(command.inner(), Command::Signals { .. }) => RULES_WITH_SIGNALS,
@@ -167,28 +166,28 @@ pub fn rules_for(command: &Command) -> u32 {
     }
 }
 
-/// What is said to a command whose rules are not in force yet.
-pub(crate) fn too_early() -> Refusal {
+/// Returns the refusal for a command whose rules are not in force yet.
+pub(crate) fn upgrade_required() -> Refusal {
     let why = "every node must run this release first; `hale members` shows their versions";
     Refusal::BadEntry(why.into())
 }
 
-/// The state. See the module.
+/// The replicated state.
 #[derive(Debug, Clone, Default)]
 pub struct Ledger {
     head: Head,
     roster: BTreeMap<NodeId, HostName>,
     grants: BTreeMap<Fence, Lease>,
-    approvals: BTreeMap<ApprovalId, Asked>,
-    outcomes: BTreeMap<Place, Outcomes>,
-    sightings: BTreeMap<Place, Sightings>,
+    approvals: BTreeMap<ApprovalId, StoredApproval>,
+    outcomes: BTreeMap<HistoryKey, Outcomes>,
+    sightings: BTreeMap<HistoryKey, Sightings>,
     editions: BTreeMap<PlaybookName, Digest>,
     environments: BTreeMap<NodeId, String>,
-    /// By place, then by environment.
-    earned: BTreeMap<Place, BTreeMap<String, Earned>>,
-    /// Open grants for another text of their playbook than the one that is counted for.
+    /// Keyed by playbook and service, then by environment.
+    earned: BTreeMap<HistoryKey, BTreeMap<String, Earned>>,
+    /// Open grants that run another version of their playbook than the tracked one.
     uncounted: BTreeSet<Fence>,
-    /// By the incidents' signature.
+    /// Keyed by incident signature.
     notes: BTreeMap<Digest, Note>,
     /// Maintenance windows by ID.
     windows: BTreeMap<String, Window>,
@@ -200,16 +199,16 @@ pub struct Ledger {
     /// The nodes that were stopped on purpose.
     stopped: BTreeSet<NodeId>,
     signals: signals::Signals,
-    looks: BTreeMap<Fence, SharedLease>,
-    /// By the entry's number.
+    shared_leases: BTreeMap<Fence, SharedLease>,
+    /// Keyed by audit log index.
     recent: BTreeMap<u64, Recent>,
-    tokens: BTreeMap<TokenId, Made>,
-    /// Who was taken off the roster, and at which log index.
+    tokens: BTreeMap<TokenId, StoredToken>,
+    /// Removed nodes, with the log index of their removal.
     removed: BTreeMap<NodeId, u64>,
-    /// By place.
+    /// The lease queue, by position.
     waiting: BTreeMap<u64, Waiting>,
     budgets: BTreeMap<String, Budget>,
-    /// By the budget's name: the grants that left a mark on it.
+    /// The grants charged to each hourly budget.
     marks: BTreeMap<String, BTreeSet<Fence>>,
     services: BTreeMap<NodeId, Vec<ServiceName>>,
     cosigning: audit::Cosigning,
@@ -217,23 +216,22 @@ pub struct Ledger {
     /// By archive, then by first entry.
     receipts: BTreeMap<String, BTreeMap<u64, Receipt>>,
     published: publications::Published,
-    /// Zero until the ledger is told any.
+    /// The rules version, or 0 if none was ever set.
     rules: u32,
-    /// Who restored this state from a backup, on which host, until its entry says so.
+    /// The node and host that restored this state from a backup, until the recovery is logged.
     restored: Option<(NodeId, HostName)>,
-    /// Where in `waiting` an execution is; made of it, no part of the state.
-    places: BTreeMap<ExecutionId, u64>,
-    /// Where in `recent` a record with this signature is; made of it, no part of the state.
+    /// An index of `waiting` by execution. Not persisted.
+    positions: BTreeMap<ExecutionId, u64>,
+    /// An index of `recent` by signature. Not persisted.
     written: BTreeMap<Digest, u64>,
-    /// What changed since it was last stored; no part of the state.
+    /// The rows changed since the state was last stored. Not persisted.
     touched: BTreeSet<Row>,
-    /// How long the chain was when it was last stored; no part of the state.
+    /// The audit log's length when the state was last stored. Not persisted.
     stored: u64,
 }
 
 impl Ledger {
-    /// Applies the command at this log index. Several commands may share an index; the index never
-    /// falls.
+    /// Applies a command. Several commands may share a log index, but the index never decreases.
     pub fn apply(&mut self, index: u64, command: Command) -> Applied {
         let outcome = match command {
             Command::As(delegated) => self.apply_delegated(index, *delegated),
@@ -253,7 +251,7 @@ impl Ledger {
             Command::Access { entry } => self.apply_access(entry),
             Command::Tags { node, tags } => self.set_tags(node, tags),
             Command::Enrol { node, host, entry } => self.enrol(node, host, entry),
-            Command::Acquire(ask) => self.acquire(index, ask),
+            Command::Acquire(request) => self.acquire(index, request),
             Command::Renew {
                 fence,
                 holder,
@@ -268,14 +266,14 @@ impl Ledger {
                 entry,
             } => self.close(fence, holder, disposition, outcome, entry),
             Command::Append { entry } => self.append_record(entry),
-            Command::AskApproval(ask) => self.ask(index, ask),
+            Command::AskApproval(request) => self.request_approval(index, request),
             Command::Answer {
                 approval,
                 plan_digest,
                 approve,
                 by,
                 entry,
-            } => self.answer(index, &approval, plan_digest, approve, by, entry),
+            } => self.decide_approval(index, &approval, plan_digest, approve, by, entry),
             Command::CloseApproval {
                 approval,
                 state,
@@ -328,23 +326,23 @@ impl Ledger {
             } => self.expire_wait(&execution, generation),
             Command::SetBudget { budget, by, entry } => self.set_budget(budget, &by, entry),
             Command::DropBudget { name, by, entry } => self.drop_budget(name, &by, entry),
-            Command::Services { node, services } => self.tell_services(node, services),
+            Command::Services { node, services } => self.set_services(node, services),
             Command::Refill { budget, fence } => self.refill(&budget, fence),
-            Command::Rules { version } => Ok(self.follow(version)),
+            Command::Rules { version } => Ok(self.upgrade_rules(version)),
             Command::Recovered { by, lost, entry } => self.recovered(index, by, &lost, entry),
-            Command::Editions { node, editions } => self.tell_editions(node, editions),
+            Command::Editions { node, editions } => self.set_editions(node, editions),
             Command::Seen {
                 node,
                 playbook,
                 service,
                 what,
-            } => self.see(node, (playbook, service), what),
-            Command::Look(look) => self.look(index, look),
+            } => self.record_sighting(node, (playbook, service), what),
+            Command::Look(request) => self.acquire_shared_lease(index, request),
             Command::EndLook { node, id } => self.release_shared_lease(&node, &id),
             Command::ExpireLook { fence } => self.expire_shared_lease(fence),
-            Command::Environment { node, environment } => self.tell_environment(node, environment),
+            Command::Environment { node, environment } => self.set_environment(node, environment),
             Command::SetLevel { entry } => self.set_level(entry),
-            Command::Note { entry } => self.take_note(entry),
+            Command::Note { entry } => self.apply_note(entry),
             Command::Maintenance { entry } => self.set_window(entry),
             Command::Outbox { node, change } => self.change_outbox(node, change),
             Command::Notification { entry } => self.apply_notification_entry(entry),
@@ -359,43 +357,43 @@ impl Ledger {
         }
     }
 
-    /// Grants that are not closed, by fence; those that expired are not `live`.
+    /// Returns the open grants, ordered by fencing token. Expired ones are not `live`.
     pub fn leases(&self) -> impl Iterator<Item = &Lease> {
         self.grants.values()
     }
 
-    /// The grant under this fence, if it is open.
+    /// Returns the open grant with this fencing token.
     pub fn lease(&self, fence: Fence) -> Option<&Lease> {
         self.grants.get(&fence)
     }
 
-    /// Approvals: all that wait or were given, and the last [`limits::MAX_ENDED_APPROVALS`] that
-    /// ended (those without their plan). Their entries' bodies are on the chain, not here.
+    /// Returns the open approvals and the last [`limits::MAX_ENDED_APPROVALS`] closed ones, which
+    /// lack their plan. Entry bodies are stored only in the audit log.
     pub fn approvals(&self) -> impl Iterator<Item = &Approval> {
         self.approvals.values().map(|a| &a.approval)
     }
 
-    /// One approval.
+    /// Returns an approval by its ID.
     pub fn approval(&self, id: &ApprovalId) -> Option<&Approval> {
         self.approvals.get(id).map(|a| &a.approval)
     }
 
-    /// Who belongs to the cluster, and on which host.
+    /// Returns the cluster's members and their hosts.
     pub fn roster(&self) -> impl Iterator<Item = (&NodeId, &HostName)> {
         self.roster.iter()
     }
 
-    /// Whether a node belongs to the cluster.
+    /// Returns whether a node belongs to the cluster.
     pub fn is_enrolled(&self, node: &NodeId) -> bool {
         self.roster.contains_key(node)
     }
 
-    /// Who stopped execution and why; none if it is allowed.
+    /// Returns the current pause of remediation, if any.
     pub fn frozen(&self) -> Option<&Freeze> {
         self.head.frozen.as_ref()
     }
 
-    /// The end of the chain.
+    /// Returns the head of the audit log.
     pub fn tip(&self) -> Tip {
         Tip {
             entries: self.head.entries,
@@ -403,12 +401,12 @@ impl Ledger {
         }
     }
 
-    /// The rules in force; see [`Command::Rules`].
+    /// Returns the rules version in force; see [`Command::Rules`].
     pub fn rules(&self) -> u32 {
         self.rules.max(FIRST_RULES)
     }
 
-    fn follow(&mut self, version: u32) -> Applied {
+    fn upgrade_rules(&mut self, version: u32) -> Applied {
         let mut out = Applied::nothing();
         if version > self.rules() {
             self.rules = version;
@@ -418,21 +416,21 @@ impl Ledger {
         out
     }
 
-    /// Puts a checked entry on the chain.
+    /// Appends a validated entry to the audit log.
     fn write(&mut self, fence: Fence, signed: Signed, out: &mut Applied) -> EntryRef {
         let (kind, signer) = (signed.kind, signed.signer);
         let entry = Entry::after(self.head.entries, self.head.tip, fence, signed);
-        let place = EntryRef::from(&entry);
+        let entry_ref = EntryRef::from(&entry);
         self.head.entries += 1;
-        self.head.tip = place.hash;
+        self.head.tip = entry_ref.hash;
         self.touched.insert(Row::Head);
         out.entries.push(entry);
         out.news.push(LedgerEvent::Appended {
-            entry: place.clone(),
+            entry: entry_ref.clone(),
             kind,
             signer,
         });
-        place
+        entry_ref
     }
 
     fn freeze(&mut self, frozen: bool, by: Freeze, entry: Signed) -> Result<Applied, Refusal> {
@@ -450,8 +448,10 @@ impl Ledger {
             by: by.by,
             reason: by.reason,
         });
-        let place = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done { entry: Some(place) };
+        let entry_ref = self.write(Fence(0), entry, &mut out);
+        out.answer = Answer::Done {
+            entry: Some(entry_ref),
+        };
         Ok(out)
     }
 }

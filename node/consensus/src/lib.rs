@@ -20,6 +20,7 @@ pub mod chain_store;
 pub mod checkpoints;
 mod clock;
 mod config;
+mod context;
 mod elections;
 pub mod expiry;
 #[cfg(any(test, fuzzing))]
@@ -39,7 +40,6 @@ mod removals;
 mod role;
 mod segments;
 mod serve;
-mod shell;
 mod store;
 mod strict_signatures;
 mod types;
@@ -60,9 +60,9 @@ pub use store::log::SyncTimes;
 pub use store::sled_dir::SledDir;
 pub use types::{Group, Peer};
 
+use crate::context::Context;
 use crate::mirror::Mirror;
-use crate::network::{Acks, Asker, Reply, Request};
-use crate::shell::Shell;
+use crate::network::{Acks, Reply, Request, RpcClient};
 use hale_audit::enrolment::Enrolment;
 use hale_model::NodeId;
 use hale_model::chain::Entry;
@@ -79,34 +79,33 @@ use tokio::sync::broadcast;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-/// How many threads the port and the group want: two, or one where the machine has but two
-/// processors. A write's way is short steps one after the other; where a second thread has no
-/// processor of its own, it costs each of them a wake-up and helps none.
+/// Returns the number of threads for the transport and Raft: 2, or 1 with fewer than 4 processors.
+/// A write is a sequence of short steps, so a thread without its own processor only adds wake-ups.
 #[must_use]
 pub fn threads() -> usize {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     (processors / 2).clamp(1, 2)
 }
 
-/// Why the ledger can't be started or founded.
+/// An error in starting the ledger or founding a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum ConsensusError {
-    /// What is on disk can't be used.
+    /// The stored state is unusable.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The system gives no threads.
+    /// The runtime's threads cannot be created.
     #[error("cannot start the Raft threads")]
     Runtime(#[source] std::io::Error),
-    /// Raft does not start.
+    /// Raft failed to start.
     #[error("cannot start Raft: {0}")]
     Raft(String),
-    /// It was founded before.
+    /// This node already belongs to a cluster.
     #[error("this node already belongs to a cluster; see `hale status`")]
     Founded,
     /// There is no cluster yet.
     #[error("this node does not belong to a cluster; create one with `hale init --admin NAME`")]
     NotFounded,
-    /// It was recovered, and nobody can be told.
+    /// The ledger was recovered, but the recovery could not be logged.
     #[error("the ledger was recovered, but writing the recovery entry failed: {0}")]
     Recovery(String),
     /// The founding entry was refused.
@@ -117,73 +116,74 @@ pub enum ConsensusError {
     Ledger(#[source] LedgerError),
 }
 
-/// A node's part in the cluster's ledger. It runs on threads of its own, or on those of the port
-/// that it speaks through ([`Config::threads`]), so that a busy node still answers heartbeats.
-/// Dropping it without [`Consensus::stop`] is what a crash is: nothing acknowledged is lost.
+/// A node's handle to the replicated ledger. It runs on a dedicated runtime or the transport's
+/// ([`Config::threads`]), so that a busy node still responds to heartbeats. Dropping it without
+/// [`Consensus::stop`] is equivalent to a crash: no acknowledged write is lost.
 pub struct Consensus {
-    shell: Arc<Shell>,
+    ctx: Arc<Context>,
     threads: Handle,
-    /// They end with it.
+    /// Background tasks, aborted on drop.
     tasks: JoinSet<()>,
-    /// The threads, if they are its own.
-    own: Option<Runtime>,
+    /// The dedicated runtime, if there is one.
+    runtime: Option<Runtime>,
 }
 
 impl Consensus {
-    /// Opens what is in the directory, or makes an empty node of it, and takes part. A group of one
-    /// is ready when this returns; any other finds its leader by itself.
+    /// Opens or initializes the data directory and starts Raft. A sole voter is ready when this
+    /// returns; any other node finds its leader in the background.
     ///
     /// # Errors
-    /// If the directory is another's, in use, damaged, or does not fit the chain.
+    /// Fails if the directory belongs to another node, is in use, is damaged, or does not match the
+    /// audit log.
     pub async fn start(
         config: Config,
         chain: Arc<dyn ChainStore>,
         transport: Arc<dyn PeerTransport>,
     ) -> Result<Self, ConsensusError> {
-        let (threads, own) = match &config.threads {
+        let (threads, runtime) = match &config.threads {
             Some(threads) => (threads.clone(), None),
             None => {
-                let own = Builder::new_multi_thread()
+                let runtime = Builder::new_multi_thread()
                     .worker_threads(threads())
                     .thread_name("hale-raft")
                     .enable_all()
                     .build()
                     .map_err(ConsensusError::Runtime)?;
-                (own.handle().clone(), Some(own))
+                (runtime.handle().clone(), Some(runtime))
             }
         };
         let (queue, waiting) = proposer::Queue::new();
-        let asker = Asker {
+        let client = RpcClient {
             cluster: config.cluster,
             transport,
             acks: Acks::default(),
             idle: idle::Idle::default(),
         };
         let mirror = Mirror::open(&config.dir)?;
-        let shell = Arc::new(Shell::new(config, chain, asker, queue, mirror));
-        let heard = shell.teller.subscribe_own();
+        let ctx = Arc::new(Context::new(config, chain, client, queue, mirror));
+        let events = ctx.event_bus.subscribe_own();
         let mut this = Self {
-            shell: Arc::clone(&shell),
+            ctx: Arc::clone(&ctx),
             threads,
             tasks: JoinSet::new(),
-            own,
+            runtime,
         };
-        let opened = this.on_threads(async move {
-            let running = shell.open().await?;
-            shell.set_running(running);
+        let opened = this.on_runtime(async move {
+            let running = ctx.open().await?;
+            ctx.set_running(running);
             let mut tasks = JoinSet::new();
-            tasks.spawn(proposer::run(Arc::clone(&shell), waiting));
-            tasks.spawn(expiry::driver::run(Arc::clone(&shell), heard));
-            tasks.spawn(mirror::run(Arc::clone(&shell)));
-            tasks.spawn(elections::run(Arc::clone(&shell)));
-            // Nobody is seated beside this node before the chain tells who may not be.
-            if let Err(e) = recovery::tell(&shell).await {
-                shell.stop().await;
+            tasks.spawn(proposer::run(Arc::clone(&ctx), waiting));
+            tasks.spawn(expiry::driver::run(Arc::clone(&ctx), events));
+            tasks.spawn(mirror::run(Arc::clone(&ctx)));
+            tasks.spawn(elections::run(Arc::clone(&ctx)));
+            // Log a recovery before planning voters, so that no lost node is added again.
+            if let Err(e) = recovery::log_pending(&ctx).await {
+                ctx.stop().await;
                 return Err(e);
             }
-            tasks.spawn(voters::driver::run(Arc::clone(&shell)));
-            tasks.spawn(handover::watch_the_disk(Arc::clone(&shell)));
-            tasks.spawn(shell.supervise());
+            tasks.spawn(voters::driver::run(Arc::clone(&ctx)));
+            tasks.spawn(handover::monitor_disk(Arc::clone(&ctx)));
+            tasks.spawn(ctx.supervise());
             Ok::<_, ConsensusError>(tasks)
         });
         this.tasks = opened
@@ -192,22 +192,21 @@ impl Consensus {
         Ok(this)
     }
 
-    /// Founds a cluster of this one node, and puts it on the roster.
+    /// Founds a cluster with this node as its only member.
     ///
     /// # Errors
-    /// If it belongs to one already, or the entry can't be written.
+    /// Fails if the node already belongs to a cluster or the entry cannot be written.
     pub async fn found(&self) -> Result<(), ConsensusError> {
-        let running = self.shell.running().map_err(ConsensusError::Ledger)?;
-        let me = self.shell.me.clone();
+        let running = self.ctx.running().map_err(ConsensusError::Ledger)?;
+        let me = self.ctx.me.clone();
         let founding = running
             .raft
             .initialize(BTreeMap::from([(me.node.raft_id(), me)]))
             .await;
         match founding {
             Ok(()) => {}
-            // A founding that was cut short is finished.
-            Err(RaftError::APIError(InitializeError::NotAllowed(_)))
-                if !self.shell.is_founded() => {}
+            // Complete an interrupted founding.
+            Err(RaftError::APIError(InitializeError::NotAllowed(_))) if !self.ctx.is_founded() => {}
             Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {
                 return Err(ConsensusError::Founded);
             }
@@ -223,10 +222,10 @@ impl Consensus {
     fn enrolment(&self) -> Command {
         let Config {
             key, host, cluster, ..
-        } = &self.shell.config;
+        } = &self.ctx.config;
         let entry = Enrolment {
             cluster: Some(format!("{cluster:016x}")),
-            at: Some(shell::wall_clock()),
+            at: Some(context::wall_clock()),
             ..Enrolment::of(key.node_id(), host)
         };
         Command::Enrol {
@@ -236,136 +235,136 @@ impl Consensus {
         }
     }
 
-    /// Whether this node belongs to a cluster.
+    /// Returns whether this node belongs to a cluster.
     pub fn is_founded(&self) -> bool {
-        self.shell.is_founded()
+        self.ctx.is_founded()
     }
 
-    /// Has a command applied, through whoever leads. It may be asked again after an error: the
-    /// ledger recognises a repetition.
+    /// Proposes a command through the current leader. It may be retried after an error, because the
+    /// ledger detects duplicates.
     ///
     /// # Errors
-    /// If there is no leader in time, too much waits, or the disk does not take it. A refusal is
-    /// an answer.
+    /// Fails if no leader responds in time, the queue is full, or the disk fails. A refusal is
+    /// returned as a response.
     pub async fn propose(&self, command: Command) -> Result<Answer, LedgerError> {
         if ledger::rules_for(&command) > self.read_stale(ledger::Ledger::rules) {
-            return Ok(Answer::Refused(ledger::too_early()));
+            return Ok(Answer::Refused(ledger::upgrade_required()));
         }
-        self.shell
+        self.ctx
             .queue
-            .propose(command, self.shell.config.timeouts.write)
+            .propose(command, self.ctx.config.timeouts.write)
             .await
     }
 
-    /// Reads the ledger as of now: all that was acknowledged before this call is seen.
+    /// Performs a linearizable read, which sees every write acknowledged before the call.
     ///
     /// # Errors
-    /// If no leader confirms in time.
+    /// Fails if no leader confirms the read in time.
     pub async fn read<T>(&self, view: impl FnOnce(&Ledger) -> T) -> Result<T, LedgerError> {
-        let shell = &self.shell;
-        let confirmed = timeout(shell.config.timeouts.write, self.confirm()).await;
-        confirmed.map_err(|_| shell.no_leader())??;
-        Ok(view(&shell.view()))
+        let ctx = &self.ctx;
+        let confirmed = timeout(ctx.config.timeouts.write, self.confirm()).await;
+        confirmed.map_err(|_| ctx.no_leader())??;
+        Ok(view(&ctx.view()))
     }
 
-    /// Reads what this node applied so far, which may be old on a node that lost its leader.
+    /// Reads the local state, which may be stale on a node without a leader.
     pub fn read_stale<T>(&self, view: impl FnOnce(&Ledger) -> T) -> T {
-        view(&self.shell.view())
+        view(&self.ctx.view())
     }
 
     /// Returns a future that completes once the local ledger has changed since this call.
     pub fn next_change(&self) -> impl Future<Output = ()> + '_ {
-        self.shell.wait_for_applied(self.shell.applied() + 1)
+        self.ctx.wait_for_applied(self.ctx.applied() + 1)
     }
 
-    /// How old what [`Consensus::read_stale`] shows may be: the time since a quorum confirmed this
-    /// node as the leader, since a leader was last heard, or since a node of the group last told.
-    /// Nothing if no leader was heard since the start.
+    /// Returns how stale [`Consensus::read_stale`] may be: the time since the last quorum
+    /// acknowledgement, leader contact or update from a member. Returns `None` before the first
+    /// one.
     pub fn age(&self) -> Option<Duration> {
-        self.shell.age()
+        self.ctx.age()
     }
 
     /// Returns whether this node is in a Raft group that sends only idle heartbeats.
     pub fn is_idle(&self) -> bool {
-        self.shell.asker.idle.is_idle()
+        self.ctx.client.idle.is_idle()
     }
 
     /// Checks the leader if it may be idle, so that a lost one is replaced now and not only when its
     /// next heartbeat is missed. Waits for at most one election.
     pub async fn check_idle_leader(&self) {
-        if self.is_idle() || !self.is_raft_member() && self.shell.is_led() {
-            let election = self.shell.config.timeouts.election_max * 2;
+        if self.is_idle() || !self.is_raft_member() && self.ctx.has_leader() {
+            let election = self.ctx.config.timeouts.election_max * 2;
             let _ = timeout(election, self.confirm()).await;
         }
     }
 
-    /// Who is in the Raft group, as far as this node knows.
+    /// Returns the best known Raft membership.
     pub fn group(&self) -> Group {
-        self.shell.group()
+        self.ctx.group()
     }
 
-    /// Whether this node is of the Raft group: it holds the log and the chain.
+    /// Returns whether this node is in the Raft group, and so stores the Raft and audit logs.
     pub fn is_raft_member(&self) -> bool {
-        self.shell.is_raft_member()
+        self.ctx.is_raft_member()
     }
 
-    /// What a new member is given: the ledger as of now, confirmed by the group.
+    /// Returns an up-to-date copy of the ledger for a joining node.
     ///
     /// # Errors
-    /// If no leader confirms in time, or the state is too large.
+    /// Fails if no leader confirms the read in time or the state is too large.
     pub async fn copy(&self) -> Result<Copy, LedgerError> {
         self.read(|_| ()).await?;
-        self.shell
+        self.ctx
             .copy()
             .map_err(|e| LedgerError::Storage(e.to_string()))
     }
 
-    /// What changes from now on. Who falls 4,096 changes behind is told how many it missed; after
-    /// the ledger had to start again, changes since its last checkpoint may be told twice.
+    /// Subscribes to future events. A receiver that falls 4,096 events behind gets a lag error.
+    /// After a Raft restart, events since the last checkpoint may be repeated.
     pub fn subscribe(&self) -> broadcast::Receiver<LedgerEvent> {
-        self.shell.teller.subscribe()
+        self.ctx.event_bus.subscribe()
     }
 
-    /// Entries of the chain by number, as many of the range as there are.
+    /// Returns the audit log entries that exist in a range of indexes.
     ///
     /// # Errors
-    /// If they can't be read.
+    /// Fails if they cannot be read.
     pub fn entries(&self, range: Range<u64>) -> std::io::Result<Vec<Entry>> {
-        self.shell.chain.read(range)
+        self.ctx.chain.read(range)
     }
 
-    /// Answers a frame from a peer that the transport has authenticated as `from`.
+    /// Handles a frame from a peer that the transport has authenticated as `from`.
     pub async fn serve(&self, from: NodeId, frame: &[u8]) -> Vec<u8> {
-        self.shell.serve(from, frame).await
+        self.ctx.serve(from, frame).await
     }
 
-    /// How it is doing.
+    /// Returns the current metrics.
     pub fn metrics(&self) -> Metrics {
-        metrics::of(&self.shell)
+        metrics::of(&self.ctx)
     }
 
     /// Returns the cluster's ID.
     pub fn cluster_id(&self) -> u64 {
-        self.shell.config.cluster
+        self.ctx.config.cluster
     }
 
     /// Returns the other nodes that gossip reports as alive.
     pub fn alive(&self) -> impl Iterator<Item = NodeId> {
-        let alive = self.shell.asker.transport.alive().unwrap_or_default();
+        let alive = self.ctx.client.transport.alive().unwrap_or_default();
         alive.into_iter().map(|alive| alive.peer.node)
     }
 
-    /// This node.
+    /// Returns this node's ID.
     pub fn node(&self) -> NodeId {
-        self.shell.me.node
+        self.ctx.me.node
     }
 
-    /// Adds a node outside the vote, and waits until it caught up. The seats are planned elsewhere.
+    /// Adds a learner and waits until it has caught up, bypassing the voter planner.
     ///
     /// # Errors
-    /// If this node does not lead, or the change is refused.
+    /// Fails if this node is not the leader or the change is refused.
     pub async fn add_learner(&self, peer: Peer) -> Result<(), ConsensusError> {
-        let running = self.shell.running().map_err(ConsensusError::Ledger)?;
+        let running = self.ctx.running().map_err(ConsensusError::Ledger)?;
         let added = running
             .raft
             .add_learner(peer.node.raft_id(), peer, true)
@@ -375,12 +374,12 @@ impl Consensus {
             .map_err(|e| ConsensusError::Raft(e.to_string()))
     }
 
-    /// Makes exactly these nodes the voters; each must be a learner or voter already.
+    /// Replaces the voter set. Each node must already be a learner or a voter.
     ///
     /// # Errors
-    /// If this node does not lead, or the change is refused.
+    /// Fails if this node is not the leader or the change is refused.
     pub async fn set_voters(&self, voters: &[NodeId]) -> Result<(), ConsensusError> {
-        let running = self.shell.running().map_err(ConsensusError::Ledger)?;
+        let running = self.ctx.running().map_err(ConsensusError::Ledger)?;
         let ids: std::collections::BTreeSet<_> = voters.iter().map(NodeId::raft_id).collect();
         let changed = running.raft.change_membership(ids, false).await;
         changed
@@ -388,76 +387,77 @@ impl Consensus {
             .map_err(|e| ConsensusError::Raft(e.to_string()))
     }
 
-    /// Hands the lead over: to this voter, or to the one that is best caught up. Writes wait for
-    /// about the time of an election.
+    /// Transfers leadership to the given voter, or to the most up-to-date one. Writes are delayed
+    /// by about one election.
     ///
     /// # Errors
-    /// If this node does not lead, or nobody can take over; it leads on then.
+    /// Fails if this node is not the leader, or if no node can take over, in which case it stays
+    /// leader.
     pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<NodeId, HandoverError> {
-        let shell = Arc::clone(&self.shell);
-        let handed = self.on_threads(async move { handover::transfer(&shell, to).await });
-        handed.await.unwrap_or(Err(HandoverError::NotLeading))
+        let ctx = Arc::clone(&self.ctx);
+        let result = self.on_runtime(async move { handover::transfer(&ctx, to).await });
+        result.await.unwrap_or(Err(HandoverError::NotLeading))
     }
 
-    /// From now on this node does not stand for election: it is about to leave.
+    /// Stops this node from campaigning, because it is about to leave.
     pub fn stand_down(&self) {
-        self.shell.role.unable.store(true, Ordering::Relaxed);
+        self.ctx.role.unable.store(true, Ordering::Relaxed);
     }
 
-    /// It does not leave after all.
+    /// Reverts [`Consensus::stand_down`].
     pub fn stand_again(&self) {
-        self.shell.role.unable.store(false, Ordering::Relaxed);
+        self.ctx.role.unable.store(false, Ordering::Relaxed);
     }
 
-    /// Stops, with everything stored.
+    /// Persists the state and stops.
     pub async fn stop(mut self) {
-        let shell = Arc::clone(&self.shell);
-        self.on_threads(async move { shell.stop().await }).await;
+        let ctx = Arc::clone(&self.ctx);
+        self.on_runtime(async move { ctx.stop().await }).await;
         self.tasks.abort_all();
-        if let Some(own) = self.own.take() {
-            own.shutdown_background();
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
         }
     }
 
     /// Waits until a read index is confirmed and applied here.
     async fn confirm(&self) -> Result<(), LedgerError> {
-        let shell = &self.shell;
+        let ctx = &self.ctx;
         loop {
-            match shell.running() {
+            match ctx.running() {
                 Ok(running) => match running.raft.ensure_linearizable().await {
                     Ok(_) => return Ok(()),
-                    Err(RaftError::Fatal(e)) => return Err(shell.fatal(&e)),
+                    Err(RaftError::Fatal(e)) => return Err(ctx.fatal(&e)),
                     Err(RaftError::APIError(CheckIsLeaderError::ForwardToLeader(_))) => {
-                        if let Some(index) = self.ask_read_index().await {
-                            return shell.reached(index).await;
+                        if let Some(index) = self.request_read_index().await {
+                            return ctx.reached(index).await;
                         }
                     }
                     Err(RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_))) => {}
                 },
-                Err(e) => match self.ask_read_index().await {
-                    Some(index) => return shell.reached(index).await,
-                    None if shell.is_stopping() => return Err(e),
+                Err(e) => match self.request_read_index().await {
+                    Some(index) => return ctx.reached(index).await,
+                    None if ctx.is_stopping() => return Err(e),
                     None => {}
                 },
             }
-            let pause = shell.config.timeouts.heartbeat / 4;
-            tokio::time::sleep(pause + pause.mul_f64(clock::jitter())).await;
+            let delay = ctx.config.timeouts.heartbeat / 4;
+            tokio::time::sleep(delay + delay.mul_f64(clock::jitter())).await;
         }
     }
 
-    async fn ask_read_index(&self) -> Option<u64> {
-        let shell = &self.shell;
-        let leader = shell.leader().filter(|l| l.node != shell.me.node)?;
-        let patience = shell.config.timeouts.forward;
-        let asked = shell.ask_leader(&leader, &Request::ReadIndex, patience);
-        match asked.await? {
+    async fn request_read_index(&self) -> Option<u64> {
+        let ctx = &self.ctx;
+        let leader = ctx.leader().filter(|l| l.node != ctx.me.node)?;
+        let timeout = ctx.config.timeouts.forward;
+        let reply = ctx.call_leader(&leader, &Request::ReadIndex, timeout);
+        match reply.await? {
             Ok(Reply::ReadIndex(index)) => Some(index.unwrap_or(0)),
             _ => None,
         }
     }
 
-    /// Runs something on Raft's own threads and waits for it; nothing if it could not end.
-    async fn on_threads<T: Send + 'static>(
+    /// Runs a future on the Raft runtime. Returns `None` if it panics or is cancelled.
+    async fn on_runtime<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> Option<T> {
@@ -467,8 +467,8 @@ impl Consensus {
 
 impl Drop for Consensus {
     fn drop(&mut self) {
-        if let Some(own) = self.own.take() {
-            own.shutdown_background();
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
         }
     }
 }

@@ -1,6 +1,6 @@
-//! How the ledger is doing, for `/metrics` and `hale status`.
+//! Consensus metrics for `/metrics` and `hale status`.
 
-use crate::shell::Shell;
+use crate::context::Context;
 use crate::store::locked;
 use crate::store::log::SyncTimes;
 use crate::types::Peer;
@@ -9,85 +9,85 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// How the ledger is doing.
+/// A snapshot of the consensus metrics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Metrics {
     /// Raft's term.
     pub term: u64,
-    /// Who leads; nobody if no leader was heard of for a while.
+    /// The leader, or `None` without recent leader contact.
     pub leader: Option<Peer>,
-    /// Whether this node leads, and a quorum follows.
+    /// Whether this node is the leader and has a quorum.
     pub leads: bool,
-    /// The nodes that vote.
+    /// The voters.
     pub voters: Vec<Peer>,
-    /// The nodes that follow without a vote.
+    /// The learners.
     pub learners: Vec<Peer>,
-    /// Whether this node is of the group.
+    /// Whether this node is in the Raft group.
     pub is_raft_member: bool,
-    /// On the leader: up to which log index each node has the log.
+    /// Each member's replicated log index. Set only on the leader.
     pub matched: BTreeMap<NodeId, u64>,
-    /// For how long each node this one replicated to has not acknowledged anything.
+    /// The time since each replication target's last acknowledgement.
     pub silent: BTreeMap<NodeId, Duration>,
-    /// What the planner of seats would do next, on the leader.
+    /// The voter planner's next change. Set only on the leader.
     pub plan: Option<String>,
-    /// The last log entry written here.
+    /// The index of the last local log entry.
     pub last_log: u64,
-    /// The last log entry applied here; all up to it is committed.
+    /// The index of the last applied entry. All entries up to it are committed.
     pub applied: u64,
     /// The last log entry in the newest snapshot.
     pub snapshot: u64,
     /// The last log entry that was purged.
     pub purged: u64,
-    /// Entries of the chain.
+    /// The number of audit log entries.
     pub entries: u64,
-    /// Grants not closed yet.
+    /// The number of open grants.
     pub open_grants: u64,
-    /// Commands that wait to be written.
+    /// The number of queued commands.
     pub waiting: u64,
-    /// Commands this node wrote since it started.
+    /// The number of commands proposed since startup.
     pub commands: u64,
-    /// Log entries they were packed into.
+    /// The number of batches that those commands formed.
     pub packs: u64,
-    /// How often Raft was started again after the disk failed.
+    /// The number of Raft restarts after a disk failure.
     pub restarts: u64,
-    /// What peers said and may not: in another's name, or what only the leader says.
+    /// The number of peer messages rejected as unauthorized.
     pub refused: u64,
-    /// How long the log's disk takes.
+    /// The Raft log's sync latency.
     pub log_syncs: SyncTimes,
     /// Bytes of the log on disk.
     pub log_bytes: u64,
     /// Bytes of the applied state on disk.
     pub state_bytes: u64,
-    /// Why the ledger does not run, if it does not.
+    /// The reason why Raft is not running, if it is not.
     pub trouble: Option<String>,
 }
 
-pub(crate) fn of(shell: &Shell) -> Metrics {
+pub(crate) fn of(ctx: &Context) -> Metrics {
     let count = |n: &std::sync::atomic::AtomicU64| n.load(Ordering::Relaxed);
     let mut out = Metrics {
-        waiting: shell.queue.len() as u64,
-        commands: count(&shell.counters.commands),
-        packs: count(&shell.counters.packs),
-        restarts: count(&shell.counters.restarts),
-        refused: count(&shell.counters.refused),
-        plan: locked(&shell.role.plan).clone(),
+        waiting: ctx.queue.len() as u64,
+        commands: count(&ctx.counters.commands),
+        packs: count(&ctx.counters.packs),
+        restarts: count(&ctx.counters.restarts),
+        refused: count(&ctx.counters.refused),
+        plan: locked(&ctx.role.plan).clone(),
         ..Metrics::default()
     };
     {
-        let ledger = shell.view();
+        let ledger = ctx.view();
         out.entries = ledger.tip().entries;
         out.open_grants = ledger.leases().count() as u64;
     }
-    let group = shell.group();
+    let group = ctx.group();
     out.term = group.term;
     // After a start, or without a quorum, Raft still names the last leader that it knew of.
-    let led = shell.is_led();
-    out.leader = group.leading().filter(|_| led).cloned();
-    out.leads = led && shell.leads();
+    let has_leader = ctx.has_leader();
+    out.leader = group.leading().filter(|_| has_leader).cloned();
+    out.leads = has_leader && ctx.leads();
     (out.voters, out.learners) = (group.voters, group.learners);
-    out.is_raft_member = shell.is_raft_member();
-    out.applied = shell.applied();
-    let running = match shell.running() {
+    out.is_raft_member = ctx.is_raft_member();
+    out.applied = ctx.applied();
+    let running = match ctx.running() {
         Ok(running) => running,
         Err(e) => {
             out.trouble = Some(e.to_string());
@@ -114,7 +114,7 @@ pub(crate) fn of(shell: &Shell) -> Metrics {
         }
     }
     drop(m);
-    let acks = locked(&shell.asker.acks);
+    let acks = locked(&ctx.client.acks);
     out.silent = acks.iter().map(|(n, at)| (*n, at.elapsed())).collect();
     out
 }

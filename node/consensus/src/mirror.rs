@@ -1,19 +1,19 @@
-//! What a node outside the Raft group knows of the ledger: a copy that follows a node of the group,
-//! one long question after the other. It is as old as its last answer, and says so. It is kept on
-//! disk, so that a node that starts anew knows whom to trust before it has reached anyone.
+//! The ledger replica of a node outside the Raft group. It follows a member by long polling and
+//! tracks its own staleness. It is persisted, so that a restarted node has a roster before it
+//! reaches any peer.
 //!
-//! State and commands are taken from nodes of the known group alone, by what those told last, or by
-//! this node's own log. Another group is learnt from them, or as `membership_hints` describes.
+//! Updates are accepted only from known members, according to the last update or this node's own
+//! log. A new membership is learned from them, or as `membership_hints` describes.
 
 #[cfg(test)]
 mod tests;
 
+use crate::context::Context;
 use crate::ledger::{Ledger, LedgerEvent};
 use crate::membership_hints::MembershipHints;
-use crate::network::{AskError, Followed, Lane, Reply, Request};
+use crate::network::{Lane, LedgerUpdate, Reply, Request, RpcFailure};
 use crate::recovery;
-use crate::shell::Shell;
-use crate::store::machine::{self, LiveLedger, Teller};
+use crate::store::machine::{self, EventBus, LiveLedger};
 use crate::store::{StoreError, blocking, locked, write_file};
 use crate::types::{Group, Peer};
 use hale_model::{Digest, NodeId, wire};
@@ -24,56 +24,55 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// How long a node of the group waits for news before it answers that there are none.
-const WAIT: Duration = Duration::from_secs(5);
-/// How long an answer may take beyond that.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// Who has not heard from a leader for so long is left for another.
-const TOO_OLD: Duration = Duration::from_secs(3);
-/// Where no node of the known group has told anything fresh for so long, or is alive, others are
-/// asked who is in the group: so many, for so long.
-const UNHEARD: Duration = Duration::from_secs(5);
-const ASKED: usize = 8;
-const INQUIRY: Duration = Duration::from_secs(1);
-/// An operator is told of a group that is not believed at most this often.
-const TELL_EVERY: Duration = Duration::from_secs(60);
-/// Between two attempts, at least; the jitter is as long again. Each attempt in vain doubles it.
-const PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
-/// How often a node of the group looks whether it still is one.
-const LOOK: Duration = Duration::from_millis(250);
-/// The copy on disk is renewed at least so often while it changes.
-const SAVE_EVERY: Duration = Duration::from_secs(60);
+/// How long a member holds a poll open while there are no changes.
+const POLL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The additional time allowed for the response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// A source without leader contact for this long is replaced.
+const MAX_SOURCE_AGE: Duration = Duration::from_secs(3);
+/// Other nodes are queried for the membership after this long without a fresh update, or if no
+/// known member is alive.
+const QUERY_DELAY: Duration = Duration::from_secs(5);
+const MAX_QUERIED_NODES: usize = 8;
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+/// The minimum interval between warnings about an unconfirmed group.
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
+/// The initial retry delay. It doubles with each failure, and jitter adds up to 100 %.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// The interval at which a member checks that it is still in the group.
+const ROLE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// The maximum interval between saves while the replica changes.
+const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 
 const MAGIC: [u8; 4] = *b"HMIR";
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 4 + 1 + 32;
 
-/// What a new member is given, and what is kept on disk: the ledger's state at a log index, and
-/// who was in the group then.
+/// The ledger's state and Raft membership at a log index, as stored or sent to a joining node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Copy {
-    /// Up to which log index.
+    /// The last applied log index.
     pub applied: u64,
     /// The state, as [`Ledger::encode`] writes it.
     pub state: Vec<u8>,
-    /// Who is in the group.
+    /// The Raft membership.
     pub group: Group,
 }
 
 impl Copy {
-    /// The ledger in it.
+    /// Decodes the ledger.
     ///
     /// # Errors
-    /// If the bytes are no state, damaged, or of a newer version.
+    /// Fails if the state is malformed, damaged or of a newer version.
     pub fn ledger(&self) -> Result<Ledger, crate::StateError> {
         Ledger::decode(&self.state)
     }
 
-    /// Puts it into the directory of a node that has just joined.
+    /// Writes the copy to a node's ledger directory.
     ///
     /// # Errors
-    /// If it can't be written.
+    /// Fails if the file cannot be written.
     pub fn write(&self, dir: &Path) -> Result<(), StoreError> {
         std::fs::create_dir_all(dir).map_err(StoreError::io(dir))?;
         let path = dir.join("copy");
@@ -82,17 +81,17 @@ impl Copy {
         write_file(&path, &bytes).map_err(StoreError::io(&path))
     }
 
-    /// The file of it.
+    /// Encodes the file's contents.
     pub(crate) fn to_bytes(&self) -> Result<Vec<u8>, wire::WireError> {
         let body = wire::encode(self)?;
         let sum = Digest::of(&body);
         Ok([&MAGIC[..], &[VERSION], sum.as_bytes(), &body].concat())
     }
 
-    /// What is kept in the directory, if anything is.
+    /// Reads the copy in a directory, if there is one.
     ///
     /// # Errors
-    /// If it can't be read or is damaged.
+    /// Fails if the file is unreadable or damaged.
     pub fn read(dir: &Path) -> Result<Option<Self>, StoreError> {
         let path = dir.join("copy");
         let bytes = match std::fs::read(&path) {
@@ -103,7 +102,7 @@ impl Copy {
         Self::parse(&path, &bytes).map(Some)
     }
 
-    /// What such a file holds.
+    /// Decodes the file's contents.
     pub(crate) fn parse(path: &Path, bytes: &[u8]) -> Result<Self, StoreError> {
         let damaged = |what: &str| StoreError::damaged(path, what);
         let (head, body) = bytes
@@ -125,24 +124,24 @@ impl Copy {
 }
 
 #[derive(Default)]
-struct Known {
+struct GroupView {
     group: Group,
-    /// Who is in the group by this node's own log.
+    /// The membership according to this node's own log.
     own: Group,
     hints: MembershipHints,
-    /// When an operator was told of a group that is not believed.
-    told_of: Option<Instant>,
-    /// When the last answer came, and how old it was then.
-    heard: Option<(Instant, Duration)>,
+    /// The time of the last warning about an unconfirmed group.
+    warned_at: Option<Instant>,
+    /// The arrival time of the last update, and its age at that time.
+    last_update: Option<(Instant, Duration)>,
     source: Option<NodeId>,
     saved: Option<(Instant, u64)>,
     roster: usize,
-    /// The ledger was recovered, and goes on in this term: what the copy holds may not be of it.
-    begins_anew: Option<u64>,
+    /// The term of a detected recovery. The replica may have diverged and must be replaced.
+    resync_term: Option<u64>,
 }
 
-impl Known {
-    /// The nodes whose word on the ledger counts.
+impl GroupView {
+    /// Returns the nodes from which updates are accepted.
     fn trusted(&self) -> impl Iterator<Item = &Peer> {
         let own_counts = self.own.term >= self.group.term || self.group.voters.is_empty();
         let own = self.own.members().filter(move |_| own_counts);
@@ -153,26 +152,26 @@ impl Known {
         self.trusted().any(|p| p.node == *node)
     }
 
-    /// From now on this group is the known one.
-    fn settle(&mut self, group: Group) {
+    /// Replaces the known group, and schedules a resync if the ledger was recovered.
+    fn set_group(&mut self, group: Group) {
         let is_known = !self.group.voters.is_empty();
-        if is_known && recovery::is_between(self.group.term, group.term) {
-            self.begins_anew = Some(group.term);
+        if is_known && recovery::spans_recovery(self.group.term, group.term) {
+            self.resync_term = Some(group.term);
         }
         self.group = group;
     }
 }
 
-/// The copy. See the module.
+/// The local replica and its view of the Raft group.
 pub(crate) struct Mirror {
     pub(crate) ledger: LiveLedger,
-    known: Mutex<Known>,
+    known: Mutex<GroupView>,
     opened: Instant,
     dir: PathBuf,
 }
 
 impl Mirror {
-    /// Opens what is kept in the directory.
+    /// Loads the stored copy, if there is one.
     pub(crate) fn open(dir: &Path) -> Result<Self, StoreError> {
         let this = Self {
             ledger: LiveLedger::default(),
@@ -192,20 +191,21 @@ impl Mirror {
         Ok(this)
     }
 
-    /// Who is in the group, as it was told last.
+    /// Returns the last reported membership.
     pub(crate) fn group(&self) -> Group {
         locked(&self.known).group.clone()
     }
 
-    /// How old the copy is; nothing if nobody was reached since the start.
+    /// Returns the replica's staleness, or `None` before the first update.
     pub(crate) fn age(&self) -> Option<Duration> {
-        let heard = locked(&self.known).heard;
-        heard.map(|(at, age)| at.elapsed() + age)
+        let last_update = locked(&self.known).last_update;
+        last_update.map(|(at, age)| at.elapsed() + age)
     }
 
-    /// Whether a node of the group told it a moment ago, and heard its leader then.
+    /// Returns whether a member with leader contact sent an update recently.
     pub(crate) fn is_fresh(&self) -> bool {
-        self.age().is_some_and(|age| age < WAIT + TOO_OLD)
+        self.age()
+            .is_some_and(|age| age < POLL_TIMEOUT + MAX_SOURCE_AGE)
     }
 
     /// Returns whether `me` is outside the group, with a long poll waiting at a member that had a
@@ -216,7 +216,7 @@ impl Mirror {
         is_fresh && known.source.is_some() && known.group.members().all(|p| p.node != *me)
     }
 
-    /// The copy as bytes.
+    /// Returns the encoded replica.
     pub(crate) fn copy(&self) -> Result<Copy, crate::StateError> {
         let ledger = self.ledger.read();
         Ok(Copy {
@@ -226,7 +226,7 @@ impl Mirror {
         })
     }
 
-    /// Goes on from the state of this node's own time in the group, where that is newer.
+    /// Adopts the state that this node applied as a Raft member, if that is newer.
     fn catch_up_with(&self, own: &LiveLedger) {
         if own.applied() > self.ledger.applied() {
             let state = own.read().clone();
@@ -236,83 +236,83 @@ impl Mirror {
         }
     }
 
-    /// Takes in what a node of the group told of what came after a log index; says whether it was
-    /// of use.
-    fn take(
+    /// Applies a member's update for the log indexes after `after`. Returns whether it was
+    /// accepted.
+    fn apply_update(
         &self,
-        mut told: Followed,
+        mut update: LedgerUpdate,
         after: u64,
         from: NodeId,
-        teller: &Teller,
+        event_bus: &EventBus,
     ) -> Result<bool, crate::StateError> {
-        let (known, anew) = {
+        let (known, resync_term) = {
             let known = locked(&self.known);
             if !known.trusts(&from) {
                 return Ok(false);
             }
-            (known.group.term, known.begins_anew)
+            (known.group.term, known.resync_term)
         };
-        let term = told.group.term;
-        // It goes on by itself with a ledger that the cluster has left behind.
-        if recovery::is_between(term, known.max(anew.unwrap_or(0))) {
+        let term = update.group.term;
+        // The sender still has the ledger from before a recovery.
+        if recovery::spans_recovery(term, known.max(resync_term.unwrap_or(0))) {
             return Ok(false);
         }
-        if anew.is_some() || recovery::is_between(known, term) {
-            if told.state.is_none() && after > 0 {
-                locked(&self.known).begins_anew = Some(term);
+        if resync_term.is_some() || recovery::spans_recovery(known, term) {
+            if update.state.is_none() && after > 0 {
+                locked(&self.known).resync_term = Some(term);
                 return Ok(false);
             }
-            let (ledger, applied) = match told.state.take() {
-                Some(state) => (Ledger::decode(&state)?, told.applied),
+            let (ledger, applied) = match update.state.take() {
+                Some(state) => (Ledger::decode(&state)?, update.applied),
                 None => (Ledger::default(), 0),
             };
             *self.ledger.write() = ledger;
             self.ledger.set_applied(applied);
-            locked(&self.known).begins_anew = None;
-            teller.replaced(applied);
+            locked(&self.known).resync_term = None;
+            event_bus.replaced(applied);
         }
-        if let Some(state) = told.state {
-            if told.applied >= self.ledger.applied() {
+        if let Some(state) = update.state {
+            if update.applied >= self.ledger.applied() {
                 *self.ledger.write() = Ledger::decode(&state)?;
-                self.ledger.set_applied(told.applied);
-                teller.tell(told.applied, vec![LedgerEvent::Replaced]);
+                self.ledger.set_applied(update.applied);
+                event_bus.publish(update.applied, vec![LedgerEvent::Replaced]);
             }
         } else {
-            for (index, pack) in told.packs {
+            for (index, batch) in update.packs {
                 if index <= self.ledger.applied() {
                     continue;
                 }
-                let mut news = vec![];
-                for command in pack.0 {
-                    machine::known(&command)?;
-                    news.append(&mut self.ledger.write().apply(index, command).news);
+                let mut events = vec![];
+                for command in batch.0 {
+                    machine::check_supported(&command)?;
+                    events.append(&mut self.ledger.write().apply(index, command).news);
                 }
                 self.ledger.set_applied(index);
-                teller.tell(index, news);
+                event_bus.publish(index, events);
             }
-            if told.applied > self.ledger.applied() {
-                self.ledger.set_applied(told.applied);
+            if update.applied > self.ledger.applied() {
+                self.ledger.set_applied(update.applied);
             }
         }
         let mut known = locked(&self.known);
-        if told.group.term >= known.group.term {
-            known.group = told.group;
+        if update.group.term >= known.group.term {
+            known.group = update.group;
         }
-        known.heard = Some((Instant::now(), Duration::from_millis(told.age_ms)));
-        known.source = (told.age_ms <= TOO_OLD.as_millis() as u64).then_some(from);
+        known.last_update = Some((Instant::now(), Duration::from_millis(update.age_ms)));
+        known.source = (update.age_ms <= MAX_SOURCE_AGE.as_millis() as u64).then_some(from);
         Ok(true)
     }
 
-    /// After which log index news are wanted.
-    fn wants_after(&self) -> u64 {
-        match locked(&self.known).begins_anew {
+    /// Returns the log index after which to request changes.
+    fn next_poll_index(&self) -> u64 {
+        match locked(&self.known).resync_term {
             Some(_) => 0,
             None => self.ledger.applied(),
         }
     }
 
-    /// Whom to follow: who answered last, then those of the known group that gossip takes for
-    /// alive; and apart from them the others of the group.
+    /// Returns the preferred sources (the last one used, then members that gossip reports alive)
+    /// and the remaining members.
     fn sources(&self, alive: &[Peer], me: &NodeId) -> (Vec<Peer>, Vec<Peer>) {
         let known = locked(&self.known);
         let mut all: Vec<Peer> = known.trusted().cloned().collect();
@@ -320,28 +320,28 @@ impl Mirror {
         all.retain(|p| seen.insert(p.node));
         shuffle(&mut all);
         all.sort_by_key(|p| known.source != Some(p.node));
-        let is_near =
+        let is_preferred =
             |p: &Peer| known.source == Some(p.node) || alive.iter().any(|a| a.node == p.node);
-        all.into_iter().partition(is_near)
+        all.into_iter().partition(is_preferred)
     }
 
-    /// For how long nobody of the known group has told anything fresh.
+    /// Returns the time since the last fresh update.
     fn silence(&self) -> Duration {
         self.age().unwrap_or_else(|| self.opened.elapsed())
     }
 
-    /// Some of those that are alive and not of the known group.
-    fn strangers(&self, alive: &[Peer], me: &NodeId) -> Vec<Peer> {
+    /// Returns a random sample of the live nodes outside the known group.
+    fn non_members(&self, alive: &[Peer], me: &NodeId) -> Vec<Peer> {
         let known = locked(&self.known);
-        let is_strange = |p: &&Peer| p.node != *me && !known.trusts(&p.node);
-        let mut out: Vec<Peer> = alive.iter().filter(is_strange).cloned().collect();
+        let is_outside = |p: &&Peer| p.node != *me && !known.trusts(&p.node);
+        let mut out: Vec<Peer> = alive.iter().filter(is_outside).cloned().collect();
         shuffle(&mut out);
-        out.truncate(ASKED);
+        out.truncate(MAX_QUERIED_NODES);
         out
     }
 
-    /// Stores the copy where it changed in what matters to a start, or some time has passed.
-    pub(crate) fn save(&self, now: bool) {
+    /// Saves a changed replica if forced, if the roster's size changed, or after the save interval.
+    pub(crate) fn save(&self, force: bool) {
         let (applied, roster) = {
             let ledger = self.ledger.read();
             (self.ledger.applied(), ledger.roster().count())
@@ -351,7 +351,7 @@ impl Mirror {
             let due = match known.saved {
                 None => true,
                 Some((_, saved)) if saved == applied => false,
-                Some((at, _)) => now || known.roster != roster || at.elapsed() >= SAVE_EVERY,
+                Some((at, _)) => force || known.roster != roster || at.elapsed() >= SAVE_INTERVAL,
             };
             if !due || applied == 0 {
                 return;
@@ -365,50 +365,51 @@ impl Mirror {
         });
         if let Err(error) = written {
             tracing::warn!(%error, "failed to store the ledger copy");
-            // It is tried again after as long as if it were stored.
+            // Retry after the normal interval.
             locked(&self.known).saved = Some((Instant::now(), 0));
         }
     }
 
-    fn lost(&self, source: &NodeId) {
+    fn drop_source(&self, source: &NodeId) {
         let mut known = locked(&self.known);
         if known.source == Some(*source) {
             known.source = None;
         }
     }
 
-    /// Who is in the group by somebody who is in it, or by this node's own log.
+    /// Records a membership reported by a member or by this node's own log.
     fn learn(&self, group: Group) {
         let mut known = locked(&self.known);
         if group.term >= known.group.term && !group.voters.is_empty() {
-            known.settle(group);
+            known.set_group(group);
         }
     }
 
-    /// Who is in the group by this node's own log, as far as that goes.
-    fn note_own(&self, group: Group) {
+    /// Records the membership in this node's own log, which may be stale.
+    fn set_own_group(&self, group: Group) {
         locked(&self.known).own = group;
     }
 
-    /// The known group has told something fresh: what others say does not matter. Says how many
-    /// told of a later group.
-    fn hears_its_own(&self) -> u64 {
+    /// Discards the hints after a fresh update. Returns how many of them named a later group.
+    fn clear_hints(&self) -> u64 {
         let mut known = locked(&self.known);
         let group = known.group.clone();
         known.hints.clear(&group)
     }
 
-    /// Takes the word of nodes that are not of the known group on who is in the group, and goes by
-    /// it where it is to be believed. Says how many are not listened to.
-    fn hear(&self, told: Vec<(NodeId, Group)>) -> u64 {
+    /// Records membership reports from outside the known group, and adopts a group on which they
+    /// agree. Returns the number of rejected reports.
+    fn record_hints(&self, reports: Vec<(NodeId, Group)>) -> u64 {
         let (mut known, now, mut refused) = (locked(&self.known), Instant::now(), 0);
-        for (from, group) in told {
+        for (from, group) in reports {
             refused += u64::from(!known.hints.record(now, from, group));
         }
         let Some(group) = known.hints.agreed(now, &known.group) else {
-            let is_due = known.told_of.is_none_or(|at| at.elapsed() > TELL_EVERY);
+            let is_due = known
+                .warned_at
+                .is_none_or(|at| at.elapsed() > WARN_INTERVAL);
             if is_due && known.hints.has_later_group(&known.group) {
-                known.told_of = Some(now);
+                known.warned_at = Some(now);
                 tracing::warn!(
                     "no known Raft member is reachable; ignoring a different group that only \
                      one node reports. If that group is now the cluster (for example after \
@@ -425,145 +426,151 @@ impl Mirror {
         );
         known.hints = MembershipHints::default();
         known.source = None;
-        known.settle(group);
+        known.set_group(group);
         refused
     }
 }
 
-/// Follows the group for as long as this node is not of it.
-pub(crate) async fn run(shell: Arc<Shell>) {
-    let mut pause = PAUSE;
-    while !shell.is_stopping() {
-        if shell.is_raft_member() || !shell.is_founded() {
-            keep_in_touch(&shell).await;
-            let has_peers = |shell: &Shell| !shell.leads() || shell.leads_others();
-            shell.pause(LOOK, has_peers).await;
+/// Follows the Raft group whenever this node is outside it.
+pub(crate) async fn run(ctx: Arc<Context>) {
+    let mut backoff = INITIAL_BACKOFF;
+    while !ctx.is_stopping() {
+        if ctx.is_raft_member() || !ctx.is_founded() {
+            track_membership(&ctx).await;
+            let has_peers = |ctx: &Context| !ctx.leads() || ctx.leads_others();
+            ctx.pause(ROLE_CHECK_INTERVAL, has_peers).await;
             continue;
         }
-        let told = round(&shell).await;
-        shell.mirror.save(false);
-        if told {
-            pause = PAUSE;
+        let is_fresh = poll_members(&ctx).await;
+        ctx.mirror.save(false);
+        if is_fresh {
+            backoff = INITIAL_BACKOFF;
         } else {
-            tokio::time::sleep(pause + pause.mul_f64(crate::clock::jitter())).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
+            tokio::time::sleep(backoff + backoff.mul_f64(crate::clock::jitter())).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
-    shell.mirror.save(true);
+    ctx.mirror.save(true);
 }
 
-/// Follows whoever of the known group answers; says whether one told something fresh.
-async fn round(shell: &Shell) -> bool {
-    shell.mirror.catch_up_with(&shell.ledger);
-    if let Ok(running) = shell.running() {
-        shell.mirror.note_own(running.group());
+/// Polls the known members in turn. Returns whether one sent a fresh update.
+async fn poll_members(ctx: &Context) -> bool {
+    ctx.mirror.catch_up_with(&ctx.ledger);
+    if let Ok(running) = ctx.running() {
+        ctx.mirror.set_own_group(running.group());
     }
-    let alive = shell.asker.transport.alive().unwrap_or_default();
+    let alive = ctx.client.transport.alive().unwrap_or_default();
     let alive: Vec<Peer> = alive.into_iter().map(|a| a.peer).collect();
-    let (near, far) = shell.mirror.sources(&alive, &shell.me.node);
-    if follow_any(shell, &near).await {
+    let (preferred, fallback) = ctx.mirror.sources(&alive, &ctx.me.node);
+    if follow_any(ctx, &preferred).await {
         return true;
     }
-    if near.is_empty() || shell.mirror.silence() >= UNHEARD {
-        inquire(shell, &alive).await;
+    if preferred.is_empty() || ctx.mirror.silence() >= QUERY_DELAY {
+        query_membership(ctx, &alive).await;
     }
-    follow_any(shell, &far).await
+    follow_any(ctx, &fallback).await
 }
 
-async fn follow_any(shell: &Shell, sources: &[Peer]) -> bool {
+async fn follow_any(ctx: &Context, sources: &[Peer]) -> bool {
     for source in sources {
-        if shell.is_raft_member() || shell.is_stopping() {
+        if ctx.is_raft_member() || ctx.is_stopping() {
             break;
         }
-        match follow(shell, source).await {
+        match follow(ctx, source).await {
             Ok(true) => {
-                let refused = shell.mirror.hears_its_own();
-                shell.counters.refused.fetch_add(refused, Ordering::Relaxed);
+                let refused = ctx.mirror.clear_hints();
+                ctx.counters.refused.fetch_add(refused, Ordering::Relaxed);
                 return true;
             }
             Ok(false) => {}
             Err(error) => {
                 tracing::debug!(from = %source.node.short(), %error, "failed to fetch ledger updates");
-                shell.mirror.lost(&source.node);
+                ctx.mirror.drop_source(&source.node);
             }
         }
     }
     false
 }
 
-/// Asks some that are not of the known group who is in the group.
-async fn inquire(shell: &Shell, alive: &[Peer]) {
-    let mut asked = JoinSet::new();
-    for peer in shell.mirror.strangers(alive, &shell.me.node) {
-        let asker = shell.asker.clone();
-        asked.spawn(async move {
-            let answer = asker.ask(&peer, Lane::Urgent, &Request::Group, INQUIRY);
-            match answer.await {
+/// Queries nodes outside the known group for the membership.
+async fn query_membership(ctx: &Context, alive: &[Peer]) {
+    let mut query = JoinSet::new();
+    for peer in ctx.mirror.non_members(alive, &ctx.me.node) {
+        let client = ctx.client.clone();
+        query.spawn(async move {
+            let reply = client.ask(&peer, Lane::Urgent, &Request::Group, QUERY_TIMEOUT);
+            match reply.await {
                 Ok(Reply::Group(group)) => Some((peer.node, group)),
                 _ => None,
             }
         });
     }
-    let told = asked.join_all().await.into_iter().flatten().collect();
-    let refused = shell.mirror.hear(told);
-    shell.counters.refused.fetch_add(refused, Ordering::Relaxed);
+    let reports = query.join_all().await.into_iter().flatten().collect();
+    let refused = ctx.mirror.record_hints(reports);
+    ctx.counters.refused.fetch_add(refused, Ordering::Relaxed);
 }
 
-/// What a node of the group does while its own log is what counts: it remembers who is in the group,
-/// for the time when it is not, and asks the others where somebody speaks for the group whom it does
-/// not know.
-async fn keep_in_touch(shell: &Shell) {
-    let Ok(running) = shell.running() else {
+/// Records the membership while this node is a member, for use after it leaves. Also queries the
+/// other members after an unknown node has acted as leader or candidate.
+async fn track_membership(ctx: &Context) {
+    let Ok(running) = ctx.running() else {
         return;
     };
     let own = running.group();
-    let is_led = shell.hears_leader();
-    if is_led || own.leader == Some(shell.me.node) {
-        shell.mirror.learn(own.clone());
+    let has_leader = ctx.has_leader_lease();
+    if has_leader || own.leader == Some(ctx.me.node) {
+        ctx.mirror.learn(own.clone());
     }
-    if !shell
+    if !ctx
         .role
         .needs_membership_query
         .swap(false, Ordering::Relaxed)
-        || is_led
+        || has_leader
     {
         return;
     }
-    let others = own.members().filter(|p| p.node != shell.me.node);
+    let others = own.members().filter(|p| p.node != ctx.me.node);
     for member in others {
-        let patience = shell.config.timeouts.election_max;
-        let asked = shell
-            .asker
-            .ask(member, Lane::Urgent, &Request::Group, patience);
-        if let Ok(Reply::Group(group)) = asked.await {
-            shell.mirror.learn(group);
+        let timeout = ctx.config.timeouts.election_max;
+        let query = ctx
+            .client
+            .ask(member, Lane::Urgent, &Request::Group, timeout);
+        if let Ok(Reply::Group(group)) = query.await {
+            ctx.mirror.learn(group);
         }
     }
 }
 
-/// One question. Says whether the answer was fresh; a node that only knows who is in the group
-/// says that.
-async fn follow(shell: &Shell, source: &Peer) -> Result<bool, AskError> {
-    let after = shell.mirror.wants_after();
-    let wait_ms = WAIT.as_millis() as u32;
+/// Polls one source and returns whether its update was fresh. A source that has left the group
+/// responds with the membership only.
+async fn follow(ctx: &Context, source: &Peer) -> Result<bool, RpcFailure> {
+    let after = ctx.mirror.next_poll_index();
+    let wait_ms = POLL_TIMEOUT.as_millis() as u32;
     let request = Request::Follow { after, wait_ms };
-    let asked = shell
-        .asker
-        .ask(source, Lane::Urgent, &request, WAIT + PATIENCE)
+    let query = ctx
+        .client
+        .ask(
+            source,
+            Lane::Urgent,
+            &request,
+            POLL_TIMEOUT + RESPONSE_TIMEOUT,
+        )
         .await?;
-    match asked {
-        Reply::Followed(told) => {
-            let fresh = told.age_ms <= TOO_OLD.as_millis() as u64;
-            let taken = shell.mirror.take(*told, after, source.node, &shell.teller);
-            taken
-                .map(|of_use| fresh && of_use)
-                .map_err(|e| AskError::Unable(e.to_string()))
+    match query {
+        Reply::Followed(update) => {
+            let fresh = update.age_ms <= MAX_SOURCE_AGE.as_millis() as u64;
+            let result = ctx
+                .mirror
+                .apply_update(*update, after, source.node, &ctx.event_bus);
+            result
+                .map(|is_accepted| fresh && is_accepted)
+                .map_err(|e| RpcFailure::Unable(e.to_string()))
         }
         Reply::Group(group) => {
-            shell.mirror.learn(group);
+            ctx.mirror.learn(group);
             Ok(false)
         }
-        _ => Err(AskError::Unexpected),
+        _ => Err(RpcFailure::Unexpected),
     }
 }
 

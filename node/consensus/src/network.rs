@@ -1,12 +1,11 @@
-//! Raft's words between nodes. The bytes travel by a [`PeerTransport`], which knows nothing of
-//! Raft; here they are framed, bounded, and checked.
+//! Raft RPCs: their messages, framing and validation. A [`PeerTransport`] carries the bytes.
 
 use crate::checkpoints::CosignRequest;
-use crate::handover::STUCK;
+use crate::handover::DISK_STALL_TIMEOUT;
 use crate::idle::Idle;
 use crate::store::locked;
 use crate::store::syncs::Syncs;
-use crate::types::{Group, LogId, Pack, Peer, Types};
+use crate::types::{Batch, Group, LogId, Peer, Types};
 use crate::voter_filter::is_plausible_term;
 use hale_model::NodeId;
 use hale_model::ledger::Answer;
@@ -26,34 +25,33 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// The largest frame of Raft's, either way.
+/// The maximum size of a request or response frame.
 pub const MAX_FRAME_BYTES: usize = wire::MAX_VALUE_BYTES;
-/// A peer that can't be reached is asked again after this long. openraft's own 500 ms would be
-/// longer than an election.
+/// The retry delay for an unreachable peer. openraft's default of 500 ms exceeds an election.
 const BACKOFF: Duration = Duration::from_millis(50);
-/// How long a peer waits to be told that the last entry is committed, for the next entry to tell.
-const NEXT_ENTRY: Duration = Duration::from_millis(2);
-/// For so long after an answer its peer need not be asked whether it follows still; well below
-/// what a heartbeat's interval is.
-const FRESH: Duration = Duration::from_millis(20);
-/// What a transport may take longer than it was told to.
-const GRACE: Duration = Duration::from_millis(20);
-/// The first byte of a request between the ledgers of two nodes, as a frame's kind.
+/// How long a commit notice waits for a new entry to carry it.
+const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(2);
+/// A peer is assumed to still follow for this long after a response. This is well below the
+/// heartbeat interval.
+const MAX_ACK_AGE: Duration = Duration::from_millis(20);
+/// The time by which a transport may exceed its timeout.
+const TIMEOUT_MARGIN: Duration = Duration::from_millis(20);
+/// The frame kind of a consensus request.
 pub const REQUEST: u8 = 0x10;
 const REPLY: u8 = 0x11;
 
-/// Which connection a frame travels on: bulk never delays a heartbeat.
+/// The class of connection for a frame, so that bulk transfers never delay a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lane {
     /// Heartbeats, votes, entries, forwarded commands.
     Urgent,
-    /// Snapshots and stretches of the chain.
+    /// Snapshots and ranges of the audit log.
     Bulk,
 }
 
-/// How bytes reach the other nodes of the group. An implementation authenticates both ends.
+/// Carries frames to other nodes. An implementation must authenticate both ends.
 pub trait PeerTransport: Send + Sync + 'static {
-    /// Sends one frame and waits for the one that answers it, at most `timeout`.
+    /// Sends one frame and waits up to `timeout` for the response.
     fn ask(
         &self,
         to: Peer,
@@ -62,51 +60,51 @@ pub trait PeerTransport: Send + Sync + 'static {
         timeout: Duration,
     ) -> Later<Result<Vec<u8>, TransportError>>;
 
-    /// Who is alive, as gossip sees it; a hint. None where there is no gossip: the group's seats
-    /// are not planned then.
+    /// Returns the nodes that gossip reports as alive, as a hint. `None` means that there is no
+    /// gossip, which disables the voter planner.
     fn alive(&self) -> Option<Vec<Alive>> {
         None
     }
 }
 
-/// A node that gossip takes for alive.
+/// A node that gossip reports as alive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Alive {
-    /// Who, and where.
+    /// Its ID and address.
     pub peer: Peer,
     /// Its failure domain.
     pub zone: String,
-    /// For how long.
+    /// How long it has been alive.
     pub since: Duration,
-    /// The version of its binary; empty where that is not known yet.
+    /// The version of its binary, or empty if that is not known yet.
     pub release: String,
 }
 
-/// Why a peer gave no answer.
+/// The reason why a request got no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransportError {
-    /// There is no way to it right now: nothing was sent.
+    /// The peer is unreachable, and nothing was sent.
     #[error("cannot reach {peer}: {why}")]
     Unreachable {
-        /// Whom.
+        /// The target node.
         peer: String,
-        /// Why.
+        /// The cause.
         why: String,
     },
-    /// The way to it ended before an answer came: it may have been heard.
+    /// The connection was lost. The request may have been delivered.
     #[error("no response from {peer}: {why}")]
     Lost {
-        /// Who.
+        /// The target node.
         peer: String,
-        /// Why.
+        /// The cause.
         why: String,
     },
-    /// It took too long: it may have been heard.
+    /// The request timed out. It may have been delivered.
     #[error("request timed out")]
     TimedOut,
 }
 
-/// A transport without peers: the group of one.
+/// The transport of a standalone node, which reaches no peers.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoPeers;
 
@@ -132,22 +130,22 @@ pub(crate) enum Request {
     Append(AppendEntriesRequest<Types>),
     Vote(VoteRequest<u64>),
     Snapshot(InstallSnapshotRequest<Types>),
-    /// A stretch of the chain, from the first number up to the second.
+    /// Fetch a half-open range of the audit log.
     Entries(u64, u64),
     /// Commands for the leader; not forwarded again.
-    Propose(Pack),
-    /// Up to where must be applied for a read to be linearizable?
+    Propose(Batch),
+    /// Fetch the index that must be applied before a linearizable read.
     ReadIndex,
-    /// What was applied after this index. Waits for news, at most so many milliseconds.
+    /// Fetch the changes after an index, waiting up to `wait_ms` for one.
     Follow {
         after: u64,
         wait_ms: u32,
     },
-    /// Who is in the group?
+    /// Fetch the Raft membership.
     Group,
-    /// Would this node vote for one whose log ends here? Nothing changes by the answer.
+    /// Request a pre-vote for a candidate whose log ends here. It changes no Raft state.
     PreVote(Option<LogId>),
-    /// The leader hands over: stand for election.
+    /// Start an election, because the leader is transferring leadership.
     TakeOver,
     /// Cosign a tree of the audit log.
     Cosign(CosignRequest),
@@ -171,14 +169,14 @@ pub(crate) enum Reply {
     Entries(Vec<Vec<u8>>),
     Proposed(Vec<Answer>),
     ReadIndex(Option<u64>),
-    /// This node does not lead.
+    /// This node is not the leader.
     NotLeader,
-    /// It can't: its disk, its state.
+    /// The request failed, for example because of the disk.
     Unable(String),
-    Followed(Box<Followed>),
+    Followed(Box<LedgerUpdate>),
     Group(Group),
     PreVoted(bool),
-    /// It will.
+    /// The request was accepted.
     Taken,
     /// A signature line.
     Cosigned(String),
@@ -190,24 +188,24 @@ pub(crate) enum Reply {
     Pruned(#[serde(with = "hale_model::bytes")] Vec<u8>),
 }
 
-/// What a node outside the group is told of the ledger.
+/// An update for a node outside the Raft group.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Followed {
-    /// The whole state, where the packs since are not kept any more.
+pub(crate) struct LedgerUpdate {
+    /// The full state, if the requested batches are no longer retained.
     pub(crate) state: Option<Vec<u8>>,
-    /// Up to which log index.
+    /// The last log index that the update covers.
     pub(crate) applied: u64,
-    /// What was applied since, in order.
-    pub(crate) packs: Vec<(u64, Pack)>,
-    /// Who is in the group.
+    /// The batches applied since the requested index, in order.
+    pub(crate) packs: Vec<(u64, Batch)>,
+    /// The Raft membership.
     pub(crate) group: Group,
-    /// How long ago the one who tells last heard from a leader.
+    /// The time since the sender's last leader contact.
     pub(crate) age_ms: u64,
 }
 
-/// Why there is no reply.
+/// The reason why an RPC failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum AskError {
+pub(crate) enum RpcFailure {
     #[error(transparent)]
     Transport(#[from] TransportError),
     #[error("cannot decode the peer's message")]
@@ -251,98 +249,98 @@ fn parse<T: serde::de::DeserializeOwned>(
     wire::decode(payload)
 }
 
-/// When each peer last acknowledged what this node replicated to it.
+/// The time of each peer's last replication acknowledgement.
 pub(crate) type Acks = Arc<Mutex<BTreeMap<NodeId, Instant>>>;
 
-/// Asks peers, in one cluster's frames. Cloning shares the transport.
+/// Sends RPCs within one cluster. Clones share the transport.
 #[derive(Clone)]
-pub(crate) struct Asker {
+pub(crate) struct RpcClient {
     pub(crate) cluster: u64,
     pub(crate) transport: Arc<dyn PeerTransport>,
     pub(crate) acks: Acks,
     pub(crate) idle: Idle,
 }
 
-impl Asker {
+impl RpcClient {
     pub(crate) async fn ask(
         &self,
         to: &Peer,
         lane: Lane,
         request: &Request,
         timeout: Duration,
-    ) -> Result<Reply, AskError> {
+    ) -> Result<Reply, RpcFailure> {
         let frame = frame_request(self.cluster, request)?;
-        let answer = self.transport.ask(to.clone(), lane, frame, timeout);
-        // The transport keeps to the time too, and can tell more of why.
-        let answer = tokio::time::timeout(timeout + GRACE, answer).await;
-        let frame = answer.map_err(|_| TransportError::TimedOut)??;
+        let response = self.transport.ask(to.clone(), lane, frame, timeout);
+        // Let the transport time out first, because its error is more specific.
+        let response = tokio::time::timeout(timeout + TIMEOUT_MARGIN, response).await;
+        let frame = response.map_err(|_| TransportError::TimedOut)??;
         match parse(REPLY, self.cluster, &frame)? {
-            Reply::Unable(why) => Err(AskError::Unable(why)),
+            Reply::Unable(why) => Err(RpcFailure::Unable(why)),
             reply => Ok(reply),
         }
     }
 }
 
-/// The lines to the peers, as openraft has them made.
-pub(crate) struct Lines {
-    asker: Asker,
+/// Creates openraft's connections to peers.
+pub(crate) struct Network {
+    client: RpcClient,
     syncs: Syncs,
     append_timeout: Duration,
 }
 
-impl Lines {
-    /// `syncs` are those of this node's own log.
-    pub(crate) fn new(asker: Asker, syncs: Syncs, append_timeout: Duration) -> Self {
+impl Network {
+    /// Creates the factory. `syncs` tracks the local log.
+    pub(crate) fn new(client: RpcClient, syncs: Syncs, append_timeout: Duration) -> Self {
         Self {
-            asker,
+            client,
             syncs,
             append_timeout,
         }
     }
 }
 
-impl RaftNetworkFactory<Types> for Lines {
-    type Network = Line;
+impl RaftNetworkFactory<Types> for Network {
+    type Network = Connection;
 
-    async fn new_client(&mut self, target: u64, node: &Peer) -> Line {
-        Line {
-            asker: self.asker.clone(),
+    async fn new_client(&mut self, target: u64, node: &Peer) -> Connection {
+        Connection {
+            client: self.client.clone(),
             syncs: self.syncs.clone(),
             append_timeout: self.append_timeout,
             target,
             peer: node.clone(),
-            told: None,
+            last_append: None,
         }
     }
 }
 
-/// The line to one peer.
-pub(crate) struct Line {
-    asker: Asker,
+/// openraft's connection to one peer.
+pub(crate) struct Connection {
+    client: RpcClient,
     syncs: Syncs,
     append_timeout: Duration,
     target: u64,
     peer: Peer,
-    /// When the peer last took what this line sent, and what it was told is committed.
-    told: Option<(Instant, Option<LogId>)>,
+    /// The time of the last successful append, and the commit index that it carried.
+    last_append: Option<(Instant, Option<LogId>)>,
 }
 
 type RpcError<E = Infallible> = RPCError<u64, Peer, RaftError<u64, E>>;
 
-impl Line {
+impl Connection {
     async fn ask<E: std::error::Error>(
         &self,
         lane: Lane,
         request: Request,
         option: &RPCOption,
     ) -> Result<Reply, RpcError<E>> {
-        let asked = self
-            .asker
+        let reply = self
+            .client
             .ask(&self.peer, lane, &request, option.hard_ttl())
             .await;
-        asked.map_err(|e| match e {
-            // A late answer may still come in time the next time: at once.
-            AskError::Transport(TransportError::TimedOut) => {
+        reply.map_err(|e| match e {
+            // openraft retries a network error immediately, without backoff.
+            RpcFailure::Transport(TransportError::TimedOut) => {
                 RPCError::Network(NetworkError::new(&e))
             }
             e => RPCError::Unreachable(Unreachable::new(&e)),
@@ -350,24 +348,29 @@ impl Line {
     }
 }
 
-impl Line {
+impl Connection {
     async fn append(
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, RpcError> {
-        if self.comes_with_the_next(&rpc).await {
+        if self.can_piggyback(&rpc).await {
             return Ok(AppendEntriesResponse::Success);
         }
         let (term, commit) = (rpc.vote.leader_id.term, rpc.leader_commit);
         let last = rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id);
-        // Who is led by a node that can't write shall elect another.
-        if !rpc.entries.is_empty() && self.syncs.oldest().is_some_and(|owed| owed > STUCK) {
+        // Stop replicating while the local disk is stalled, so that another leader is elected.
+        if !rpc.entries.is_empty()
+            && self
+                .syncs
+                .oldest()
+                .is_some_and(|age| age > DISK_STALL_TIMEOUT)
+        {
             let stuck = io::Error::from(io::ErrorKind::TimedOut);
             return Err(RPCError::Unreachable(Unreachable::new(&stuck)));
         }
-        // Nobody is told that more is committed than this node's own disk has.
-        self.on_disk(rpc.leader_commit).await?;
+        // Never announce a commit index that is not durable locally.
+        self.wait_until_durable(rpc.leader_commit).await?;
         let reply = match self
             .ask(Lane::Urgent, Request::Append(rpc), &option)
             .await?
@@ -378,38 +381,43 @@ impl Line {
                 return Err(unexpected());
             }
             Reply::Append(reply) => {
-                locked(&self.asker.acks).insert(self.peer.node, Instant::now());
+                locked(&self.client.acks).insert(self.peer.node, Instant::now());
                 reply
             }
             _ => return Err(unexpected()),
         };
-        // openraft counts this node's own copy from the moment it is written; with the peer's it
-        // may make a quorum.
-        self.on_disk(last).await?;
+        // openraft counts the local copy as soon as it is written, so this response could complete
+        // a quorum before that copy is durable.
+        self.wait_until_durable(last).await?;
         if matches!(reply, AppendEntriesResponse::Success) {
-            self.told = Some((Instant::now(), commit));
+            self.last_append = Some((Instant::now(), commit));
         }
         Ok(reply)
     }
 
-    /// Whether these are no news but how far is committed, and the next entry is there to bring
-    /// them along. Of a leader that is written to without a pause every other message would only
-    /// tell that the last entry is committed, and the next entry would wait for its answer.
+    /// Returns whether the request only advances the commit index and a new entry can carry that
+    /// instead. Under continuous writes, every second message would otherwise be a commit notice
+    /// that delays the next entry.
     ///
-    /// A peer that is not asked is taken to follow still. That was true a moment ago on this very
-    /// line, and what openraft makes of the answer it knew: that the log matches up to where it
-    /// matched. A read's confirmation comes on a line of its own, and is always sent.
-    async fn comes_with_the_next(&self, rpc: &AppendEntriesRequest<Types>) -> bool {
-        let Some((at, told)) = self.told else {
+    /// Skipping is safe: the peer responded on this connection moments ago, and the simulated
+    /// success only repeats the known match index. Read confirmations use a new connection, so they
+    /// are always sent.
+    async fn can_piggyback(&self, rpc: &AppendEntriesRequest<Types>) -> bool {
+        let Some((at, sent_commit)) = self.last_append else {
             return false;
         };
-        let may_wait = rpc.entries.is_empty() && rpc.leader_commit > told && at.elapsed() < FRESH;
+        let may_wait =
+            rpc.entries.is_empty() && rpc.leader_commit > sent_commit && at.elapsed() < MAX_ACK_AGE;
         let matched = rpc.prev_log_id.map_or(0, |id| id.index);
-        may_wait && self.syncs.written_beyond(matched, NEXT_ENTRY).await
+        may_wait
+            && self
+                .syncs
+                .written_beyond(matched, COMMIT_NOTICE_DELAY)
+                .await
     }
 
-    /// Waits until this node's own disk has all up to here.
-    async fn on_disk(&self, up_to: Option<LogId>) -> Result<(), RpcError> {
+    /// Waits until the local log is durable up to this entry.
+    async fn wait_until_durable(&self, up_to: Option<LogId>) -> Result<(), RpcError> {
         let Some(id) = up_to else {
             return Ok(());
         };
@@ -419,16 +427,16 @@ impl Line {
 }
 
 fn unexpected<E: std::error::Error>() -> RpcError<E> {
-    RPCError::Unreachable(Unreachable::new(&AskError::Unexpected))
+    RPCError::Unreachable(Unreachable::new(&RpcFailure::Unexpected))
 }
 
-impl RaftNetwork<Types> for Line {
+impl RaftNetwork<Types> for Connection {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, RpcError> {
-        self.asker.idle.leave();
+        self.client.idle.leave();
         // openraft derives its own timeout from its tick, which is much longer than a heartbeat.
         let timeout = self.append_timeout;
         let appended = tokio::time::timeout(timeout, self.append(rpc, RPCOption::new(timeout)));

@@ -1,10 +1,10 @@
-//! How commands reach the log: those that wait are packed into one entry, so that they share one
-//! wait for the disk. That is the group commit. The queue is bounded in commands and in bytes.
+//! Group commit: batches queued commands into one log entry, so that they share a disk sync. The
+//! queue is bounded in commands and in bytes.
 
-use crate::network::{AskError, Reply, Request, TransportError};
+use crate::context::Context;
+use crate::network::{Reply, Request, RpcFailure, TransportError};
 use crate::removals;
-use crate::shell::Shell;
-use crate::types::{Pack, Raft};
+use crate::types::{Batch, Raft};
 use hale_model::PlaybookName;
 use hale_model::ledger::{Answer, Command, LedgerError, Signed};
 use openraft::error::{ClientWriteError, Fatal, RaftError};
@@ -14,31 +14,29 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-/// Commands that may wait.
-const QUEUE: usize = 4096;
-/// Bytes that may wait.
-const QUEUE_BYTES: usize = 32 << 20;
-/// Commands and bytes that share one entry. Its bytes stay well below a frame's limit.
-const PACK: usize = 1024;
-const PACK_BYTES: usize = 4 << 20;
-/// To wake another thread takes as long as to verify these.
-pub(crate) const FEW_SIGNATURES: usize = 2;
-/// Until what was just proposed is on its way.
-const TURNS_FOR_OTHERS: usize = 8;
-/// How long a pack waits for as many commands as the last one had.
-const GATHER: Duration = Duration::from_millis(1);
-/// Between two attempts to find a leader.
-const AGAIN: Duration = Duration::from_millis(30);
+const MAX_QUEUED_COMMANDS: usize = 4096;
+const MAX_QUEUED_BYTES: usize = 32 << 20;
+/// The limits of one log entry, which must stay well below the frame limit.
+const MAX_BATCH_COMMANDS: usize = 1024;
+const MAX_BATCH_BYTES: usize = 4 << 20;
+/// Verifying this many signatures costs about as much as waking another thread.
+pub(crate) const MAX_INLINE_SIGNATURES: usize = 2;
+/// The number of yields that lets a new proposal reach the disk and the network.
+const YIELD_COUNT: usize = 8;
+/// How long a batch waits to grow to the size of the previous one.
+const BATCH_DELAY: Duration = Duration::from_millis(1);
+/// The delay between attempts to find a leader.
+const RETRY_DELAY: Duration = Duration::from_millis(30);
 
-/// A command that waits for its answer.
+/// A command that awaits its response.
 pub(crate) struct Proposal {
     command: Command,
     bytes: usize,
-    by: Instant,
+    deadline: Instant,
     reply: oneshot::Sender<Result<Answer, LedgerError>>,
 }
 
-/// Where commands wait.
+/// The queue of proposals.
 pub(crate) struct Queue {
     sender: mpsc::Sender<Proposal>,
     bytes: Arc<AtomicUsize>,
@@ -46,7 +44,7 @@ pub(crate) struct Queue {
 
 impl Queue {
     pub(crate) fn new() -> (Self, mpsc::Receiver<Proposal>) {
-        let (sender, receiver) = mpsc::channel(QUEUE);
+        let (sender, receiver) = mpsc::channel(MAX_QUEUED_COMMANDS);
         (
             Self {
                 sender,
@@ -56,27 +54,27 @@ impl Queue {
         )
     }
 
-    /// How many commands wait.
+    /// Returns the number of queued commands.
     pub(crate) fn len(&self) -> usize {
-        QUEUE - self.sender.capacity()
+        MAX_QUEUED_COMMANDS - self.sender.capacity()
     }
 
-    /// Queues a command and waits for its answer, at most `patience`.
+    /// Queues a command and waits up to `timeout` for its response.
     pub(crate) async fn propose(
         &self,
         command: Command,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Answer, LedgerError> {
-        let bytes = bytes_of(&command);
+        let bytes = estimated_size(&command);
         let (reply, answer) = oneshot::channel();
-        if self.bytes.fetch_add(bytes, Ordering::Relaxed) + bytes > QUEUE_BYTES {
+        if self.bytes.fetch_add(bytes, Ordering::Relaxed) + bytes > MAX_QUEUED_BYTES {
             self.bytes.fetch_sub(bytes, Ordering::Relaxed);
             return Err(LedgerError::Busy);
         }
         let proposal = Proposal {
             command,
             bytes,
-            by: Instant::now() + patience,
+            deadline: Instant::now() + timeout,
             reply,
         };
         if let Err(e) = self.sender.try_send(proposal) {
@@ -86,16 +84,16 @@ impl Queue {
                 mpsc::error::TrySendError::Closed(_) => LedgerError::Stopping,
             });
         }
-        match tokio::time::timeout(patience + AGAIN, answer).await {
+        match tokio::time::timeout(timeout + RETRY_DELAY, answer).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) => Err(LedgerError::Stopping),
-            Err(_) => Err(LedgerError::NoLeader(patience.as_millis() as u64)),
+            Err(_) => Err(LedgerError::NoLeader(timeout.as_millis() as u64)),
         }
     }
 }
 
-/// About how many bytes a command takes; what has no bound of its own counts in full.
-pub(crate) fn bytes_of(command: &Command) -> usize {
+/// Estimates a command's size in bytes. Unbounded fields are counted in full.
+pub(crate) fn estimated_size(command: &Command) -> usize {
     let entry = command.entry().map_or(0, |s| s.body.len() + 128);
     512 + entry
         + match command.inner() {
@@ -118,7 +116,7 @@ pub(crate) fn bytes_of(command: &Command) -> usize {
             }
             Command::Checkpoint { note } => note.len(),
             Command::Signals { change, .. } => {
-                hale_model::wire::encode(change).map_or(PACK_BYTES, |bytes| bytes.len())
+                hale_model::wire::encode(change).map_or(MAX_BATCH_BYTES, |bytes| bytes.len())
             }
             Command::FleetIncident(incident) => {
                 incident.detail.len() + incident.host.as_str().len()
@@ -134,61 +132,64 @@ pub(crate) fn bytes_of(command: &Command) -> usize {
         }
 }
 
-/// Takes what waits, writes it as one entry, answers each, until the queue is closed.
-pub(crate) async fn run(shell: Arc<Shell>, mut queue: mpsc::Receiver<Proposal>) {
+/// Commits queued commands in batches until the queue is closed.
+pub(crate) async fn run(ctx: Arc<Context>, mut queue: mpsc::Receiver<Proposal>) {
     let mut last = 0;
     while let Some(first) = queue.recv().await {
         let mut bytes = first.bytes;
-        let mut pack = vec![first];
-        let by = Instant::now() + GATHER;
-        while pack.len() < PACK && bytes < PACK_BYTES {
+        let mut batch = vec![first];
+        let deadline = Instant::now() + BATCH_DELAY;
+        while batch.len() < MAX_BATCH_COMMANDS && bytes < MAX_BATCH_BYTES {
             let next = match queue.try_recv() {
                 Ok(next) => next,
-                // Those who were just answered are about to ask again: they share this entry.
-                Err(_) if pack.len() < last => match timeout_at(by, queue.recv()).await {
+                // The previous batch's clients are likely to propose again, so wait for them.
+                Err(_) if batch.len() < last => match timeout_at(deadline, queue.recv()).await {
                     Ok(Some(next)) => next,
                     Ok(None) | Err(_) => break,
                 },
                 Err(_) => break,
             };
             bytes += next.bytes;
-            pack.push(next);
+            batch.push(next);
         }
-        last = pack.len();
-        shell.queue.bytes.fetch_sub(bytes, Ordering::Relaxed);
-        let repeats = |p: &Proposal| p.command.is_retryable();
-        let (any_time, once): (Vec<_>, Vec<_>) = pack.into_iter().partition(repeats);
+        last = batch.len();
+        ctx.queue.bytes.fetch_sub(bytes, Ordering::Relaxed);
+        let is_retryable = |p: &Proposal| p.command.is_retryable();
+        let (retryable, once): (Vec<_>, Vec<_>) = batch.into_iter().partition(is_retryable);
         tokio::join!(
-            commit(&shell, any_time, Tries::UntilAnswered),
-            commit(&shell, once, Tries::UntilSent)
+            commit(&ctx, retryable, Retry::UntilAnswered),
+            commit(&ctx, once, Retry::UntilSent)
         );
     }
 }
 
-/// How long a pack is offered to one leader after another.
+/// The retry policy of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Tries {
-    /// Until somebody answers: a repetition is harmless.
+enum Retry {
+    /// Retry until a leader responds, because the commands are idempotent.
     UntilAnswered,
-    /// Until it may have been written: then whoever asked is told that no answer came, since a
-    /// repetition could take effect a second time.
+    /// Stop with an error once the batch may have been written, because a retry could apply it
+    /// twice.
     UntilSent,
 }
 
-async fn commit(shell: &Shell, pack: Vec<Proposal>, tries: Tries) {
-    if pack.is_empty() {
+async fn commit(ctx: &Context, batch: Vec<Proposal>, retry: Retry) {
+    if batch.is_empty() {
         return;
     }
-    let by = pack.iter().map(|p| p.by).max().unwrap_or_else(Instant::now);
+    let deadline = batch
+        .iter()
+        .map(|p| p.deadline)
+        .max()
+        .unwrap_or_else(Instant::now);
     let (commands, replies): (Vec<_>, Vec<_>) =
-        pack.into_iter().map(|p| (p.command, p.reply)).unzip();
-    shell.counters.packs.fetch_add(1, Ordering::Relaxed);
-    shell
-        .counters
+        batch.into_iter().map(|p| (p.command, p.reply)).unzip();
+    ctx.counters.packs.fetch_add(1, Ordering::Relaxed);
+    ctx.counters
         .commands
         .fetch_add(replies.len() as u64, Ordering::Relaxed);
-    // A reply that nobody waits for any more is no error.
-    match write(shell, Pack(commands), by, tries).await {
+    // The proposer may have stopped waiting, so send errors are ignored.
+    match write(ctx, Batch(commands), deadline, retry).await {
         Ok(answers) => {
             for (reply, answer) in replies.into_iter().zip(answers) {
                 let _ = reply.send(Ok(answer));
@@ -202,91 +203,91 @@ async fn commit(shell: &Shell, pack: Vec<Proposal>, tries: Tries) {
     }
 }
 
-/// Writes a pack through whoever leads.
+/// Writes a batch through the current leader.
 async fn write(
-    shell: &Shell,
-    pack: Pack,
-    by: Instant,
-    tries: Tries,
+    ctx: &Context,
+    batch: Batch,
+    deadline: Instant,
+    retry: Retry,
 ) -> Result<Vec<Answer>, LedgerError> {
-    // Where another is known to lead, it is asked first.
-    let mut leads_elsewhere = shell.leader().is_some_and(|l| l.node != shell.me.node);
+    // Try a known remote leader first.
+    let mut has_remote_leader = ctx.leader().is_some_and(|l| l.node != ctx.me.node);
     loop {
-        let mut here: Result<(), LedgerError> = Err(shell.no_leader());
+        let mut local: Result<(), LedgerError> = Err(ctx.no_leader());
         let mut may_be_written = false;
-        if !shell.role.stepping_down.load(Ordering::Relaxed) && !leads_elsewhere {
-            match shell.running() {
+        if !ctx.role.stepping_down.load(Ordering::Relaxed) && !has_remote_leader {
+            match ctx.running() {
                 Ok(running) => {
-                    // Who loses the lead with the pack in its log does not know what becomes of it.
-                    may_be_written = shell.leads();
-                    match write_locally(shell, &running.raft, &pack, by).await {
+                    // If leadership is lost after the append, the batch's outcome is unknown.
+                    may_be_written = ctx.leads();
+                    match write_locally(ctx, &running.raft, &batch, deadline).await {
                         Ok(Some(answers)) => return Ok(answers),
                         Ok(None) => {}
-                        Err(e) => here = Err(e),
+                        Err(e) => local = Err(e),
                     }
-                    may_be_written |= shell.leads();
+                    may_be_written |= ctx.leads();
                 }
-                Err(e) => here = Err(e),
+                Err(e) => local = Err(e),
             }
         }
-        if may_be_written && tries == Tries::UntilSent {
-            return Err(here.err().unwrap_or_else(|| shell.no_leader()));
+        if may_be_written && retry == Retry::UntilSent {
+            return Err(local.err().unwrap_or_else(|| ctx.no_leader()));
         }
-        if shell.is_stopping() {
+        if ctx.is_stopping() {
             return Err(LedgerError::Stopping);
         }
-        match forward(shell, &pack, by).await {
+        match forward(ctx, &batch, deadline).await {
             Forwarded::Answered(answers) => return Ok(answers),
-            Forwarded::Lost if tries == Tries::UntilSent => return Err(shell.no_leader()),
-            Forwarded::Lost | Forwarded::NotTaken => {}
+            Forwarded::Lost if retry == Retry::UntilSent => return Err(ctx.no_leader()),
+            Forwarded::Lost | Forwarded::NotAccepted => {}
         }
-        leads_elsewhere = false;
-        // A disk that takes nothing here says so at once where nobody else can write either.
-        if let Err(e @ LedgerError::Storage(_)) = here
-            && shell.group().voters.len() <= 1
+        has_remote_leader = false;
+        // A sole voter reports a disk error immediately, because no other node can write.
+        if let Err(e @ LedgerError::Storage(_)) = local
+            && ctx.group().voters.len() <= 1
         {
             return Err(e);
         }
-        let pause = AGAIN.mul_f64(0.5 + crate::clock::jitter());
-        if Instant::now() + pause >= by {
-            return Err(shell.no_leader());
+        let delay = RETRY_DELAY.mul_f64(0.5 + crate::clock::jitter());
+        if Instant::now() + delay >= deadline {
+            return Err(ctx.no_leader());
         }
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(delay).await;
     }
 }
 
-/// Verifies the signatures while the disks work: what applies the pack finds it done. What does not
-/// hold is refused by whoever applies it.
-fn verify_early(pack: &Pack) {
-    let entries: Vec<Signed> = pack.0.iter().filter_map(|c| c.entry().cloned()).collect();
-    if entries.len() > FEW_SIGNATURES {
+/// Verifies signatures while the disks sync, so that applying the batch finds the results cached.
+/// The state machine refuses invalid ones.
+fn verify_early(batch: &Batch) {
+    let entries: Vec<Signed> = batch.0.iter().filter_map(|c| c.entry().cloned()).collect();
+    if entries.len() > MAX_INLINE_SIGNATURES {
         tokio::task::spawn_blocking(move || Signed::verify_batch(entries.iter()));
         return;
     }
     tokio::spawn(async move {
-        // First the disk and the others get their work.
-        for _ in 0..TURNS_FOR_OTHERS {
+        // Let the log write and replication start first.
+        for _ in 0..YIELD_COUNT {
             tokio::task::yield_now().await;
         }
         Signed::verify_batch(entries.iter());
     });
 }
 
-/// Nothing if this node does not lead.
+/// Writes a batch to the local Raft instance. Returns `None` if this node is not the leader.
 async fn write_locally(
-    shell: &Shell,
+    ctx: &Context,
     raft: &Raft,
-    pack: &Pack,
-    by: Instant,
+    batch: &Batch,
+    deadline: Instant,
 ) -> Result<Option<Vec<Answer>>, LedgerError> {
-    if shell.leads() {
-        shell.has_room()?;
-        verify_early(pack);
+    if ctx.leads() {
+        ctx.check_free_space()?;
+        verify_early(batch);
     }
-    match timeout_at(by, removals::write(shell, raft, pack.clone())).await {
-        Err(_) => Err(shell.no_leader()),
+    match timeout_at(deadline, removals::write(ctx, raft, batch.clone())).await {
+        Err(_) => Err(ctx.no_leader()),
         Ok(Ok(answers)) => Ok(Some(answers)),
-        Ok(Err(RaftError::Fatal(e))) => Err(shell.fatal(&e)),
+        Ok(Err(RaftError::Fatal(e))) => Err(ctx.fatal(&e)),
         Ok(Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(e)))) => {
             Err(LedgerError::Storage(e.to_string()))
         }
@@ -294,59 +295,58 @@ async fn write_locally(
     }
 }
 
-/// What became of a pack that was sent to another node.
+/// The outcome of forwarding a batch.
 enum Forwarded {
-    /// It was written.
+    /// The batch was written.
     Answered(Vec<Answer>),
-    /// Nobody took it.
-    NotTaken,
-    /// No answer came: it may have been written.
+    /// The batch was not accepted.
+    NotAccepted,
+    /// No response arrived, so the batch may have been written.
     Lost,
 }
 
-async fn forward(shell: &Shell, pack: &Pack, by: Instant) -> Forwarded {
-    let Some(leader) = shell.leader().filter(|l| l.node != shell.me.node) else {
-        return Forwarded::NotTaken;
+async fn forward(ctx: &Context, batch: &Batch, deadline: Instant) -> Forwarded {
+    let Some(leader) = ctx.leader().filter(|l| l.node != ctx.me.node) else {
+        return Forwarded::NotAccepted;
     };
-    // What a leader's clock said before it lost the lead is not for the next one.
-    let (allowed, refused) = pack
+    // Expiries from this node's time as leader must not reach the next leader.
+    let (allowed, refused) = batch
         .clone()
-        .sorted(|c| crate::ledger::may_forward(&shell.me.node, c));
+        .partition(|c| crate::ledger::may_forward(&ctx.me.node, c));
     if allowed.0.is_empty() {
-        return Forwarded::Answered(Pack::joined(vec![], &refused));
+        return Forwarded::Answered(Batch::merge_refusals(vec![], &refused));
     }
-    let asked = allowed.0.len();
+    let count = allowed.0.len();
     let request = Request::Propose(allowed);
-    let timeout = by
+    let timeout = deadline
         .saturating_duration_since(Instant::now())
-        .min(shell.config.timeouts.forward);
-    let Some(answer) = shell.ask_leader(&leader, &request, timeout).await else {
+        .min(ctx.config.timeouts.forward);
+    let Some(answer) = ctx.call_leader(&leader, &request, timeout).await else {
         return Forwarded::Lost;
     };
     match answer {
-        Ok(Reply::Proposed(answers)) if answers.len() == asked => {
-            Forwarded::Answered(Pack::joined(answers, &refused))
+        Ok(Reply::Proposed(answers)) if answers.len() == count => {
+            Forwarded::Answered(Batch::merge_refusals(answers, &refused))
         }
-        Ok(Reply::NotLeader) => Forwarded::NotTaken,
+        Ok(Reply::NotLeader) => Forwarded::NotAccepted,
         Ok(_) => Forwarded::Lost,
         Err(e) => {
             tracing::debug!(leader = %leader.node.short(), error = %e, "failed to forward commands to the leader");
             match e {
-                AskError::Transport(TransportError::Unreachable { .. }) => Forwarded::NotTaken,
+                RpcFailure::Transport(TransportError::Unreachable { .. }) => Forwarded::NotAccepted,
                 _ => Forwarded::Lost,
             }
         }
     }
 }
 
-/// Writes a pack that a peer forwarded, if this node leads. That it does not is only said of a pack
-/// that was not tried.
-pub(crate) async fn write_here(shell: &Shell, raft: &Raft, pack: Pack) -> Reply {
-    if !shell.leads() {
+/// Writes a batch that a peer forwarded. `NotLeader` guarantees that no write was attempted.
+pub(crate) async fn write_forwarded(ctx: &Context, raft: &Raft, batch: Batch) -> Reply {
+    if !ctx.leads() {
         return Reply::NotLeader;
     }
-    verify_early(&pack);
-    match removals::write(shell, raft, pack).await {
+    verify_early(&batch);
+    match removals::write(ctx, raft, batch).await {
         Ok(answers) => Reply::Proposed(answers),
         Err(RaftError::APIError(_)) => {
             Reply::Unable("leadership was lost during the request".into())
@@ -355,12 +355,12 @@ pub(crate) async fn write_here(shell: &Shell, raft: &Raft, pack: Pack) -> Reply 
     }
 }
 
-impl Shell {
+impl Context {
     pub(crate) fn no_leader(&self) -> LedgerError {
         LedgerError::NoLeader(self.config.timeouts.write.as_millis() as u64)
     }
 
-    /// What a Raft node that stopped means for whoever asked.
+    /// Converts a fatal Raft error into the error for the caller.
     pub(crate) fn fatal(&self, fatal: &Fatal<u64>) -> LedgerError {
         match fatal {
             Fatal::StorageError(e) => LedgerError::Storage(e.to_string()),

@@ -1,11 +1,10 @@
-//! A ledger that goes on from one node's copy: what a stopped node's own files say of a group that
-//! lost its quorum, the rewriting of that group to this node alone, and a new node made of a
-//! backup. All of it is done on files that no node has open; the next start of the node applies
-//! what its log holds and tells the chain.
+//! Disaster recovery: inspects a stopped node's files, makes that node the only voter after a loss
+//! of quorum, or creates a node from a backup. These operations run offline. On its next start, the
+//! node applies its Raft log and records the recovery in the audit log.
 //!
-//! Nothing is taken away. The log gets one more entry, a membership of this node alone, in a term
-//! so much higher that nobody takes an old leader's word for a newer one. So all that the log holds
-//! becomes final, also what was not known to be committed: it may have been acknowledged.
+//! Nothing is deleted. Recovery appends a single-node membership, in a term so high that no former
+//! leader can supersede it. This commits the whole log, including entries not known to be
+//! committed, because they may have been acknowledged.
 
 mod files;
 mod survey;
@@ -14,85 +13,85 @@ pub use survey::{Place, Survey, survey};
 
 use crate::ConsensusError;
 use crate::chain_store::ChainStore;
+use crate::context::Context;
 use crate::mirror::Copy;
-use crate::shell::Shell;
 use crate::store::{self, StoreError, log::LogStore, machine, write_file};
 use crate::types::{LogEntry, LogId, Peer, Vote};
 use hale_audit::recovery::{Cause, Recovery};
 use hale_model::ledger::{Answer, Command, Refusal};
 use hale_model::{Digest, HostName, Keypair, NodeId, Timestamp};
-use openraft::{CommittedLeaderId, EntryPayload, Membership as Seats};
+use openraft::{CommittedLeaderId, EntryPayload, Membership as RaftMembership};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use survey::Opened;
 
-/// By so much the term rises: more elections than any cluster holds.
-pub(crate) const LEAP: u64 = 1 << 20;
-/// The file that is kept until the chain tells of the recovery.
+/// The term increase of a recovery, which exceeds any realistic number of elections.
+pub(crate) const RECOVERY_GAP: u64 = 1 << 20;
+/// The file that marks a recovery until it is in the audit log.
 const MARKER: &str = "recovered.json";
 
-/// Whether a recovery lies between two terms: no two elections are so far apart.
-pub(crate) const fn is_between(older: u64, newer: u64) -> bool {
-    newer.saturating_sub(older) >= LEAP / 2
+/// Returns whether two terms are so far apart that a recovery must lie between them.
+pub(crate) const fn spans_recovery(older: u64, newer: u64) -> bool {
+    newer.saturating_sub(older) >= RECOVERY_GAP / 2
 }
 
-/// Why a ledger can't be recovered.
+/// The reason why a ledger cannot be recovered.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
-    /// The files.
+    /// The stored state is unusable.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// There is no log.
+    /// The node has no Raft log.
     #[error(
         "{0} has no Raft log: this node is outside the Raft group. Run `hale recover` on a \
          former voter or learner (as listed by `hale voters`), or `hale restore` with a backup"
     )]
     Outside(PathBuf),
-    /// Its log is old.
+    /// The node left the Raft group, so its log is stale.
     #[error(
         "this node's log shows that it left the Raft group; run `hale recover` on one of these \
          members: {0}"
     )]
     Unseated(String),
-    /// It was taken off the roster.
+    /// The node was removed from the roster.
     #[error("this node was removed from the cluster and cannot recover it")]
     Removed,
-    /// Nobody else has a vote.
+    /// The node is already the only voter.
     #[error(
         "this node is the only voter, so no recovery is needed; start it with `hale node` and \
          other voters are added automatically"
     )]
     Alone,
-    /// The directory is somebody's.
+    /// The directory already contains a ledger.
     #[error("{0} already contains a ledger; restore into an empty directory")]
     Occupied(PathBuf),
-    /// The state can't be gone on from.
+    /// The backup's state does not admit this node.
     #[error("this node cannot resume from the backup's state")]
     Refused(#[source] Refusal),
 }
 
-/// What was done.
+/// The result of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Recovered {
-    /// What the chain will tell.
+    /// The record that will be written to the audit log.
     pub told: Recovery,
     /// The entry that makes this node the only voter.
     pub at: Place,
 }
 
-/// What is kept until the chain tells.
+/// The contents of the marker file.
 #[derive(Debug, Serialize, Deserialize)]
 struct Marker {
     told: Recovery,
     at: Place,
 }
 
-/// Rewrites the group of a stopped node to that node alone. Its next start elects it.
+/// Makes a stopped node the only member of its group. It becomes leader on its next start.
 ///
 /// # Errors
-/// If the files are in use, damaged, or not those of a node of a larger group. Nothing has changed
-/// then, unless the disk failed: it may be done again.
+/// Fails if the files are in use, are damaged, or do not belong to a member of a larger group. Only
+/// a disk failure can leave changes behind, and a retry is safe.
 pub fn recover(
     dir: &Path,
     key: &Keypair,
@@ -101,12 +100,12 @@ pub fn recover(
     at: Timestamp,
 ) -> Result<Recovered, RecoveryError> {
     let opened = Opened::open(dir, key.node_id(), cluster, chain)?;
-    let done = go_on(dir, key, cluster, &opened, at);
+    let result = recover_opened(dir, key, cluster, &opened, at);
     opened.close();
-    done
+    result
 }
 
-fn go_on(
+fn recover_opened(
     dir: &Path,
     key: &Keypair,
     cluster: u64,
@@ -125,7 +124,7 @@ fn go_on(
         .clone()
         .find(|p| p.node == me)
         .map(|p| p.addr.clone());
-    let told = Recovery {
+    let record = Recovery {
         node: me,
         host: host.clone(),
         cluster: format!("{cluster:016x}"),
@@ -141,33 +140,38 @@ fn go_on(
         node: me,
         addr: addr.unwrap_or_default(),
     };
-    let place = Place {
-        term: survey.highest_term.saturating_add(LEAP),
+    let position = Place {
+        term: survey.highest_term.saturating_add(RECOVERY_GAP),
         index: survey.last.index.saturating_add(1),
     };
-    make_alone(dir, &opened.log, &peer, place, &told)?;
-    Ok(Recovered { told, at: place })
+    make_sole_voter(dir, &opened.log, &peer, position, &record)?;
+    Ok(Recovered {
+        told: record,
+        at: position,
+    })
 }
 
-/// The marker first: what it tells of counts only once the log holds it.
-fn make_alone(
+/// Writes the marker and then the membership entry. The marker is ignored without that entry.
+fn make_sole_voter(
     dir: &Path,
     log: &LogStore,
     me: &Peer,
     at: Place,
-    told: &Recovery,
+    record: &Recovery,
 ) -> Result<(), StoreError> {
     let path = dir.join(MARKER);
-    let told = told.clone();
-    let marker = serde_json::to_vec_pretty(&Marker { told, at });
+    let marker = serde_json::to_vec_pretty(&Marker {
+        told: record.clone(),
+        at,
+    });
     let marker = marker.map_err(|e| StoreError::damaged(&path, e))?;
     write_file(&path, &marker).map_err(StoreError::io(&path))?;
     let raft = me.node.raft_id();
     let entry = LogEntry {
         log_id: log_id(at, raft),
-        payload: EntryPayload::Membership(seats_of(me)),
+        payload: EntryPayload::Membership(sole_voter(me)),
     };
-    // Not yet elected: at its start the node stands for election, and nobody else can.
+    // The vote is uncommitted, so the node holds an uncontested election when it starts.
     let vote = Vote::new(at.term, raft);
     log.continue_with(vote, &entry)
         .map_err(StoreError::io(&dir.join("log")))
@@ -177,40 +181,41 @@ fn log_id(at: Place, raft: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(at.term, raft), at.index)
 }
 
-fn seats_of(me: &Peer) -> Seats<u64, Peer> {
+fn sole_voter(me: &Peer) -> RaftMembership<u64, Peer> {
     let raft = me.node.raft_id();
     let nodes = BTreeMap::from([(raft, me.clone())]);
-    Seats::new(vec![BTreeSet::from([raft])], nodes)
+    RaftMembership::new(vec![BTreeSet::from([raft])], nodes)
 }
 
-/// What a node is made of that goes on from a backup.
+/// The parameters for restoring a node from a backup.
 #[derive(Debug)]
 pub struct Restoring<'a> {
-    /// Where its ledger will be; nothing is there yet.
+    /// The ledger directory, which must not contain a ledger.
     pub dir: &'a Path,
-    /// Its key: a new one, or that of a node of the roster.
+    /// The node's key, either new or from the roster.
     pub key: &'a Keypair,
-    /// Its host.
+    /// The node's host name.
     pub host: HostName,
-    /// Where others will reach it, `host:port`.
+    /// The advertised address, as `host:port`.
     pub addr: String,
-    /// The cluster, as before.
+    /// The ID of the original cluster.
     pub cluster: u64,
     /// The ledger's state.
     pub copy: &'a Copy,
     /// The backup's digest.
     pub backup: Digest,
-    /// When.
+    /// The time of the restore.
     pub at: Timestamp,
 }
 
-/// Makes a node of a backup, whose chain is in place already: a group of its own, with all of the
-/// state. With a new key it takes the place of the whole roster; with the key of a member it takes
-/// that of the group, and those outside may follow it again. They do so by themselves if they know
-/// that member as one of the group; else they join anew, since a member that lies could say the same.
+/// Creates a single-voter node from a backup whose audit log is already in place.
+///
+/// With a new key, the node replaces the whole roster. With a member's key, it replaces only the
+/// Raft group. Other nodes follow it automatically if they knew it as a Raft member; otherwise they
+/// must rejoin, because any member could make the same claim.
 ///
 /// # Errors
-/// If there is a ledger already, the state does not fit the chain, or the disk does not take it.
+/// Fails if a ledger exists, the state does not match the audit log, or a write fails.
 pub fn restore(
     restoring: Restoring<'_>,
     chain: &dyn ChainStore,
@@ -223,18 +228,18 @@ pub fn restore(
     let _lock = store::claim(dir, me, restoring.cluster)?;
     let damaged = |e| StoreError::damaged(dir, e);
     let ledger = copy.ledger().map_err(damaged)?;
-    machine::fits(dir, &ledger, chain)?;
+    machine::check_chain(dir, &ledger, chain)?;
     let group = copy.group.members().map(|p| p.node);
     let lost: BTreeSet<NodeId> = match ledger.is_enrolled(&me) {
         true => group.filter(|n| *n != me).collect(),
         false => ledger.roster().map(|(n, _)| *n).collect(),
     };
-    // Fences are log indices, and only rise: also above what was granted after the backup.
-    let place = Place {
-        term: copy.group.term.saturating_add(LEAP),
-        index: copy.applied.saturating_add(LEAP),
+    // Fencing tokens are log indexes, and must exceed any granted after the backup.
+    let position = Place {
+        term: copy.group.term.saturating_add(RECOVERY_GAP),
+        index: copy.applied.saturating_add(RECOVERY_GAP),
     };
-    let told = Recovery {
+    let record = Recovery {
         node: me,
         host: restoring.host.clone(),
         cluster: format!("{:016x}", restoring.cluster),
@@ -251,43 +256,43 @@ pub fn restore(
         node: me,
         addr: restoring.addr,
     };
-    let before = log_id(place, me.raft_id());
+    let before = log_id(position, me.raft_id());
     files::write_state(dir, ledger.map_err(RecoveryError::Refused)?, before, &peer)?;
     let at = Place {
-        index: place.index.saturating_add(1),
-        ..place
+        index: position.index.saturating_add(1),
+        ..position
     };
     let log = LogStore::open(&dir.join("log"), me.raft_id())?;
-    let made = make_alone(dir, &log, &peer, at, &told);
+    let result = make_sole_voter(dir, &log, &peer, at, &record);
     log.close();
-    made?;
-    Ok(Recovered { told, at })
+    result?;
+    Ok(Recovered { told: record, at })
 }
 
-/// Has the chain tell of a recovery that this node's log goes on from, where it does not yet.
-pub(crate) async fn tell(shell: &Shell) -> Result<(), ConsensusError> {
-    let dir = &shell.config.dir;
+/// Writes a pending recovery to the audit log.
+pub(crate) async fn log_pending(ctx: &Context) -> Result<(), ConsensusError> {
+    let dir = &ctx.config.dir;
     let Some(marker) = files::marker(dir)? else {
         return Ok(());
     };
-    let unable = |e: &dyn std::fmt::Display| ConsensusError::Recovery(e.to_string());
-    let running = shell.running().map_err(|e| unable(&e))?;
-    if !files::holds(&running.log, marker.at).map_err(|e| unable(&e))? {
+    let failed = |e: &dyn std::fmt::Display| ConsensusError::Recovery(e.to_string());
+    let running = ctx.running().map_err(|e| failed(&e))?;
+    if !files::contains_entry(&running.log, marker.at).map_err(|e| failed(&e))? {
         tracing::warn!("a previous recovery did not finish; run `hale recover` again");
-        return Ok(files::forget(dir)?);
+        return Ok(files::remove_marker(dir)?);
     }
-    let told = marker.told;
-    let entry = told.sign(&shell.config.key);
+    let record = marker.told;
+    let entry = record.sign(&ctx.config.key);
     let command = Command::Recovered {
-        by: told.node,
-        lost: told.lost.into_iter().collect(),
+        by: record.node,
+        lost: record.lost.into_iter().collect(),
         entry,
     };
-    let asked = shell.queue.propose(command, shell.config.timeouts.write);
-    match asked.await {
-        Ok(Answer::Refused(refusal)) => return Err(unable(&refusal)),
-        Ok(_) => tracing::warn!(cause = ?told.cause, "ledger recovered from this node's copy"),
-        Err(e) => return Err(unable(&e)),
+    let proposal = ctx.queue.propose(command, ctx.config.timeouts.write);
+    match proposal.await {
+        Ok(Answer::Refused(refusal)) => return Err(failed(&refusal)),
+        Ok(_) => tracing::warn!(cause = ?record.cause, "ledger recovered from this node's copy"),
+        Err(e) => return Err(failed(&e)),
     }
-    Ok(files::forget(dir)?)
+    Ok(files::remove_marker(dir)?)
 }

@@ -1,10 +1,9 @@
-//! What the leader does not write: the removal of a voter without whom no majority could decide
-//! anything. Who is off the roster is shut out at once, but its vote counts until another has taken
-//! its seat.
+//! Refuses to remove a voter that the quorum depends on. A removed node is disconnected
+//! immediately, but counts towards the quorum size until it is replaced.
 
-use crate::shell::Shell;
+use crate::context::Context;
 use crate::store::locked;
-use crate::types::{Pack, Raft};
+use crate::types::{Batch, Raft};
 use hale_model::NodeId;
 use hale_model::ledger::{Answer, Command, Refusal};
 use openraft::error::{ClientWriteError, RaftError};
@@ -13,26 +12,26 @@ use std::sync::Mutex;
 
 type WriteError = RaftError<u64, ClientWriteError<u64, crate::types::Peer>>;
 
-/// Whom this node's removals, on their way to the log, take away: the next one is judged by what
-/// they leave. One whose fate is not known counts until the term ends.
+/// The term and targets of this leader's uncommitted removals, which later checks take into
+/// account. A removal with an unknown outcome counts until the term ends.
 #[derive(Default)]
-pub(crate) struct UnderWay(Mutex<(u64, BTreeSet<NodeId>)>);
+pub(crate) struct PendingRemovals(Mutex<(u64, BTreeSet<NodeId>)>);
 
-/// Who votes, and who of them can be counted on.
+/// The voter sets and their available members.
 struct Votes {
-    /// The voters; both halves while they change.
+    /// The voters, with both configurations during joint consensus.
     sets: Vec<BTreeSet<NodeId>>,
     /// Enrolled and alive.
     live: BTreeSet<NodeId>,
 }
 
 impl Votes {
-    /// Whether a majority of each set is left without these; else how many of how many are.
-    fn without(&self, gone: &BTreeSet<NodeId>) -> Result<(), (u64, u64)> {
+    /// Checks that each set keeps a majority. The error has the remaining and total voters.
+    fn without(&self, removed: &BTreeSet<NodeId>) -> Result<(), (u64, u64)> {
         for set in &self.sets {
             let left = set
                 .iter()
-                .filter(|n| self.live.contains(n) && !gone.contains(n));
+                .filter(|n| self.live.contains(n) && !removed.contains(n));
             let (left, all) = (left.count(), set.len());
             if left <= all / 2 {
                 return Err((left as u64, all as u64));
@@ -46,58 +45,58 @@ impl Votes {
     }
 }
 
-/// Splits a pack into what may be written and the refusals, by their place.
-fn judge(
-    pack: Pack,
+/// Splits a batch into the allowed commands and the refusals, keyed by position.
+fn filter_removals(
+    batch: Batch,
     votes: &Votes,
-    gone: &mut BTreeSet<NodeId>,
-) -> (Pack, BTreeMap<usize, Refusal>) {
+    removed: &mut BTreeSet<NodeId>,
+) -> (Batch, BTreeMap<usize, Refusal>) {
     let mut refused = BTreeMap::new();
     let mut allowed = vec![];
-    for (place, command) in pack.0.into_iter().enumerate() {
+    for (position, command) in batch.0.into_iter().enumerate() {
         if let Command::Remove { node, .. } = command.inner()
             && votes.has(node)
         {
-            let mut then = gone.clone();
-            then.insert(*node);
-            if let Err((left, voters)) = votes.without(&then) {
-                refused.insert(place, Refusal::NoMajority { left, voters });
+            let mut after = removed.clone();
+            after.insert(*node);
+            if let Err((left, voters)) = votes.without(&after) {
+                refused.insert(position, Refusal::NoMajority { left, voters });
                 continue;
             }
-            *gone = then;
+            *removed = after;
         }
         allowed.push(command);
     }
-    (Pack(allowed), refused)
+    (Batch(allowed), refused)
 }
 
-/// Puts each refusal back at its place among the answers.
-fn answered(written: Vec<Answer>, refused: BTreeMap<usize, Refusal>) -> Vec<Answer> {
+/// Inserts each refusal at its position among the responses.
+fn with_refusals(written: Vec<Answer>, refused: BTreeMap<usize, Refusal>) -> Vec<Answer> {
     let mut answers = written;
-    for (place, refusal) in refused {
-        answers.insert(place.min(answers.len()), Answer::Refused(refusal));
+    for (position, refusal) in refused {
+        answers.insert(position.min(answers.len()), Answer::Refused(refusal));
     }
     answers
 }
 
-/// Writes a pack, if this node leads, but for removals that leave no majority: those are refused.
+/// Writes a batch on the leader, refusing removals that would lose the quorum.
 pub(crate) async fn write(
-    shell: &Shell,
+    ctx: &Context,
     raft: &Raft,
-    pack: Pack,
+    batch: Batch,
 ) -> Result<Vec<Answer>, WriteError> {
-    let removed: Vec<NodeId> = pack.0.iter().filter_map(removal_of).collect();
-    if removed.is_empty() || !shell.leads() {
-        return raft.client_write(pack).await.map(|written| written.data);
+    let removed: Vec<NodeId> = batch.0.iter().filter_map(removal_of).collect();
+    if removed.is_empty() || !ctx.leads() {
+        return raft.client_write(batch).await.map(|written| written.data);
     }
-    let (allowed, refused) = shell.judge(raft, pack);
+    let (allowed, refused) = ctx.filter_removals(raft, batch);
     if allowed.0.is_empty() {
-        return Ok(answered(vec![], refused));
+        return Ok(with_refusals(vec![], refused));
     }
     let written = raft.client_write(allowed).await?;
-    // From here on the roster tells.
-    locked(&shell.removals.0).1.retain(|n| !removed.contains(n));
-    Ok(answered(written.data, refused))
+    // The roster now reflects these removals.
+    locked(&ctx.removals.0).1.retain(|n| !removed.contains(n));
+    Ok(with_refusals(written.data, refused))
 }
 
 fn removal_of(command: &Command) -> Option<NodeId> {
@@ -107,10 +106,10 @@ fn removal_of(command: &Command) -> Option<NodeId> {
     }
 }
 
-impl Shell {
-    fn judge(&self, raft: &Raft, pack: Pack) -> (Pack, BTreeMap<usize, Refusal>) {
-        // Held before the roster is read: what is taken out of it meanwhile the roster tells.
-        let mut under_way = locked(&self.removals.0);
+impl Context {
+    fn filter_removals(&self, raft: &Raft, batch: Batch) -> (Batch, BTreeMap<usize, Refusal>) {
+        // Lock before reading the roster, so that a concurrent removal appears in at least one.
+        let mut pending = locked(&self.removals.0);
         let metrics = raft.metrics().borrow().clone();
         let membership = metrics.membership_config.membership();
         let node_of = |id: &u64| membership.get_node(id).map(|p| p.node);
@@ -118,7 +117,7 @@ impl Shell {
         let mut sets: Vec<BTreeSet<NodeId>> = sets
             .map(|half| half.iter().filter_map(node_of).collect())
             .collect();
-        let alive = self.asker.transport.alive();
+        let alive = self.client.transport.alive();
         let is_alive = |node: &NodeId| {
             let known = alive.as_ref();
             *node == self.me.node || known.is_none_or(|a| a.iter().any(|a| a.peer.node == *node))
@@ -138,10 +137,10 @@ impl Shell {
         let can_cosign = cosigners.intersection(&live).count() > cosigners.len() / 2;
         sets.extend(can_cosign.then_some(cosigners));
         let votes = Votes { sets, live };
-        if under_way.0 != metrics.current_term {
-            *under_way = (metrics.current_term, BTreeSet::new());
+        if pending.0 != metrics.current_term {
+            *pending = (metrics.current_term, BTreeSet::new());
         }
-        judge(pack, &votes, &mut under_way.1)
+        filter_removals(batch, &votes, &mut pending.1)
     }
 }
 

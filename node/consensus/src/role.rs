@@ -1,8 +1,8 @@
 //! This node's Raft role, the current leader, and the freshness of the local ledger.
 
+use crate::context::{Context, Running};
 use crate::idle::MAX_IDLE_SILENCE;
-use crate::network::Followed;
-use crate::shell::{Running, Shell};
+use crate::network::LedgerUpdate;
 use crate::store::locked;
 use crate::types::{Group, Peer};
 use crate::{Copy, StateError};
@@ -73,13 +73,13 @@ impl RoleState {
     }
 
     /// Returns the time of the last leader contact.
-    pub(crate) fn heard_at(&self) -> Option<Instant> {
+    pub(crate) fn last_contact_at(&self) -> Option<Instant> {
         *locked(&self.last_contact)
     }
 
     /// Returns the time since the last leader contact, or since startup.
     pub(crate) fn silence(&self) -> Duration {
-        self.heard_at().unwrap_or(self.started).elapsed()
+        self.last_contact_at().unwrap_or(self.started).elapsed()
     }
 }
 
@@ -152,13 +152,13 @@ impl Running {
 }
 
 /// Reads the changes after an index, off the heartbeat threads: they may be the whole state.
-async fn since(running: &Running, after: u64) -> std::io::Result<Followed> {
+async fn since(running: &Running, after: u64) -> std::io::Result<LedgerUpdate> {
     let machine = running.machine.clone();
     let reported = tokio::task::spawn_blocking(move || machine.since(after)).await;
     reported.map_err(std::io::Error::other)?
 }
 
-impl Shell {
+impl Context {
     /// Returns whether this node is a member in contact with the group, so its log is
     /// authoritative.
     pub(crate) fn is_raft_member(&self) -> bool {
@@ -175,14 +175,14 @@ impl Shell {
 
     /// Returns the time without contact after which the leader, or its quorum, counts as lost.
     fn contact_timeout(&self) -> Duration {
-        match self.asker.idle.excuses_silence() {
+        match self.client.idle.excuses_silence() {
             true => MAX_IDLE_SILENCE,
             false => LEADER_CONTACT_TIMEOUT,
         }
     }
 
     /// Returns whether a leader's lease holds on this node.
-    pub(crate) fn hears_leader(&self) -> bool {
+    pub(crate) fn has_leader_lease(&self) -> bool {
         self.has_idle_lease() || self.role.silence() < self.config.timeouts.election_max
     }
 
@@ -229,7 +229,7 @@ impl Shell {
     /// change whenever its result does. In an idle group, sleeps until its next heartbeat instead.
     pub(crate) async fn pause(&self, interval: Duration, is_needed: impl Fn(&Self) -> bool) {
         loop {
-            let mut idle = self.asker.idle.watch();
+            let mut idle = self.client.idle.watch();
             if *idle.borrow_and_update() {
                 // A missed heartbeat ends the idle period.
                 let _ = tokio::time::timeout(MAX_IDLE_SILENCE * 2, idle.changed()).await;
@@ -247,7 +247,7 @@ impl Shell {
     }
 
     /// Returns whether a leader was recently confirmed by a quorum, in contact, or reported.
-    pub(crate) fn is_led(&self) -> bool {
+    pub(crate) fn has_leader(&self) -> bool {
         let alone = self.running().is_ok_and(|r| r.group().voters.len() == 1) && self.leads();
         let is_in_contact = self.age().is_some_and(|age| age < self.contact_timeout());
         alone || is_in_contact || !self.is_raft_member() && self.mirror.is_following(&self.me.node)
@@ -257,7 +257,7 @@ impl Shell {
     pub(crate) fn age(&self) -> Option<Duration> {
         let own = match self.running() {
             Ok(running) if self.leads() => self.since_quorum(&running),
-            Ok(_) if self.is_raft_member() => self.role.heard_at().map(|at| at.elapsed()),
+            Ok(_) if self.is_raft_member() => self.role.last_contact_at().map(|at| at.elapsed()),
             _ => None,
         };
         match (own, self.mirror.age()) {
@@ -270,7 +270,7 @@ impl Shell {
     /// advancing while nothing changes, as on a partitioned leader.
     fn since_quorum(&self, running: &Running) -> Option<Duration> {
         let voters = running.group().voters;
-        let acks = locked(&self.asker.acks);
+        let acks = locked(&self.client.acks);
         let others = voters.iter().filter(|p| p.node != self.me.node);
         let mut ago: Vec<Duration> = others
             .filter_map(|p| acks.get(&p.node).map(Instant::elapsed))
@@ -327,9 +327,9 @@ impl Shell {
         &self,
         after: u64,
         wait: Duration,
-    ) -> std::io::Result<Option<Followed>> {
+    ) -> std::io::Result<Option<LedgerUpdate>> {
         let mut deadline = tokio::time::Instant::now() + wait;
-        let mut idle = self.asker.idle.watch();
+        let mut idle = self.client.idle.watch();
         let mut applied = self.ledger.watch_applied();
         loop {
             let running = self.running().map_err(std::io::Error::other)?;
@@ -369,9 +369,9 @@ impl Shell {
     }
 
     /// Returns whether this node may campaign.
-    pub(crate) fn is_able(&self) -> bool {
+    pub(crate) fn may_campaign(&self) -> bool {
         !self.role.unable.load(Ordering::Relaxed)
             && !self.role.stepping_down.load(Ordering::Relaxed)
-            && self.has_room().is_ok()
+            && self.check_free_space().is_ok()
     }
 }

@@ -1,4 +1,4 @@
-//! The chain in the audit archive's segment files, as the ledger's [`ChainStore`].
+//! Implements [`ChainStore`] on the audit log's segment files.
 
 use crate::chain_store::ChainStore;
 use hale_audit::log::{Options, Segments, Summary};
@@ -11,20 +11,20 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
-/// Segment files that are opened anew after a write failed.
+/// Segment files that are reopened after a failed write.
 pub struct SegmentChain {
     dir: PathBuf,
     options: Options,
-    /// Empty only while they are opened anew, or could not be.
+    /// `None` only during a reopen or after a failed one.
     segments: RwLock<Option<Arc<Segments>>>,
     failed: AtomicBool,
 }
 
 impl SegmentChain {
-    /// Opens the chain in `dir`, or makes an empty one.
+    /// Opens or creates the audit log in `dir`.
     ///
     /// # Errors
-    /// If the directory can't be used, is in use, or holds a damaged chain; the cause tells which.
+    /// Fails if the directory is inaccessible or in use, or the log is damaged.
     pub fn open(dir: &Path, options: Options) -> io::Result<Self> {
         let segments = Segments::open(dir, options).map_err(io::Error::other)?;
         Ok(Self {
@@ -35,11 +35,11 @@ impl SegmentChain {
         })
     }
 
-    /// The segment files themselves: for checkpoints, publishing, sealing. Not to be kept: while
-    /// anyone holds on to them they can't be opened anew after a failure.
+    /// Returns the segment files, for checkpoints, archiving and sealing. Drop the handle promptly,
+    /// because it prevents a reopen after a failure.
     ///
     /// # Errors
-    /// If they failed and were not opened again yet.
+    /// Fails if the files have not been reopened after a failure.
     pub fn segments(&self) -> io::Result<Arc<Segments>> {
         let segments = self.segments.read().unwrap_or_else(PoisonError::into_inner);
         segments
@@ -47,7 +47,7 @@ impl SegmentChain {
             .ok_or_else(|| io::Error::other("the audit log is closed"))
     }
 
-    fn watched<T>(
+    fn track_failure<T>(
         &self,
         result: Result<T, impl Into<Box<dyn std::error::Error + Send + Sync>>>,
     ) -> io::Result<T> {
@@ -60,11 +60,11 @@ impl SegmentChain {
 
 impl ChainStore for SegmentChain {
     fn append(&self, entries: &[Entry]) -> io::Result<()> {
-        self.watched(self.segments()?.append(entries))
+        self.track_failure(self.segments()?.append(entries))
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.watched(self.segments()?.sync())
+        self.track_failure(self.segments()?.sync())
     }
 
     fn len(&self) -> u64 {
@@ -120,6 +120,6 @@ impl ChainStore for SegmentChain {
     }
 
     fn append_pruned(&self, summary: &Summary) -> io::Result<()> {
-        self.watched(self.segments()?.append_pruned(summary))
+        self.track_failure(self.segments()?.append_pruned(summary))
     }
 }

@@ -1,12 +1,12 @@
-//! What this node answers its peers: Raft's requests, stretches of the chain, forwarded commands.
+//! Handles requests from peers: Raft RPCs, audit log reads and forwarded commands.
 
 use crate::bulk_reads::MAX_ENTRIES;
+use crate::context::{Context, Running};
 use crate::ledger::{Ledger, may_forward};
-use crate::network::{self, AskError, Lane, Reply, Request};
-use crate::proposer::write_here;
-use crate::shell::{Running, Shell};
+use crate::network::{self, Lane, Reply, Request, RpcFailure};
+use crate::proposer::write_forwarded;
 use crate::store::{blocking, locked};
-use crate::types::{Pack, Peer, SnapshotMeta, Types, Vote};
+use crate::types::{Batch, Peer, SnapshotMeta, Types, Vote};
 use crate::{strict_signatures, voter_filter};
 use hale_audit::log::Summary;
 use hale_model::NodeId;
@@ -21,22 +21,22 @@ use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The largest snapshot taken from a peer, in bytes.
+/// The largest snapshot accepted from a peer, in bytes.
 const MAX_SNAPSHOT_BYTES: usize = 64 << 20;
 const ENTRIES_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A peer's response to a request for audit entries.
-enum Stretch {
+enum AuditRange {
     Entries(Vec<Entry>),
     Pruned(Summary),
 }
 
-/// A snapshot on its way in.
+/// A partially received snapshot.
 #[derive(Default)]
 pub(crate) struct Inbound(Mutex<Option<(String, Vec<u8>)>>);
 
-impl Shell {
-    /// Answers a frame from an authenticated peer. Whatever the bytes are, there is an answer.
+impl Context {
+    /// Handles a frame from an authenticated peer. Malformed input also gets a response.
     pub(crate) async fn serve(&self, from: NodeId, frame: &[u8]) -> Vec<u8> {
         let cluster = self.config.cluster;
         let reply = match network::parse_request(cluster, frame) {
@@ -51,32 +51,32 @@ impl Shell {
             Ok(running) => running,
             Err(e) => return Reply::Unable(e.to_string()),
         };
-        if let Err(why) = self.may_say(&running, &from, &request) {
+        if let Err(why) = self.authorize(&running, &from, &request) {
             let node = from.short();
             self.counters.refused.fetch_add(1, Ordering::Relaxed);
             tracing::warn!(%node, why, "rejected a Raft request");
             return Reply::Unable(format!("refused: node {node} {why}"));
         }
-        let unable = |e: &dyn std::error::Error| Reply::Unable(e.to_string());
+        let failed = |e: &dyn std::error::Error| Reply::Unable(e.to_string());
         match request {
             Request::Append(rpc) => match running.raft.append_entries(rpc).await {
                 Ok(reply) => {
                     if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
                         self.role.record_leader_contact();
-                        self.asker.idle.leave();
+                        self.client.idle.leave();
                     }
                     Reply::Append(reply)
                 }
-                Err(e) => unable(&e),
+                Err(e) => failed(&e),
             },
             Request::Vote(rpc) => running
                 .raft
                 .vote(rpc)
                 .await
-                .map_or_else(|e| unable(&e), Reply::Vote),
-            Request::Snapshot(rpc) => self.take_snapshot(&running, rpc).await,
+                .map_or_else(|e| failed(&e), Reply::Vote),
+            Request::Snapshot(rpc) => self.receive_snapshot(&running, rpc).await,
             Request::Entries(first, end) => self.serve_entries(from, first, end).await,
-            Request::Propose(pack) => self.take_proposal(&running, from, pack).await,
+            Request::Propose(batch) => self.serve_proposal(&running, from, batch).await,
             Request::ReadIndex => match running.raft.get_read_log_id().await {
                 Ok((read, _)) => Reply::ReadIndex(read.map(|id| id.index)),
                 Err(_) => Reply::NotLeader,
@@ -92,7 +92,7 @@ impl Shell {
                 self.wake();
                 Reply::Taken
             }
-            Request::TakeOver if !self.is_able() => {
+            Request::TakeOver if !self.may_campaign() => {
                 Reply::Unable("this node cannot become leader now".into())
             }
             Request::TakeOver => {
@@ -115,8 +115,8 @@ impl Shell {
         }
     }
 
-    /// What only a leader or a candidate says must come from one who may be one, in its own name.
-    fn may_say(
+    /// Checks that a leader's or candidate's message comes from a voter and carries its own vote.
+    fn authorize(
         &self,
         running: &Running,
         from: &NodeId,
@@ -143,29 +143,28 @@ impl Shell {
         Ok(())
     }
 
-    /// Writes what a peer forwards, as far as it may say so: in its own name, and not what only the
-    /// leader's clock decides.
-    async fn take_proposal(&self, running: &Running, from: NodeId, pack: Pack) -> Reply {
+    /// Writes the forwarded commands that the peer is authorized to send, and refuses the others.
+    async fn serve_proposal(&self, running: &Running, from: NodeId, batch: Batch) -> Reply {
         if self.role.stepping_down.load(Ordering::Relaxed) {
             return Reply::NotLeader;
         }
-        if let Err(e) = self.has_room() {
+        if let Err(e) = self.check_free_space() {
             return Reply::Unable(e.to_string());
         }
-        if !strict_signatures::agree(&pack).await {
+        if !strict_signatures::agree(&batch).await {
             self.counters.refused.fetch_add(1, Ordering::Relaxed);
-            return Reply::Proposed(vec![Answer::Refused(Refusal::BadSignature); pack.0.len()]);
+            return Reply::Proposed(vec![Answer::Refused(Refusal::BadSignature); batch.0.len()]);
         }
         let has_expired = |c: &Command| {
             matches!(c, Command::As(_))
                 && self
                     .ledger
                     .read()
-                    .has_expired_proof(c, crate::shell::wall_clock())
+                    .has_expired_proof(c, crate::context::wall_clock())
         };
-        let (allowed, refused) = pack.sorted(|c| may_forward(&from, c) && !has_expired(c));
+        let (allowed, refused) = batch.partition(|c| may_forward(&from, c) && !has_expired(c));
         if refused.is_empty() {
-            return write_here(self, &running.raft, allowed).await;
+            return write_forwarded(self, &running.raft, allowed).await;
         }
         let name = from.short();
         let count = refused.len() as u64;
@@ -177,31 +176,32 @@ impl Shell {
         );
         let written = match allowed.0.is_empty() {
             true => Reply::Proposed(vec![]),
-            false => write_here(self, &running.raft, allowed).await,
+            false => write_forwarded(self, &running.raft, allowed).await,
         };
         match written {
-            Reply::Proposed(answers) => Reply::Proposed(Pack::joined(answers, &refused)),
+            Reply::Proposed(answers) => Reply::Proposed(Batch::merge_refusals(answers, &refused)),
             other => other,
         }
     }
 
-    /// Collects a snapshot's pieces; with the last one the missing stretch of the chain is fetched
-    /// from the sender, and only then the snapshot is installed.
-    async fn take_snapshot(&self, running: &Running, rpc: InstallSnapshotRequest<Types>) -> Reply {
-        let whole = match self.inbound.piece(&rpc) {
+    /// Collects a snapshot's chunks. After the last one, fetches the missing audit log entries from
+    /// the sender before installing the snapshot.
+    async fn receive_snapshot(
+        &self,
+        running: &Running,
+        rpc: InstallSnapshotRequest<Types>,
+    ) -> Reply {
+        let data = match self.inbound.add_chunk(&rpc) {
             Ok(None) => return Reply::Snapshot(Ok(InstallSnapshotResponse { vote: rpc.vote })),
-            Ok(Some(whole)) => whole,
+            Ok(Some(data)) => data,
             Err(e) => return Reply::Snapshot(Err(e)),
         };
-        if let Err(e) = self
-            .fetch_chain(running, &rpc.meta, &rpc.vote, &whole)
-            .await
-        {
+        if let Err(e) = self.fetch_chain(running, &rpc.meta, &rpc.vote, &data).await {
             return Reply::Unable(e);
         }
         let snapshot = Snapshot {
             meta: rpc.meta,
-            snapshot: Box::new(Cursor::new(whole)),
+            snapshot: Box::new(Cursor::new(data)),
         };
         match running.raft.install_full_snapshot(rpc.vote, snapshot).await {
             Ok(reply) => Reply::Snapshot(Ok(reply.into())),
@@ -224,12 +224,14 @@ impl Shell {
         while self.chain.len() < tip.entries {
             let sender = sender.ok_or("the snapshot's sender is not a member of its group")?;
             let from = self.chain.len();
-            let filled = match self.ask_entries(sender, from, tip.entries).await {
-                Ok(Stretch::Entries(entries)) if entries.is_empty() => {
+            let filled = match self.fetch_entries(sender, from, tip.entries).await {
+                Ok(AuditRange::Entries(entries)) if entries.is_empty() => {
                     return Err(format!("the sender does not have audit log entry {from}"));
                 }
-                Ok(Stretch::Entries(entries)) => running.machine.fill_chain(&entries),
-                Ok(Stretch::Pruned(summary)) => blocking(|| running.machine.fill_pruned(&summary)),
+                Ok(AuditRange::Entries(entries)) => running.machine.fill_chain(&entries),
+                Ok(AuditRange::Pruned(summary)) => {
+                    blocking(|| running.machine.fill_pruned(&summary))
+                }
                 Err(e) => return Err(e.to_string()),
             };
             filled.map_err(|e| e.to_string())?;
@@ -237,28 +239,33 @@ impl Shell {
         Ok(())
     }
 
-    async fn ask_entries(&self, of: &Peer, from: u64, to: u64) -> Result<Stretch, AskError> {
+    async fn fetch_entries(
+        &self,
+        peer: &Peer,
+        from: u64,
+        to: u64,
+    ) -> Result<AuditRange, RpcFailure> {
         let request = Request::Entries(from, to.min(from + MAX_ENTRIES));
         let reply = self
-            .asker
-            .ask(of, Lane::Bulk, &request, ENTRIES_TIMEOUT)
+            .client
+            .ask(peer, Lane::Bulk, &request, ENTRIES_TIMEOUT)
             .await?;
-        let stretch = match reply {
+        let range = match reply {
             Reply::Entries(entries) => entries
                 .iter()
                 .map(|e| Entry::from_bytes(e).ok())
                 .collect::<Option<_>>()
-                .map(Stretch::Entries),
-            Reply::Pruned(summary) => Summary::from_bytes(&summary).ok().map(Stretch::Pruned),
+                .map(AuditRange::Entries),
+            Reply::Pruned(summary) => Summary::from_bytes(&summary).ok().map(AuditRange::Pruned),
             _ => None,
         };
-        stretch.ok_or(AskError::Unexpected)
+        range.ok_or(RpcFailure::Unexpected)
     }
 }
 
 impl Inbound {
-    /// The whole snapshot, once its last piece is there.
-    fn piece(
+    /// Adds a chunk, and returns the snapshot once it is complete.
+    fn add_chunk(
         &self,
         rpc: &InstallSnapshotRequest<Types>,
     ) -> Result<Option<Vec<u8>>, InstallSnapshotError> {
@@ -267,12 +274,12 @@ impl Inbound {
             *inbound = Some((rpc.meta.snapshot_id.clone(), vec![]));
         }
         let id = &rpc.meta.snapshot_id;
-        let fits = |(known, data): &&mut (String, Vec<u8>)| {
+        let is_next = |(known, data): &&mut (String, Vec<u8>)| {
             known == id
                 && data.len() as u64 == rpc.offset
                 && data.len() + rpc.data.len() <= MAX_SNAPSHOT_BYTES
         };
-        let Some((_, data)) = inbound.as_mut().filter(fits) else {
+        let Some((_, data)) = inbound.as_mut().filter(is_next) else {
             let segment = |offset| SnapshotSegmentId {
                 id: id.clone(),
                 offset,
@@ -289,7 +296,7 @@ impl Inbound {
     }
 }
 
-/// In whose name a request speaks.
+/// Returns the vote that a request carries.
 fn vote_of(request: &Request) -> Option<Vote> {
     match request {
         Request::Append(rpc) => Some(rpc.vote),

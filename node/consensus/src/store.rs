@@ -1,12 +1,10 @@
-//! The cluster's state on disk: the Raft log (`log`, on the write-ahead log of `wal`), the applied state
-//! (`state`, in a `sled_dir`), the newest snapshot (`snapshot`), and the state machine that ties
-//! them to the chain (`machine`).
+//! Persistent state: the Raft log (`log`, on `wal`), the applied state (`state`, in a `sled_dir`),
+//! the newest snapshot (`snapshot`), and the state machine that feeds the audit log (`machine`).
 //!
-//! The log is what makes a command durable: nothing is acknowledged before its entry is on the
-//! log's disk. What is applied lives in memory and is stored at checkpoints, in this order: the
-//! chain is synced, then the state is written and synced. So the state on disk is never ahead of
-//! the chain, the log is never purged past the state, and a crash costs the re-application of the
-//! log's end, which makes the very same entries again.
+//! A command is acknowledged only once it is durable in the Raft log. The applied state lives in
+//! memory and is stored at checkpoints, after the audit log is synced. The stored state is
+//! therefore never ahead of the audit log, and the Raft log is never purged past it. After a crash,
+//! replaying the Raft log's tail reproduces the same entries.
 
 pub(crate) mod log;
 pub(crate) mod machine;
@@ -28,25 +26,25 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-/// Why the cluster's state on disk can't be used. Each says which file and what to do.
+/// An error in the persistent state. Each message names the file and the remedy.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The directory can't be used at all.
+    /// A file or directory is inaccessible.
     #[error("cannot access {path}; check its owner and the free disk space")]
     Io {
-        /// Where.
+        /// The affected path.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// Another process has it open.
+    /// Another process has locked the directory.
     #[error("{path} is in use by another process; stop the other `hale node` first")]
     InUse {
-        /// Where.
+        /// The directory.
         path: PathBuf,
     },
-    /// It belongs to another node or cluster.
+    /// The directory belongs to another node or cluster.
     #[error(
         "{path} belongs to {found}, but this is {expected}; start with the key and \
          configuration that created it, or with an empty data directory"
@@ -54,17 +52,17 @@ pub enum StoreError {
     Foreign {
         /// The marker file.
         path: PathBuf,
-        /// Whose it is.
+        /// The recorded owner.
         found: String,
-        /// Who opens it.
+        /// This node and its cluster.
         expected: String,
     },
-    /// A newer binary wrote it.
+    /// The data was written by a newer binary.
     #[error("{path} has format `{found}`, but this binary supports `{FORMAT}`; use a newer binary")]
     Newer {
         /// The marker file.
         path: PathBuf,
-        /// What it says.
+        /// The recorded format.
         found: String,
     },
     /// The Raft log has the format of a release before 0.5.0.
@@ -76,26 +74,26 @@ pub enum StoreError {
         /// The log directory.
         path: PathBuf,
     },
-    /// What is there was changed after it was written.
+    /// The data is corrupt.
     #[error(
         "{path} is damaged ({what}). The node will not start, to avoid losing acknowledged \
          writes. Restore the data directory from a backup, or move it away and join as a new \
          node; keep the damaged files for `hale audit verify`"
     )]
     Damaged {
-        /// Which file or directory.
+        /// The affected path.
         path: PathBuf,
-        /// What was found.
+        /// A description of the damage.
         what: String,
     },
-    /// The chain can't be used.
+    /// The audit log is inaccessible.
     #[error("cannot access the audit log")]
     Chain {
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// The chain and the ledger's state don't belong together.
+    /// The audit log does not match the ledger's state.
     #[error(
         "the audit log does not match {path} ({what}). The node will not start, to avoid \
          losing acknowledged writes. Restore the whole data directory from a single backup"
@@ -103,7 +101,7 @@ pub enum StoreError {
     ChainMismatch {
         /// The ledger's directory.
         path: PathBuf,
-        /// What was found.
+        /// A description of the mismatch.
         what: String,
     },
 }
@@ -126,10 +124,10 @@ impl StoreError {
 
 pub(crate) const FORMAT: &str = "hale consensus 2";
 /// The marker of releases before 0.5.0. Their log files are rejected when the log is opened.
-const FORMAT_BEFORE: &str = "hale consensus 1";
+const PREVIOUS_FORMAT: &str = "hale consensus 1";
 
-/// Makes the directory, or checks that it is this node's, of this cluster, of a known format. It is
-/// in use until the file that is given back is dropped.
+/// Creates the directory, or checks its node, cluster and format. The directory stays locked until
+/// the returned file is dropped.
 pub(crate) fn claim(dir: &Path, node: NodeId, cluster: u64) -> Result<File, StoreError> {
     fs::create_dir_all(dir).map_err(StoreError::io(dir))?;
     let path = dir.join("LOCK");
@@ -155,7 +153,7 @@ pub(crate) fn claim(dir: &Path, node: NodeId, cluster: u64) -> Result<File, Stor
         .trim_end()
         .split_once('\n')
         .unwrap_or((text.trim(), ""));
-    if format != FORMAT && format != FORMAT_BEFORE {
+    if format != FORMAT && format != PREVIOUS_FORMAT {
         let found = format.chars().take(40).collect();
         return Err(StoreError::Newer { path, found });
     }
@@ -167,46 +165,46 @@ pub(crate) fn claim(dir: &Path, node: NodeId, cluster: u64) -> Result<File, Stor
             expected: mine,
         });
     }
-    if format == FORMAT_BEFORE {
-        // From here on an older binary says that it is older.
+    if format == PREVIOUS_FORMAT {
+        // Upgrade the marker, so that older binaries refuse the directory.
         let text = format!("{FORMAT}\n{mine}\n");
         write_file(&path, text.as_bytes()).map_err(StoreError::io(&path))?;
     }
     Ok(lock)
 }
 
-/// Writes a file so that after a crash either the old or the new one is there, whole.
+/// Replaces a file atomically and durably.
 pub(crate) fn write_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let Some(dir) = path.parent() else {
         return Err(io::ErrorKind::InvalidInput.into());
     };
-    write_by(&path.with_extension("new"), path, bytes)?;
+    write_via(&path.with_extension("new"), path, bytes)?;
     File::open(dir)?.sync_all()
 }
 
-/// As [`write_file`], by way of `new`, which is on the same disk; the directory is not synced.
-pub(crate) fn write_by(new: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
+/// Like [`write_file`], through `new` on the same file system, but does not sync the directory.
+pub(crate) fn write_via(new: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut file = File::create(new)?;
     io::Write::write_all(&mut file, bytes)?;
     file.sync_all()?;
     fs::rename(new, path)
 }
 
-/// Runs what computes for long or waits for the disk, so that other tasks of these threads go on.
+/// Runs blocking work without stalling the runtime's other tasks.
 pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|threads| threads.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
-        // Nothing else runs here, or there is no other thread.
+        // There is no runtime, or no other thread to move its tasks to.
         _ => work(),
     }
 }
 
-/// A lock whose holder panicked is still a lock: the state behind it is checked when it is loaded.
+/// Locks a mutex and ignores poisoning. The guarded state is validated when it is loaded.
 pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// As openraft wants it: any storage error stops this Raft node.
+/// Builds an openraft storage error, which stops the Raft instance.
 pub(crate) fn fatal(
     subject: ErrorSubject<u64>,
     verb: ErrorVerb,

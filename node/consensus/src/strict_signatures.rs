@@ -2,19 +2,19 @@
 //! accepts some signatures that an auditor's OpenSSL rejects. Only their signer can make those, so
 //! they are stopped before they reach the log.
 
-use crate::proposer::FEW_SIGNATURES;
-use crate::types::Pack;
+use crate::proposer::MAX_INLINE_SIGNATURES;
+use crate::types::Batch;
 use hale_model::ledger::{Command, Signed};
 use tokio::task::JoinSet;
 
-/// The number of threads that share a pack. The write waits for them.
+/// The number of threads that share a batch. The write waits for them.
 const THREADS: usize = 2;
 
-/// Returns whether the state machine and OpenSSL agree on every signature in a pack.
-pub(crate) async fn agree(pack: &Pack) -> bool {
+/// Returns whether the state machine and OpenSSL agree on every signature in a batch.
+pub(crate) async fn agree(batch: &Batch) -> bool {
     let agrees = |entry: &Signed| entry.verify_strictly().is_ok() || entry.verify().is_err();
-    let entries: Vec<&Signed> = pack.0.iter().filter_map(Command::entry).collect();
-    if entries.len() <= FEW_SIGNATURES {
+    let entries: Vec<&Signed> = batch.0.iter().filter_map(Command::entry).collect();
+    if entries.len() <= MAX_INLINE_SIGNATURES {
         return entries.into_iter().all(agrees);
     }
     let mut checks = JoinSet::new();

@@ -1,4 +1,4 @@
-//! What openraft is told of Hale: what a log entry carries, what applying it answers, who a node is.
+//! openraft's type configuration: log payloads, responses and nodes.
 
 use hale_model::NodeId;
 use hale_model::ledger::{Answer, Command, Refusal};
@@ -8,7 +8,7 @@ use std::io::Cursor;
 openraft::declare_raft_types!(
     /// Hale's types for openraft.
     pub(crate) Types:
-        D = Pack,
+        D = Batch,
         R = Vec<Answer>,
         NodeId = u64,
         Node = Peer,
@@ -24,73 +24,73 @@ pub(crate) type SnapshotMeta = openraft::SnapshotMeta<u64, Peer>;
 pub(crate) type StorageError = openraft::StorageError<u64>;
 pub(crate) type RaftMetrics = openraft::RaftMetrics<u64, Peer>;
 
-/// The commands that share one log entry, and so one wait for the disk: the group commit.
+/// The commands that share one log entry, and therefore one disk sync.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Pack(pub(crate) Vec<Command>);
+pub(crate) struct Batch(pub(crate) Vec<Command>);
 
-impl Pack {
+impl Batch {
     /// Returns the commands that are allowed, and the positions of the others.
-    pub(crate) fn sorted(self, is_allowed: impl Fn(&Command) -> bool) -> (Self, Vec<usize>) {
+    pub(crate) fn partition(self, is_allowed: impl Fn(&Command) -> bool) -> (Self, Vec<usize>) {
         let (mut allowed, mut refused) = (vec![], vec![]);
-        for (place, command) in self.0.into_iter().enumerate() {
+        for (position, command) in self.0.into_iter().enumerate() {
             if is_allowed(&command) {
                 allowed.push(command);
             } else {
-                refused.push(place);
+                refused.push(position);
             }
         }
         (Self(allowed), refused)
     }
 
-    /// The answers to all commands, where those at these places were refused.
-    pub(crate) fn joined(answers: Vec<Answer>, refused: &[usize]) -> Vec<Answer> {
-        let mut joined = answers;
-        for place in refused {
+    /// Inserts a refusal into the responses at each of these positions.
+    pub(crate) fn merge_refusals(answers: Vec<Answer>, refused: &[usize]) -> Vec<Answer> {
+        let mut merged = answers;
+        for position in refused {
             let why = "only the entry's signer or the leader may propose this command".into();
-            let place = (*place).min(joined.len());
-            joined.insert(place, Answer::Refused(Refusal::BadEntry(why)));
+            let position = (*position).min(merged.len());
+            merged.insert(position, Answer::Refused(Refusal::BadEntry(why)));
         }
-        joined
+        merged
     }
 }
 
-/// Who is in the Raft group, as one of its nodes sees it.
+/// One node's view of the Raft group.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Group {
     /// Raft's term.
     pub term: u64,
-    /// Who leads.
+    /// The leader, if known.
     pub leader: Option<NodeId>,
-    /// Who votes.
+    /// The voting members.
     pub voters: Vec<Peer>,
-    /// Who stands by.
+    /// The non-voting members.
     pub learners: Vec<Peer>,
 }
 
 impl Group {
-    /// Voters and learners.
+    /// Returns the voters and learners.
     pub fn members(&self) -> impl Iterator<Item = &Peer> {
         self.voters.iter().chain(&self.learners)
     }
 
-    /// The leader with its address.
+    /// Returns the leader with its address.
     pub fn leading(&self) -> Option<&Peer> {
         let leader = self.leader?;
         self.members().find(|p| p.node == leader)
     }
 
-    /// Whether a node votes.
+    /// Returns whether a node is a voter.
     pub fn votes(&self, node: &NodeId) -> bool {
         self.voters.iter().any(|p| p.node == *node)
     }
 }
 
-/// A node of the Raft group. Its number there is [`NodeId::raft_id`].
+/// A member of the Raft group, identified there by [`NodeId::raft_id`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
     /// Its key.
     pub node: NodeId,
-    /// Where its UDP port was last seen, `host:port`; a hint.
+    /// Its last known UDP address, as `host:port`. This is only a hint.
     pub addr: String,
 }
 

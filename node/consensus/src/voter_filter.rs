@@ -22,7 +22,7 @@
 //! Raft trusts its voters and does not tolerate one that lies. Such a voter still cannot stop a
 //! node: implausible terms and out-of-order entries are rejected.
 
-use crate::shell::{Running, Shell};
+use crate::context::{Context, Running};
 use crate::types::{Group, Types, Vote};
 use hale_model::NodeId;
 use openraft::raft::AppendEntriesRequest;
@@ -32,12 +32,12 @@ use std::sync::atomic::Ordering;
 /// limit a peer could claim the last term and prevent all further elections.
 const MAX_TERMS_AHEAD: u64 = 1 << 32;
 
-impl Shell {
+impl Context {
     /// Returns whether the peer may act as leader or candidate. If not, requests a membership
     /// query.
     pub(crate) fn may_lead(&self, running: &Running, peer: &NodeId) -> bool {
         let is_inside = running.is_voter(&self.me.node).is_some();
-        let may = if is_inside && self.hears_leader() {
+        let may = if is_inside && self.has_leader_lease() {
             running.is_voter(peer) == Some(true)
         } else {
             let (own, reported) = (running.group(), self.mirror.group());

@@ -26,7 +26,7 @@ fn campaign(voters: usize) -> Campaign {
     c
 }
 
-/// Ticks when due until something is to be done.
+/// Advances time to the next effect.
 fn next(c: &mut Campaign) -> (Duration, Vec<Effect>) {
     loop {
         let now = c.next_due().unwrap();
@@ -53,7 +53,7 @@ fn round(effects: &[Effect]) -> u64 {
 }
 
 #[test]
-fn a_lone_voter_stands_at_once_and_again_after_it_lost() {
+fn a_sole_voter_campaigns_immediately_and_retries() {
     let mut c = Campaign::new(Settings::default(), 7);
     assert_eq!(c.on(ms(3), group(1, 0)), [Effect::Elect]);
     assert!(c.on(ms(4), Event::Lost).is_empty());
@@ -70,7 +70,7 @@ fn a_lone_voter_stands_at_once_and_again_after_it_lost() {
 }
 
 #[test]
-fn who_has_no_vote_or_may_not_stand_does_not() {
+fn learners_and_ineligible_voters_do_not_campaign() {
     let mut learner = campaign(3);
     learner.on(ms(1), group(3, 9));
     assert_eq!(learner.next_due(), None);
@@ -89,14 +89,14 @@ fn who_has_no_vote_or_may_not_stand_does_not() {
 }
 
 #[test]
-fn a_majority_of_pre_votes_lets_it_stand() {
+fn a_majority_of_pre_votes_starts_an_election() {
     let mut c = campaign(5);
     let (at, effects) = next(&mut c);
-    let asked = Effect::AskPreVotes {
+    let request = Effect::AskPreVotes {
         round: 1,
         of: (1..5).map(node).collect(),
     };
-    assert_eq!(effects, [asked]);
+    assert_eq!(effects, [request]);
     assert!(at > Settings::default().lease);
     let refused = Event::PreVoted {
         round: 1,
@@ -118,7 +118,7 @@ fn a_majority_of_pre_votes_lets_it_stand() {
 }
 
 #[test]
-fn without_an_answer_it_asks_again_and_a_leader_ends_it() {
+fn pre_votes_repeat_until_a_leader_makes_contact() {
     let mut c = campaign(3);
     let (first, _) = next(&mut c);
     let (second, effects) = next(&mut c);
@@ -133,11 +133,11 @@ fn without_an_answer_it_asks_again_and_a_leader_ends_it() {
     );
     assert!(c.next_due().unwrap() > second + Settings::default().lease);
     assert!(!c.would_grant(second + Settings::default().lease));
-    assert!(c.would_grant(second + Settings::default().lease + PAST));
+    assert!(c.would_grant(second + Settings::default().lease + LEASE_MARGIN));
 }
 
 #[test]
-fn an_election_that_came_to_nothing_begins_again_with_pre_votes() {
+fn a_failed_election_restarts_with_a_pre_vote() {
     let Settings { lease, spread, .. } = Settings::default();
     for lost in [false, true] {
         let mut c = campaign(3);
@@ -148,8 +148,12 @@ fn an_election_that_came_to_nothing_begins_again_with_pre_votes() {
         }
         let (again, effects) = next(&mut c);
         assert_eq!(round(&effects), 2);
-        let most = if lost { spread } else { lease + PAST + spread };
-        assert!(again <= at + most);
+        let max_delay = if lost {
+            spread
+        } else {
+            lease + LEASE_MARGIN + spread
+        };
+        assert!(again <= at + max_delay);
     }
 }
 
@@ -163,31 +167,30 @@ fn a_deposed_leader_waits_a_lease() {
     assert!(c.next_due().unwrap() > ms(5_000) + Settings::default().lease);
 }
 
-/// When it stands after a handover at 1,000 ms, the leader last heard at 990 ms, and at 1,050 ms
-/// once more if so told.
-fn handover(heard_again: bool) -> String {
+/// Traces a transfer at 1,000 ms, with leader contact at 990 ms and optionally at 1,050 ms.
+fn handover(has_late_contact: bool) -> String {
     let mut c = campaign(3);
     c.on(ms(990), Event::HeardLeader);
-    let mut told = c.on(ms(1_000), Event::TakeOver);
-    if heard_again {
-        told.extend(c.on(ms(1_050), Event::HeardLeader));
+    let mut early = c.on(ms(1_000), Event::TakeOver);
+    if has_late_contact {
+        early.extend(c.on(ms(1_050), Event::HeardLeader));
     }
-    assert!(told.is_empty());
+    assert!(early.is_empty());
     let mut out = String::new();
     for _ in 0..7 {
         let (at, effects) = next(&mut c);
-        let what = if effects == [Effect::Elect] {
+        let action = if effects == [Effect::Elect] {
             "elect"
         } else {
             "ask"
         };
-        out += &format!("{what} {} ", at.as_millis());
+        out += &format!("{action} {} ", at.as_millis());
     }
     out
 }
 
 #[test]
-fn a_handover_stands_when_the_lease_is_over_a_few_times() {
+fn a_handover_starts_several_elections_after_the_lease() {
     expect!["elect 1291 elect 1328 elect 1366 elect 1403 elect 1441 ask 1801 ask 1913 "]
         .assert_eq(&handover(false));
     expect!["elect 1351 elect 1388 elect 1426 elect 1463 elect 1501 ask 1861 ask 1973 "]
@@ -195,7 +198,7 @@ fn a_handover_stands_when_the_lease_is_over_a_few_times() {
 }
 
 #[test]
-fn a_handover_ends_with_leading_or_after_three_seconds() {
+fn a_handover_ends_on_success_or_timeout() {
     let mut c = campaign(3);
     c.on(ms(1_000), Event::TakeOver);
     c.on(ms(1_100), Event::Leading);
@@ -217,18 +220,20 @@ fn a_handover_ends_with_leading_or_after_three_seconds() {
     assert!(matches!(c.phase, Phase::Waiting { .. }));
 }
 
-/// After the leader's death at a random moment: how long until someone stands, sorted.
+/// Returns the sorted delays from a leader's failure at a random time to the first election.
 fn failovers(n: usize, runs: u64, loss_permille: u64) -> Vec<u64> {
     let one = |seed| {
         let mut net = Net::led(n, seed, loss_permille);
-        let death = 1_000 + seed * 7 % 60;
-        net.run(death);
+        let failed_at = 1_000 + seed * 7 % 60;
+        net.run(failed_at);
         assert!(net.elections.is_empty() || loss_permille > 0);
         net.elections.clear();
         let leader = net.leader().unwrap();
         net.up[leader] = false;
-        net.run(death + 3_000);
-        net.elections.first().map_or(9_999, |(at, _)| at - death)
+        net.run(failed_at + 3_000);
+        net.elections
+            .first()
+            .map_or(9_999, |(at, _)| at - failed_at)
     };
     let mut all: Vec<u64> = (0..runs).map(one).collect();
     all.sort_unstable();
@@ -236,7 +241,7 @@ fn failovers(n: usize, runs: u64, loss_permille: u64) -> Vec<u64> {
 }
 
 #[test]
-fn a_dead_leader_is_followed_well_within_a_second() {
+fn failover_starts_within_a_second_of_virtual_time() {
     let Settings {
         lease,
         spread,
@@ -281,9 +286,9 @@ fn a_quiet_network_has_one_leader_and_keeps_it() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
-    /// `Net::elect` checks it, whatever is cut off and lost.
+    /// `Net::elect` asserts the property under arbitrary partitions and loss.
     #[test]
-    fn nobody_stands_while_a_majority_hears_the_leader(
+    fn no_election_starts_while_a_majority_has_leader_contact(
         seed: u64,
         five: bool,
         loss in 0u64..400,
@@ -291,14 +296,14 @@ proptest! {
     ) {
         let n = if five { 5 } else { 3 };
         let mut net = Net::led(n, seed, loss);
-        for (who, is_cut, wait) in cuts {
-            net.cut[who % n] = is_cut;
+        for (index, is_cut, wait) in cuts {
+            net.cut[index % n] = is_cut;
             net.run(net.now + wait);
         }
     }
 
     #[test]
-    fn who_is_cut_off_neither_stands_nor_disturbs_when_it_is_back(seed: u64, five: bool, away in 1u64..20_000) {
+    fn a_partitioned_follower_does_not_disrupt_the_leader(seed: u64, five: bool, away in 1u64..20_000) {
         let n = if five { 5 } else { 3 };
         let mut net = Net::led(n, seed, 0);
         net.run(500);
@@ -312,7 +317,7 @@ proptest! {
     }
 
     #[test]
-    fn a_leader_that_was_cut_off_is_followed_and_follows(seed: u64, five: bool) {
+    fn a_partitioned_leader_is_replaced_and_steps_down(seed: u64, five: bool) {
         let n = if five { 5 } else { 3 };
         let mut net = Net::led(n, seed, 0);
         net.run(500);
@@ -326,12 +331,12 @@ proptest! {
     }
 
     #[test]
-    fn a_seed_gives_one_course_of_events(seed: u64, loss in 0u64..300) {
-        let course = |seed| {
+    fn runs_with_the_same_seed_are_identical(seed: u64, loss in 0u64..300) {
+        let trace = |seed| {
             let mut net = Net::new(5, seed, loss);
             net.run(4_000);
             (net.elections, net.terms, net.sent)
         };
-        prop_assert_eq!(course(seed), course(seed));
+        prop_assert_eq!(trace(seed), trace(seed));
     }
 }

@@ -2,8 +2,8 @@
 
 use super::plan::{self, Step};
 use super::{CosignRequest, Witnesses};
-use crate::network::{AskError, Lane, Reply, Request};
-use crate::shell::{Shell, wall_clock};
+use crate::context::{Context, wall_clock};
+use crate::network::{Lane, Reply, Request, RpcFailure};
 use crate::store::{blocking, locked};
 use crate::types::Peer;
 use hale_audit::merkle::Tree;
@@ -29,7 +29,7 @@ const COSIGN_TIMEOUT: Duration = Duration::from_secs(2);
 const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(100);
 
 struct Driver {
-    shell: Arc<Shell>,
+    ctx: Arc<Context>,
     witnesses: Option<Witnesses>,
     /// The earliest time of the next round that is not requested.
     next_round: Instant,
@@ -38,27 +38,27 @@ struct Driver {
 }
 
 /// Runs until the node stops.
-pub(super) async fn run(shell: Arc<Shell>, witnesses: Option<Witnesses>) {
+pub(super) async fn run(ctx: Arc<Context>, witnesses: Option<Witnesses>) {
     let (mut applied, mut requested) = (
-        shell.ledger.watch_applied(),
-        shell.checkpoints.requested.subscribe(),
+        ctx.ledger.watch_applied(),
+        ctx.checkpoints.requested.subscribe(),
     );
     let mut driver = Driver {
-        shell: Arc::clone(&shell),
+        ctx: Arc::clone(&ctx),
         // The stored checkpoint may be older than a witness's configuration.
         repeat_at: witnesses.as_ref().map(|_| Instant::now()),
         witnesses,
         next_round: Instant::now(),
     };
-    while !shell.is_stopping() {
+    while !ctx.is_stopping() {
         applied.mark_unchanged();
         let requests = *requested.borrow_and_update();
-        let result = match shell.leads() {
+        let result = match ctx.leads() {
             true => driver.step(requests).await,
             false => Ok(None),
         };
         let problem = result.as_ref().err().cloned();
-        let earlier = std::mem::replace(&mut *locked(&shell.checkpoints.problem), problem.clone());
+        let earlier = std::mem::replace(&mut *locked(&ctx.checkpoints.problem), problem.clone());
         if let Some(cause) = problem.filter(|_| earlier.is_none()) {
             tracing::warn!(
                 cause,
@@ -83,9 +83,9 @@ pub(super) async fn run(shell: Arc<Shell>, witnesses: Option<Witnesses>) {
 impl Driver {
     /// Takes one step, and returns when another is due if nothing changes.
     async fn step(&mut self, requests: u64) -> Result<Option<Instant>, String> {
-        let shell = Arc::clone(&self.shell);
-        let running = shell.running().map_err(|e| e.to_string())?;
-        let step = plan::next(&shell.ledger.read(), running.settled_voters().as_deref());
+        let ctx = Arc::clone(&self.ctx);
+        let running = ctx.running().map_err(|e| e.to_string())?;
+        let step = plan::next(&ctx.ledger.read(), running.settled_voters().as_deref());
         match step {
             Step::Wait => return Ok(None),
             Step::Found(voters) => self.found(voters).await?,
@@ -98,9 +98,9 @@ impl Driver {
 
     async fn commit(&self, command: Command) -> Result<(), String> {
         match self
-            .shell
+            .ctx
             .queue
-            .propose(command, self.shell.config.timeouts.write)
+            .propose(command, self.ctx.config.timeouts.write)
             .await
         {
             Ok(Answer::Refused(refusal)) => Err(refusal.to_string()),
@@ -111,9 +111,9 @@ impl Driver {
 
     async fn found(&self, voters: Vec<Voter>) -> Result<(), String> {
         let key = Keypair::generate().map_err(|e| e.to_string())?;
-        let stored = blocking(|| self.shell.store_log_key(&key));
+        let stored = blocking(|| self.ctx.store_log_key(&key));
         stored.map_err(|e| format!("cannot store the log key: {e}"))?;
-        let set = VoterSet::founding(self.shell.config.cluster, key.node_id(), voters);
+        let set = VoterSet::founding(self.ctx.config.cluster, key.node_id(), voters);
         self.propose(&set).await?;
         tracing::info!(
             origin = set.origin,
@@ -123,9 +123,9 @@ impl Driver {
     }
 
     async fn propose(&self, set: &VoterSet) -> Result<(), String> {
-        let previous = self.shell.ledger.read().last_cosigned().cloned();
+        let previous = self.ctx.ledger.read().last_cosigned().cloned();
         let previous = previous.filter(|last| last.origin != set.origin);
-        let entry = set.propose(previous.as_ref(), wall_clock(), &self.shell.config.key);
+        let entry = set.propose(previous.as_ref(), wall_clock(), &self.ctx.config.key);
         self.commit(Command::Voters { entry }).await
     }
 
@@ -143,7 +143,7 @@ impl Driver {
             Err(why) => return Err(why),
         };
         let note = self.collect(size, &sets, &key).await?;
-        let entry = voters::handover(&note, wall_clock(), &self.shell.config.key);
+        let entry = voters::handover(&note, wall_clock(), &self.ctx.config.key);
         self.commit(Command::Handover { entry }).await
     }
 
@@ -153,14 +153,14 @@ impl Driver {
         set: &VoterSet,
         requests: u64,
     ) -> Result<Option<Instant>, String> {
-        let (shell, now) = (Arc::clone(&self.shell), Instant::now());
-        let served = shell
+        let (ctx, now) = (Arc::clone(&self.ctx), Instant::now());
+        let served = ctx
             .checkpoints
             .collected
             .borrow()
             .as_ref()
             .map_or(0, |(served, _)| *served);
-        let published = shell.ledger.read().checkpoint();
+        let published = ctx.ledger.read().checkpoint();
         let due = match &published {
             None => Some(now),
             Some(note) if note.tree.size < size => Some(self.next_round),
@@ -189,8 +189,7 @@ impl Driver {
             })
             .await?;
         }
-        shell
-            .checkpoints
+        ctx.checkpoints
             .collected
             .send_replace(Some((requests, note)));
         Ok(Some(Instant::now()))
@@ -200,22 +199,17 @@ impl Driver {
         &self,
         node: NodeId,
         request: Request,
-    ) -> impl Future<Output = Result<Reply, AskError>> + use<> {
-        let known = self
-            .shell
-            .group()
-            .members()
-            .find(|p| p.node == node)
-            .cloned();
-        let (peer, asker) = (
+    ) -> impl Future<Output = Result<Reply, RpcFailure>> + use<> {
+        let known = self.ctx.group().members().find(|p| p.node == node).cloned();
+        let (peer, client) = (
             known.unwrap_or(Peer {
                 node,
                 addr: String::new(),
             }),
-            self.shell.asker.clone(),
+            self.ctx.client.clone(),
         );
         async move {
-            asker
+            client
                 .ask(&peer, Lane::Urgent, &request, COSIGN_TIMEOUT)
                 .await
         }
@@ -224,14 +218,14 @@ impl Driver {
     /// Returns the log key, from another voter if this node has never cosigned with it.
     async fn log_key(&self, sets: &[&VoterSet]) -> Result<Keypair, String> {
         let public = sets[0].log_key;
-        if let Some(key) = self.shell.log_key(&public) {
+        if let Some(key) = self.ctx.log_key(&public) {
             return Ok(key);
         }
         let mut requests = JoinSet::new();
         for voter in sets
             .iter()
             .flat_map(|set| &set.voters)
-            .filter(|v| v.node != self.shell.me.node)
+            .filter(|v| v.node != self.ctx.me.node)
         {
             requests.spawn(self.ask(voter.node, Request::LogKey(public)));
         }
@@ -247,9 +241,9 @@ impl Driver {
 
     /// Returns the checkpoint of `size` entries once each of the sets endorses it.
     async fn collect(&self, size: u64, sets: &[&VoterSet], key: &Keypair) -> Result<Note, String> {
-        let shell = &self.shell;
-        shell.has_entries(size).await;
-        let root = blocking(|| shell.chain.root_at(size)).map_err(|e| e.to_string())?;
+        let ctx = &self.ctx;
+        ctx.has_entries(size).await;
+        let root = blocking(|| ctx.chain.root_at(size)).map_err(|e| e.to_string())?;
         let (set, tree, seed) = (sets[0], Tree { size, root }, key.seed());
         let voters: BTreeMap<NodeId, &Voter> = sets
             .iter()
@@ -259,9 +253,9 @@ impl Driver {
         let mut requests = JoinSet::new();
         for node in voters.keys().copied() {
             let request = CosignRequest { tree, seed };
-            if node == shell.me.node {
-                let shell = Arc::clone(shell);
-                requests.spawn(async move { (node, shell.cosign(&request).await) });
+            if node == ctx.me.node {
+                let ctx = Arc::clone(ctx);
+                requests.spawn(async move { (node, ctx.cosign(&request).await) });
             } else {
                 let reply = self.ask(node, Request::Cosign(request));
                 requests.spawn(async move { (node, cosignature(reply.await)) });
@@ -296,13 +290,13 @@ impl Driver {
     }
 }
 
-fn cosignature(reply: Result<Reply, AskError>) -> Result<SignatureLine, String> {
+fn cosignature(reply: Result<Reply, RpcFailure>) -> Result<SignatureLine, String> {
     match reply {
         Ok(Reply::Cosigned(line)) => line
             .parse()
             .map_err(|_| "its cosignature is malformed".into()),
-        Ok(_) => Err(AskError::Unexpected.to_string()),
-        Err(AskError::Unable(why)) => Err(why),
+        Ok(_) => Err(RpcFailure::Unexpected.to_string()),
+        Err(RpcFailure::Unable(why)) => Err(why),
         Err(error) => Err(error.to_string()),
     }
 }

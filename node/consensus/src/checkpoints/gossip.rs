@@ -3,8 +3,8 @@
 //! local log or another checkpoint is evidence against a voter.
 
 use crate::clock::jitter;
+use crate::context::Context;
 use crate::network::{Lane, Reply, Request};
-use crate::shell::Shell;
 use crate::store::{blocking, locked, write_file};
 use crate::types::Peer;
 use hale_audit::note::Note;
@@ -49,27 +49,27 @@ pub(super) struct Seen {
 }
 
 /// Runs until the node stops.
-pub(super) async fn run(shell: Arc<Shell>) {
+pub(super) async fn run(ctx: Arc<Context>) {
     let mut last: Option<(Instant, Vec<String>)> = None;
-    while !shell.is_stopping() {
+    while !ctx.is_stopping() {
         tokio::time::sleep(GOSSIP_INTERVAL.mul_f64(0.75 + jitter() / 2.0)).await;
-        let (applied, notes) = (shell.applied(), shell.notes_to_share());
+        let (applied, notes) = (ctx.applied(), ctx.notes_to_share());
         let is_repeated = |(at, sent): &(Instant, Vec<String>)| {
             *sent == notes && notes.len() == 1 && at.elapsed() < IDLE_INTERVAL
         };
         if notes.is_empty() || last.as_ref().is_some_and(is_repeated) {
             let waited = last.as_ref().map_or(Duration::ZERO, |(at, _)| at.elapsed());
             tokio::select! {
-                () = shell.wait_for_applied(applied + 1) => {}
-                () = shell.checkpoints.conflict_found.notified() => {}
+                () = ctx.wait_for_applied(applied + 1) => {}
+                () = ctx.checkpoints.conflict_found.notified() => {}
                 () = tokio::time::sleep(IDLE_INTERVAL.saturating_sub(waited)) => {}
             }
             continue;
         }
-        let Some(alive) = shell.asker.transport.alive() else {
+        let Some(alive) = ctx.client.transport.alive() else {
             return;
         };
-        let (me, group) = (shell.me.node, shell.group());
+        let (me, group) = (ctx.me.node, ctx.group());
         let others: Vec<Peer> = alive
             .into_iter()
             .map(|a| a.peer)
@@ -89,19 +89,19 @@ pub(super) async fn run(shell: Arc<Shell>) {
         peers.dedup();
         for peer in peers {
             let request = Request::Compare(notes.clone());
-            if let Ok(Reply::Notes(theirs)) = shell
-                .asker
+            if let Ok(Reply::Notes(theirs)) = ctx
+                .client
                 .ask(peer, Lane::Urgent, &request, EXCHANGE_TIMEOUT)
                 .await
             {
-                shell.compare(&theirs);
+                ctx.compare(&theirs);
             }
         }
         last = Some((Instant::now(), notes));
     }
 }
 
-impl Shell {
+impl Context {
     fn notes_to_share(&self) -> Vec<String> {
         let latest = self.view().checkpoint();
         let seen = locked(&self.checkpoints.seen);

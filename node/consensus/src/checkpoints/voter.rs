@@ -2,8 +2,8 @@
 //! which every node and every backup has; it travels with the requests between voters.
 
 use super::{Refused, SigningState};
+use crate::context::Context;
 use crate::network::Reply;
-use crate::shell::Shell;
 use crate::store::{blocking, locked, write_file};
 use hale_audit::merkle::Tree;
 use hale_audit::note::{Note, SignatureLine};
@@ -35,7 +35,7 @@ impl std::fmt::Debug for CosignRequest {
     }
 }
 
-impl Shell {
+impl Context {
     fn log_key_path(&self, key: &NodeId) -> PathBuf {
         self.config.dir.join(format!("log-{}.key", key.short()))
     }
@@ -111,7 +111,7 @@ impl Shell {
         let voter = set
             .voter(&self.me.node)
             .ok_or("it is not a voter of this origin")?;
-        let seconds = crate::shell::wall_clock()
+        let seconds = crate::context::wall_clock()
             .as_millis()
             .max(0)
             .cast_unsigned()
@@ -120,7 +120,7 @@ impl Shell {
     }
 
     fn remember(&self, note: &Note, log_key: &Keypair) -> io::Result<Result<(), Refused>> {
-        let _alone = locked(&self.checkpoints.signing);
+        let _guard = locked(&self.checkpoints.signing);
         let path = self.config.dir.join(SIGNED_FILE);
         let mut signed: SigningState = match std::fs::read(&path) {
             Err(e) if e.kind() == ErrorKind::NotFound => SigningState::default(),

@@ -2,9 +2,9 @@
 //! commands it returns.
 
 use crate::clock::Clock;
+use crate::context::{Context, Running};
 use crate::expiry::{self, Effect, Event, Expiry};
 use crate::ledger::LedgerEvent;
-use crate::shell::{Running, Shell};
 use hale_audit::abandoned;
 use hale_model::ledger::{ApprovalState, Command, Disposition, EntryKind, LedgerError, Signed};
 use hale_model::{ApprovalId, Fence, OutcomeStatus, canonical};
@@ -16,13 +16,13 @@ use tokio::sync::broadcast::{self, error::RecvError};
 const IDLE_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Runs until the node stops, across Raft restarts.
-pub(crate) async fn run(shell: Arc<Shell>, mut news: broadcast::Receiver<LedgerEvent>) {
+pub(crate) async fn run(ctx: Arc<Context>, mut ledger_events: broadcast::Receiver<LedgerEvent>) {
     let clock = Clock::start();
-    let mut runs = shell.watch_running();
+    let mut runs = ctx.watch_running();
     loop {
         let running = runs.borrow_and_update().clone();
         if let Some(running) = running {
-            drive(&shell, &running, &clock, &mut news).await;
+            drive(&ctx, &running, &clock, &mut ledger_events).await;
         }
         if runs.changed().await.is_err() {
             return;
@@ -32,10 +32,10 @@ pub(crate) async fn run(shell: Arc<Shell>, mut news: broadcast::Receiver<LedgerE
 
 /// Runs until this Raft instance stops.
 async fn drive(
-    shell: &Arc<Shell>,
+    ctx: &Arc<Context>,
     running: &Running,
     clock: &Clock,
-    news: &mut broadcast::Receiver<LedgerEvent>,
+    ledger_events: &mut broadcast::Receiver<LedgerEvent>,
 ) {
     let mut server = running.raft.server_metrics();
     let mut expiry = Expiry::default();
@@ -49,7 +49,7 @@ async fn drive(
         if term != leads_in {
             leads_in = term;
             let event = match term {
-                Some(_) => Event::Leading(expiry::open(&shell.ledger.read())),
+                Some(_) => Event::Leading(expiry::open(&ctx.ledger.read())),
                 None => Event::Following,
             };
             expiry.on(clock.now(), event);
@@ -62,8 +62,8 @@ async fn drive(
                 Ok(()) => vec![],
                 Err(_) => return,
             },
-            one = news.recv() => match one {
-                Ok(one) => expiry::events_of(&one),
+            event = ledger_events.recv() => match event {
+                Ok(event) => expiry::events_of(&event),
                 // Events were dropped: rebuild the timers from the ledger.
                 Err(RecvError::Lagged(_)) => {
                     leads_in = None;
@@ -76,29 +76,29 @@ async fn drive(
         let effects = events.into_iter().flat_map(|e| expiry.on(clock.now(), e));
         let effects: Vec<_> = effects.collect();
         for effect in effects {
-            let shell = Arc::clone(shell);
-            tokio::spawn(async move { perform(&shell, effect).await });
+            let ctx = Arc::clone(ctx);
+            tokio::spawn(async move { perform(&ctx, effect).await });
         }
     }
 }
 
 /// Proposes the effect's command. The state machine retries commands that fail.
-async fn perform(shell: &Shell, effect: Effect) {
+async fn perform(ctx: &Context, effect: Effect) {
     let command = match &effect {
         Effect::Propose(command)
-            if matches!(**command, Command::Rules { .. }) && !all_run_this_release(shell) =>
+            if matches!(**command, Command::Rules { .. }) && !all_run_this_release(ctx) =>
         {
             None
         }
         Effect::Propose(command) => Some(command.as_ref().clone()),
-        Effect::CloseApproval(id) => close_approval(shell, id),
-        Effect::CloseOrphan(fence) => close_orphan(shell, *fence),
+        Effect::CloseApproval(id) => close_approval(ctx, id),
+        Effect::CloseOrphan(fence) => close_orphan(ctx, *fence),
     };
     let Some(command) = command else {
         return;
     };
-    let timeout = shell.config.timeouts.write;
-    match shell.queue.propose(command, timeout).await {
+    let timeout = ctx.config.timeouts.write;
+    match ctx.queue.propose(command, timeout).await {
         Ok(answer) => tracing::debug!(?effect, ?answer, "expiry committed"),
         Err(LedgerError::Stopping) => {}
         Err(error) => tracing::warn!(?effect, %error, "failed to commit expiry; will retry"),
@@ -107,26 +107,26 @@ async fn perform(shell: &Shell, effect: Effect) {
 
 /// Returns whether every live node runs this release; an older one cannot apply newer rules. Gossip
 /// must know every voter and learner, because a leader that has just started knows no peers yet.
-fn all_run_this_release(shell: &Shell) -> bool {
-    let Some(alive) = shell.asker.transport.alive() else {
+fn all_run_this_release(ctx: &Context) -> bool {
+    let Some(alive) = ctx.client.transport.alive() else {
         return true;
     };
     let is_known =
-        |node| node == shell.config.key.node_id() || alive.iter().any(|a| a.peer.node == node);
-    shell.group().members().all(|member| is_known(member.node))
+        |node| node == ctx.config.key.node_id() || alive.iter().any(|a| a.peer.node == node);
+    ctx.group().members().all(|member| is_known(member.node))
         && alive.iter().all(|a| a.release == env!("CARGO_PKG_VERSION"))
 }
 
-fn close_approval(shell: &Shell, id: &ApprovalId) -> Option<Command> {
-    let incident = shell.ledger.read().approval(id)?.incident.clone();
+fn close_approval(ctx: &Context, id: &ApprovalId) -> Option<Command> {
+    let incident = ctx.ledger.read().approval(id)?.incident.clone();
     let body = canonical::to_bytes(&serde_json::json!({
         "schema": "hale.approval.v1",
         "approval": id,
         "incident": incident,
         "state": ApprovalState::Expired,
-        "at": crate::shell::wall_clock(),
+        "at": crate::context::wall_clock(),
     }));
-    let entry = Signed::new(EntryKind::Approval, body.ok()?, &shell.config.key);
+    let entry = Signed::new(EntryKind::Approval, body.ok()?, &ctx.config.key);
     Some(Command::CloseApproval {
         approval: id.clone(),
         state: ApprovalState::Expired,
@@ -135,15 +135,15 @@ fn close_approval(shell: &Shell, id: &ApprovalId) -> Option<Command> {
 }
 
 /// Builds the command that closes a removed node's grant with an unknown outcome.
-fn close_orphan(shell: &Shell, fence: Fence) -> Option<Command> {
-    let lease = shell.ledger.read().lease(fence).cloned()?;
+fn close_orphan(ctx: &Context, fence: Fence) -> Option<Command> {
+    let lease = ctx.ledger.read().lease(fence).cloned()?;
     let reason = "its node was removed from the cluster; the run's progress is unknown";
-    let at = crate::shell::wall_clock();
+    let at = crate::context::wall_clock();
     Some(Command::Close {
         fence,
         holder: lease.holder,
         disposition: Disposition::Abandoned,
         outcome: OutcomeStatus::Abandoned,
-        entry: abandoned::sign(&lease, reason, at, &shell.config.key),
+        entry: abandoned::sign(&lease, reason, at, &ctx.config.key),
     })
 }

@@ -1,4 +1,4 @@
-//! A node's files as a bad disk might leave them.
+//! Fuzz targets that open corrupt files.
 
 use super::{CLUSTER, entries, id};
 use crate::ledger::Ledger;
@@ -17,14 +17,14 @@ pub(super) const RAFT_LOG: Parser = Parser {
     feed: raft_log,
 };
 
-/// The applied state's files. The bytes say where they are spoilt: see [`spoilt`].
+/// The applied state's files. The input describes the damage; see [`corrupt`].
 pub(super) const STATE_STORE: Parser = Parser {
     name: "state_store",
     seeds: || vec![vec![], vec![1, 0, 0, 0, 9, 0xff], vec![0, 0, 9, 9]],
     feed: state_store,
 };
 
-/// The name and the bytes of the file of a log with some entries.
+/// The file name and contents of a small Raft log.
 static LOG: LazyLock<(String, Vec<u8>)> = LazyLock::new(|| {
     let dir = tempfile::tempdir().unwrap();
     let log = LogStore::open(dir.path(), CLUSTER).unwrap();
@@ -60,7 +60,7 @@ static STATE: LazyLock<BTreeMap<String, Vec<u8>>> = LazyLock::new(|| {
     files(dir.path())
 });
 
-/// Every file below a directory, by its name from there.
+/// Reads the files of a directory, by name.
 fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(dir).unwrap().flatten() {
@@ -82,13 +82,13 @@ fn raft_log(bytes: &[u8]) {
         return;
     };
     let from = ends.purged.map_or(0, |p| p.index);
-    let _ = log.stretch(from);
+    let _ = log.read_from(from);
     log.close();
 }
 
-fn state_store(how: &[u8]) {
+fn state_store(mutations: &[u8]) {
     let dir = tempfile::tempdir().unwrap();
-    for (name, bytes) in spoilt(&STATE, how) {
+    for (name, bytes) in corrupt(&STATE, mutations) {
         fs::write(dir.path().join(name), bytes).unwrap();
     }
     if let Ok((store, ..)) = StateStore::open(dir.path()) {
@@ -96,19 +96,19 @@ fn state_store(how: &[u8]) {
     }
 }
 
-/// Files with changes of six bytes each: an even first byte changes a byte of the file with that
-/// number among those that are not zero, an odd one cuts the file there.
-fn spoilt(files: &BTreeMap<String, Vec<u8>>, how: &[u8]) -> BTreeMap<String, Vec<u8>> {
+/// Applies mutations of 6 bytes each: a file selector, an index into the file's non-zero bytes, and
+/// a mask. An even selector flips bits at that position; an odd one truncates the file there.
+fn corrupt(files: &BTreeMap<String, Vec<u8>>, mutations: &[u8]) -> BTreeMap<String, Vec<u8>> {
     let mut files = files.clone();
-    for change in how.chunks_exact(6) {
-        let (file, place) = (usize::from(change[0]), &change[1..5]);
-        let place = place.iter().fold(0, |n, b| n << 8 | usize::from(*b));
+    for change in mutations.chunks_exact(6) {
+        let (file, position) = (usize::from(change[0]), &change[1..5]);
+        let position = position.iter().fold(0, |n, b| n << 8 | usize::from(*b));
         let count = files.len();
         let Some(bytes) = files.values_mut().nth(file / 2 % count) else {
             continue;
         };
         let used: Vec<_> = (0..bytes.len()).filter(|n| bytes[*n] != 0).collect();
-        let Some(at) = used.get(place % used.len().max(1)) else {
+        let Some(at) = used.get(position % used.len().max(1)) else {
             continue;
         };
         if file.is_multiple_of(2) {

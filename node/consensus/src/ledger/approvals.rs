@@ -1,70 +1,76 @@
-//! Questions to humans: asked, answered, run out, used by a grant.
+//! The lifecycle of approvals: requested, decided, and then used or expired.
 
 use super::{
-    Applied, Asked, Ledger, LedgerEvent, RULES_WITH_USERS, Row, check, limits, permissions,
+    Applied, Ledger, LedgerEvent, RULES_WITH_USERS, Row, StoredApproval, check, limits, permissions,
 };
 use hale_model::ledger::{Answer, Approval, ApprovalState, EntryKind, Refusal, Signed};
 use hale_model::{ApprovalId, Digest, Fence, NodeId};
 
-/// Whether it still stands for something: it waits, or was given and not used yet.
+/// Returns whether an approval is pending, or granted but unused.
 fn is_open(state: ApprovalState) -> bool {
     matches!(state, ApprovalState::Waiting | ApprovalState::Approved)
 }
 
 impl Ledger {
-    pub(super) fn ask(&mut self, index: u64, mut ask: Approval) -> Result<Applied, Refusal> {
-        check::ttl(ask.ttl_ms, &limits::APPROVAL_TTL_MS)?;
-        check::text("the rationale", &ask.rationale, limits::MAX_TEXT_BYTES)?;
-        check::text("the version", &ask.version, limits::MAX_BY_BYTES)?;
-        if ask.plan.len() > limits::MAX_PLAN_BYTES {
-            let (len, limit) = (ask.plan.len(), limits::MAX_PLAN_BYTES);
+    pub(super) fn request_approval(
+        &mut self,
+        index: u64,
+        mut request: Approval,
+    ) -> Result<Applied, Refusal> {
+        check::ttl(request.ttl_ms, &limits::APPROVAL_TTL_MS)?;
+        check::text("the rationale", &request.rationale, limits::MAX_TEXT_BYTES)?;
+        check::text("the version", &request.version, limits::MAX_BY_BYTES)?;
+        if request.plan.len() > limits::MAX_PLAN_BYTES {
+            let (len, limit) = (request.plan.len(), limits::MAX_PLAN_BYTES);
             return Err(Refusal::BadEntry(format!(
                 "the plan has {len} bytes; the limit is {limit}"
             )));
         }
-        if ask.state != ApprovalState::Waiting || ask.answered_by.is_some() {
+        if request.state != ApprovalState::Waiting || request.answered_by.is_some() {
             return Err(Refusal::BadEntry(
                 "a new approval request must be undecided".into(),
             ));
         }
-        if ask.entry.signer != ask.node {
+        if request.entry.signer != request.node {
             return Err(Refusal::BadSignature);
         }
-        check::canonical("the plan", &ask.plan)?;
-        self.check(&ask.entry, EntryKind::Approval)?;
+        check::canonical("the plan", &request.plan)?;
+        self.check(&request.entry, EntryKind::Approval)?;
         let mut out = Applied::done(Answer::Done { entry: None });
-        if let Some(known) = self.approval(&ask.id) {
-            let (id, state) = (ask.id.clone(), known.state);
-            let same = known.plan_digest == ask.plan_digest && known.node == ask.node;
+        if let Some(known) = self.approval(&request.id) {
+            let (id, state) = (request.id.clone(), known.state);
+            let same = known.plan_digest == request.plan_digest && known.node == request.node;
             return match state {
                 ApprovalState::Waiting if same => Ok(out),
                 _ => Err(Refusal::NotWaiting { id, state }),
             };
         }
-        self.check_room_to_ask(&ask.node)?;
-        let body = std::mem::take(&mut ask.entry.body);
+        self.check_room_to_ask(&request.node)?;
+        let body = std::mem::take(&mut request.entry.body);
         let entry = Signed {
             body,
-            ..ask.entry.clone()
+            ..request.entry.clone()
         };
-        let id = ask.id.clone();
+        let id = request.id.clone();
         self.approvals.insert(
             id.clone(),
-            Asked {
-                approval: ask,
+            StoredApproval {
+                approval: request,
                 since: index,
             },
         );
-        self.tell(&id, &mut out);
-        let place = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done { entry: Some(place) };
+        self.emit_approval(&id, &mut out);
+        let entry_ref = self.write(Fence(0), entry, &mut out);
+        out.answer = Answer::Done {
+            entry: Some(entry_ref),
+        };
         Ok(out)
     }
 
     /// Checks that `node` may open another approval request.
     ///
     /// # Errors
-    /// If the cluster or the node has reached its limit of open requests.
+    /// Fails if the cluster or the node has reached its limit of open requests.
     pub fn check_room_to_ask(&self, node: &NodeId) -> Result<(), Refusal> {
         let full = |what: &str, limit: usize| {
             Err(Refusal::Full {
@@ -85,7 +91,7 @@ impl Ledger {
         Ok(())
     }
 
-    pub(super) fn answer(
+    pub(super) fn decide_approval(
         &mut self,
         index: u64,
         id: &ApprovalId,
@@ -110,7 +116,8 @@ impl Ledger {
         };
         let mut out = Applied::done(Answer::Done { entry: None });
         if known.state != ApprovalState::Waiting {
-            // The same answer by the same person again, because the first reply got lost.
+            // A retry of the same person's decision succeeds, because the response may have been
+            // lost.
             let has_voted = approve && self.votes(id).iter().any(|vote| vote.name == by);
             if known.state == state && (has_voted || known.answered_by.as_ref() == Some(&by)) {
                 return Ok(out);
@@ -124,12 +131,14 @@ impl Ledger {
             Some(actor) if approve && self.rules() >= RULES_WITH_USERS => self.vote(id, actor)?,
             _ => Some(by),
         };
-        if let Some(asked) = self.approvals.get_mut(id).filter(|_| decided_by.is_some()) {
-            asked.approval.answered_by = decided_by;
-            self.settle(index, id, state, &mut out);
+        if let Some(stored) = self.approvals.get_mut(id).filter(|_| decided_by.is_some()) {
+            stored.approval.answered_by = decided_by;
+            self.set_approval_state(index, id, state, &mut out);
         }
-        let place = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done { entry: Some(place) };
+        let entry_ref = self.write(Fence(0), entry, &mut out);
+        out.answer = Answer::Done {
+            entry: Some(entry_ref),
+        };
         Ok(out)
     }
 
@@ -156,30 +165,32 @@ impl Ledger {
             });
         }
         let mut out = Applied::done(Answer::Done { entry: None });
-        self.settle(index, id, state, &mut out);
-        let place = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done { entry: Some(place) };
+        self.set_approval_state(index, id, state, &mut out);
+        let entry_ref = self.write(Fence(0), entry, &mut out);
+        out.answer = Answer::Done {
+            entry: Some(entry_ref),
+        };
         Ok(out)
     }
 
-    /// Moves an approval on; one that ended is kept without its plan, the oldest are forgotten.
-    pub(super) fn settle(
+    /// Changes an approval's state. Closing one drops its plan and evicts the oldest closed ones.
+    pub(super) fn set_approval_state(
         &mut self,
         index: u64,
         id: &ApprovalId,
         state: ApprovalState,
         out: &mut Applied,
     ) {
-        let Some(asked) = self.approvals.get_mut(id) else {
+        let Some(stored) = self.approvals.get_mut(id) else {
             return;
         };
-        asked.approval.state = state;
-        asked.since = index;
+        stored.approval.state = state;
+        stored.since = index;
         if !is_open(state) {
-            asked.approval.plan.clear();
+            stored.approval.plan.clear();
         }
-        self.tell(id, out);
-        let ended = |a: &&Asked| !is_open(a.approval.state);
+        self.emit_approval(id, out);
+        let ended = |a: &&StoredApproval| !is_open(a.approval.state);
         while self.approvals.values().filter(ended).count() > limits::MAX_ENDED_APPROVALS {
             let oldest = self
                 .approvals
@@ -194,22 +205,22 @@ impl Ledger {
         }
     }
 
-    /// What a node asked and won't do any more.
+    /// Closes a node's open approvals as superseded.
     pub(super) fn end_approvals_of(&mut self, index: u64, node: &NodeId, out: &mut Applied) {
         let own = self
             .approvals()
             .filter(|a| a.node == *node && is_open(a.state));
         let own: Vec<_> = own.map(|a| a.id.clone()).collect();
         for id in own {
-            self.settle(index, &id, ApprovalState::Superseded, out);
+            self.set_approval_state(index, &id, ApprovalState::Superseded, out);
         }
     }
 
-    fn tell(&mut self, id: &ApprovalId, out: &mut Applied) {
+    fn emit_approval(&mut self, id: &ApprovalId, out: &mut Applied) {
         let Some(approval) = self.approval(id) else {
             return;
         };
-        let news = LedgerEvent::Approval {
+        let event = LedgerEvent::Approval {
             id: id.clone(),
             incident: approval.incident.clone(),
             node: approval.node,
@@ -218,6 +229,6 @@ impl Ledger {
             ttl_ms: approval.ttl_ms,
         };
         self.touched.insert(Row::Approval(id.clone()));
-        out.news.push(news);
+        out.news.push(event);
     }
 }

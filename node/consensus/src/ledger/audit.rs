@@ -1,5 +1,5 @@
 //! The state that makes the audit log verifiable: the voters that cosign it, its latest checkpoint,
-//! and what its archives hold.
+//! and its archive receipts.
 
 use super::{Applied, Ledger, RULES_WITH_CHECKPOINTS, Row, check, limits};
 use hale_audit::claims::Claims;
@@ -11,7 +11,7 @@ use hale_model::planted::{self, Mistake};
 use hale_model::{Fence, HostName, NodeId};
 use serde::{Deserialize, Serialize};
 
-/// The cosigners and what they signed last.
+/// The cosigners and their latest checkpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Cosigning {
     succession: Succession,
@@ -71,7 +71,7 @@ impl Ledger {
     }
 
     pub(super) fn propose_voters(&mut self, entry: Signed) -> Result<Applied, Refusal> {
-        self.may_tell(&entry.signer, RULES_WITH_CHECKPOINTS)?;
+        self.check_sender(&entry.signer, RULES_WITH_CHECKPOINTS)?;
         self.check(&entry, EntryKind::Voters)?;
         let set = VoterSet::of(&entry.body).map_err(invalid("voter set"))?;
         let cosigners = self.cosigners();
@@ -105,7 +105,7 @@ impl Ledger {
     }
 
     pub(super) fn hand_over(&mut self, entry: Signed) -> Result<Applied, Refusal> {
-        self.may_tell(&entry.signer, RULES_WITH_CHECKPOINTS)?;
+        self.check_sender(&entry.signer, RULES_WITH_CHECKPOINTS)?;
         self.check(&entry, EntryKind::Handover)?;
         let note = voters::handover_note(&entry.body).map_err(invalid("handover"))?;
         let handed_over = self
@@ -121,8 +121,10 @@ impl Ledger {
     fn write_cosigning(&mut self, entry: Signed) -> Applied {
         self.touched.insert(Row::Cosigning);
         let mut out = Applied::nothing();
-        let place = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done { entry: Some(place) };
+        let entry_ref = self.write(Fence(0), entry, &mut out);
+        out.answer = Answer::Done {
+            entry: Some(entry_ref),
+        };
         out
     }
 
@@ -163,7 +165,7 @@ impl Ledger {
         node: NodeId,
         receipt: Receipt,
     ) -> Result<Applied, Refusal> {
-        self.may_tell(&node, RULES_WITH_CHECKPOINTS)?;
+        self.check_sender(&node, RULES_WITH_CHECKPOINTS)?;
         if self
             .cosigners()
             .active

@@ -1,18 +1,17 @@
-//! What a member may have the leader write in its own name. The leader checks it of whatever a
-//! peer forwards; the transport has authenticated the peer.
+//! Decides which commands an authenticated peer may forward to the leader.
 
 use hale_model::NodeId;
 use hale_model::ledger::{Command, Proof};
 use hale_model::notify::OutboxChange;
 
-/// Whether a peer may forward this command. What only a leader's clock can say it may not; what
-/// carries an entry must be signed by the peer itself, whoever it vouches for or reports about.
+/// Returns whether a peer may forward a command. Commands that depend on the leader's clock are
+/// never allowed. An entry must be signed by the peer itself, even if it concerns another node.
 pub fn may_forward(from: &NodeId, command: &Command) -> bool {
     match command {
         Command::As(delegated) => {
             return delegated.proof != Proof::Leader && may_forward(from, &delegated.command);
         }
-        // Founding is not forwarded; who comes later is admitted, with a token.
+        // Only the founder enrols directly. Later nodes are admitted with a token.
         Command::Enrol { .. }
         | Command::Expire { .. }
         | Command::ExpireToken { .. }
@@ -39,9 +38,9 @@ pub fn may_forward(from: &NodeId, command: &Command) -> bool {
         Command::Outbox { node, change } => {
             return node == from && !matches!(change, OutboxChange::Sweep(_));
         }
-        Command::Look(look) => return look.node == *from,
-        Command::Acquire(ask) if ask.holder != *from => return false,
-        Command::AskApproval(ask) if ask.node != *from => return false,
+        Command::Look(request) => return request.node == *from,
+        Command::Acquire(request) if request.holder != *from => return false,
+        Command::AskApproval(request) if request.node != *from => return false,
         _ => {}
     }
     command.entry().is_some_and(|entry| entry.signer == *from)

@@ -1,5 +1,5 @@
-//! Budgets: how much may be done at once or within an hour, counted here, so that no partition
-//! spends one twice.
+//! Budgets limit concurrent and hourly runs. The ledger counts them, so that the two sides of a
+//! partition cannot both spend one.
 
 use super::{Applied, Ledger, LedgerEvent, Row, check, limits};
 use hale_model::ledger::{
@@ -8,17 +8,17 @@ use hale_model::ledger::{
 use hale_model::{Fence, NodeId, ServiceName};
 
 impl Ledger {
-    /// All budgets, by name.
+    /// Returns all budgets, ordered by name.
     pub fn budgets(&self) -> impl Iterator<Item = &Budget> {
         self.budgets.values()
     }
 
-    /// One budget.
+    /// Returns a budget by its name.
     pub fn budget(&self, name: &str) -> Option<&Budget> {
         self.budgets.get(name)
     }
 
-    /// How much of a budget is used, and how much it allows now.
+    /// Returns a budget's current usage and limit.
     pub fn usage(&self, budget: &Budget) -> (u64, u64) {
         match budget.limit {
             BudgetLimit::AtMost(n) => (self.running(budget), u64::from(n)),
@@ -33,19 +33,19 @@ impl Ledger {
         }
     }
 
-    /// What a node runs, by its last word.
+    /// Returns the services that a node last reported.
     pub fn services(&self, node: &NodeId) -> &[ServiceName] {
         self.services.get(node).map_or(&[], Vec::as_slice)
     }
 
-    /// Marks on hourly budgets that were not taken back yet.
+    /// Returns the outstanding charges to hourly budgets.
     pub fn marks(&self) -> impl Iterator<Item = (&str, Fence)> {
         self.marks
             .iter()
             .flat_map(|(name, fences)| fences.iter().map(move |f| (name.as_str(), *f)))
     }
 
-    /// Open grants count until they are closed: one that ran out may still be undoing.
+    /// Counts the open grants, including expired ones, whose runs may still be rolling back.
     fn running(&self, budget: &Budget) -> u64 {
         let counted = |l: &&Lease| budget.covers(l.service.as_ref());
         self.grants.values().filter(counted).count() as u64
@@ -59,19 +59,19 @@ impl Ledger {
         self.services.values().filter(runs).count() as u64
     }
 
-    /// The names of the budgets that count an execution for this service.
+    /// Returns the names of the budgets that apply to a service.
     pub(super) fn budgets_of(&self, service: Option<&ServiceName>) -> Vec<String> {
         let covering = self.budgets.values().filter(|b| b.covers(service));
         covering.map(|b| b.name.clone()).collect()
     }
 
-    /// Which of these budgets allow no more, and why the first does not.
-    pub(super) fn spent(&self, budgets: &[String]) -> Option<(Vec<String>, Refusal)> {
-        let (mut spent, mut why) = (vec![], None);
+    /// Returns the exhausted budgets among these, and the refusal for the first.
+    pub(super) fn exhausted(&self, budgets: &[String]) -> Option<(Vec<String>, Refusal)> {
+        let (mut exhausted, mut why) = (vec![], None);
         for budget in budgets.iter().filter_map(|name| self.budgets.get(name)) {
             let (used, allowed) = self.usage(budget);
             if used >= allowed {
-                spent.push(budget.name.clone());
+                exhausted.push(budget.name.clone());
                 why.get_or_insert_with(|| Refusal::BudgetSpent {
                     budget: budget.name.clone(),
                     limit_text: budget.to_string(),
@@ -79,11 +79,11 @@ impl Ledger {
                 });
             }
         }
-        why.map(|why| (spent, why))
+        why.map(|why| (exhausted, why))
     }
 
-    /// A grant leaves its mark on each hourly budget that counts it.
-    pub(super) fn mark(&mut self, budgets: &[String], fence: Fence, out: &mut Applied) {
+    /// Charges a grant to each of these budgets that is hourly.
+    pub(super) fn charge(&mut self, budgets: &[String], fence: Fence, out: &mut Applied) {
         for name in budgets {
             let is_hourly = |b: &Budget| matches!(b.limit, BudgetLimit::PerHour(_));
             if self.budgets.get(name).is_some_and(is_hourly) {
@@ -127,13 +127,15 @@ impl Ledger {
         let mut out = Applied::nothing();
         let name = budget.name.clone();
         if !matches!(budget.limit, BudgetLimit::PerHour(_)) {
-            self.drop_marks(&name, &mut out);
+            self.drop_charges(&name, &mut out);
         }
         self.budgets.insert(name.clone(), budget);
         self.touched.insert(Row::Budget(name.clone()));
         out.news.push(LedgerEvent::Budget { name, exists: true });
-        let place = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done { entry: Some(place) };
+        let entry_ref = self.write(Fence(0), entry, &mut out);
+        out.answer = Answer::Done {
+            entry: Some(entry_ref),
+        };
         Ok(out)
     }
 
@@ -149,24 +151,26 @@ impl Ledger {
             return Err(Refusal::UnknownBudget(name));
         }
         let mut out = Applied::nothing();
-        self.drop_marks(&name, &mut out);
+        self.drop_charges(&name, &mut out);
         self.touched.insert(Row::Budget(name.clone()));
         out.news.push(LedgerEvent::Budget {
             name,
             exists: false,
         });
-        let place = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done { entry: Some(place) };
+        let entry_ref = self.write(Fence(0), entry, &mut out);
+        out.answer = Answer::Done {
+            entry: Some(entry_ref),
+        };
         Ok(out)
     }
 
-    fn drop_marks(&mut self, name: &str, out: &mut Applied) {
+    fn drop_charges(&mut self, name: &str, out: &mut Applied) {
         for fence in self.marks.remove(name).unwrap_or_default() {
-            self.unmarked(name, fence, out);
+            self.emit_refill(name, fence, out);
         }
     }
 
-    fn unmarked(&mut self, name: &str, fence: Fence, out: &mut Applied) {
+    fn emit_refill(&mut self, name: &str, fence: Fence, out: &mut Applied) {
         self.touched.insert(Row::Mark(name.to_owned(), fence));
         out.news.push(LedgerEvent::Refilled {
             budget: name.to_owned(),
@@ -186,11 +190,11 @@ impl Ledger {
             self.marks.remove(budget);
         }
         let mut out = Applied::nothing();
-        self.unmarked(budget, fence, &mut out);
+        self.emit_refill(budget, fence, &mut out);
         Ok(out)
     }
 
-    pub(super) fn tell_services(
+    pub(super) fn set_services(
         &mut self,
         node: NodeId,
         services: Vec<ServiceName>,

@@ -1,4 +1,4 @@
-//! What must hold of a command before it changes anything.
+//! Validates commands before they change any state.
 
 use super::{Ledger, RULES_WITH_COFACTOR, RULES_WITH_USERS};
 use hale_model::canonical;
@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::ops::RangeInclusive;
 
-/// Whether a text is within its bound.
+/// Checks a text's length.
 pub(super) fn text(what: &str, text: &str, limit: usize) -> Result<(), Refusal> {
     if text.len() <= limit {
         return Ok(());
@@ -18,7 +18,7 @@ pub(super) fn text(what: &str, text: &str, limit: usize) -> Result<(), Refusal> 
     )))
 }
 
-/// Whether a time to live is within its bounds.
+/// Checks that a TTL is within its range.
 pub(super) fn ttl(ttl_ms: u64, range: &RangeInclusive<u64>) -> Result<(), Refusal> {
     if range.contains(&ttl_ms) {
         return Ok(());
@@ -29,7 +29,7 @@ pub(super) fn ttl(ttl_ms: u64, range: &RangeInclusive<u64>) -> Result<(), Refusa
     )))
 }
 
-/// Whether bytes are the canonical form of the JSON they hold (RFC 8785).
+/// Checks that bytes are canonical JSON (RFC 8785).
 pub(super) fn canonical(what: &str, bytes: &[u8]) -> Result<(), Refusal> {
     match canonical::is_canonical(bytes) {
         Ok(true) => Ok(()),
@@ -41,17 +41,17 @@ pub(super) fn canonical(what: &str, bytes: &[u8]) -> Result<(), Refusal> {
 }
 
 impl Ledger {
-    /// Whether an entry may go on the chain: its kind, size and form, a signer on the roster, and
-    /// last, because it costs most, the signature.
+    /// Checks that an entry may be logged: its signer's membership, its kind, size and encoding,
+    /// and then the more expensive signature.
     pub(super) fn check(&self, signed: &Signed, kind: EntryKind) -> Result<(), Refusal> {
         if !self.is_enrolled(&signed.signer) {
             return Err(Refusal::UnknownNode(signed.signer));
         }
-        self.check_bare(signed, kind)?;
+        self.check_signed(signed, kind)?;
         self.check_claims(signed).map(drop)
     }
 
-    /// What an entry says, if it may go on the chain and has the shape of its kind.
+    /// Checks an entry and parses its body.
     pub(super) fn read<T: DeserializeOwned>(
         &self,
         signed: &Signed,
@@ -59,7 +59,7 @@ impl Ledger {
     ) -> Result<T, Refusal> {
         self.check(signed, kind)?;
         let parsed = match serde_json::from_slice(&signed.body) {
-            // `authorize` has checked the actor, which is no part of the typed body.
+            // `authorize` has checked the actor, which is not part of the typed body.
             Ok(Value::Object(mut body)) if self.rules() >= RULES_WITH_USERS => {
                 body.remove("actor");
                 T::deserialize(Value::Object(body))
@@ -74,20 +74,20 @@ impl Ledger {
         })
     }
 
-    /// As [`Ledger::check`], whoever the signer is.
-    pub(super) fn check_bare(&self, signed: &Signed, kind: EntryKind) -> Result<(), Refusal> {
-        bare(signed, kind)?;
-        let holds = if self.rules() < RULES_WITH_COFACTOR {
+    /// Like [`Ledger::check`], but accepts any signer.
+    pub(super) fn check_signed(&self, signed: &Signed, kind: EntryKind) -> Result<(), Refusal> {
+        check_format(signed, kind)?;
+        let verified = if self.rules() < RULES_WITH_COFACTOR {
             signed.verify_strictly()
         } else {
             signed.verify()
         };
-        holds.map_err(|_| Refusal::BadSignature)
+        verified.map_err(|_| Refusal::BadSignature)
     }
 }
 
-/// Without the signature.
-fn bare(signed: &Signed, kind: EntryKind) -> Result<(), Refusal> {
+/// Checks an entry's kind, size and encoding.
+fn check_format(signed: &Signed, kind: EntryKind) -> Result<(), Refusal> {
     if signed.kind != kind {
         let (wanted, found) = (kind.as_str(), signed.kind.as_str());
         return Err(Refusal::BadEntry(format!(

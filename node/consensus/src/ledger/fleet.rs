@@ -21,7 +21,7 @@ impl Ledger {
         incident: FleetIncident,
     ) -> Result<Applied, Refusal> {
         if self.rules() < RULES_WITH_USERS {
-            return Err(super::too_early());
+            return Err(super::upgrade_required());
         }
         check::text("the detail", &incident.detail, limits::MAX_TEXT_BYTES)?;
         if let FleetFault::BucketStalled(name) | FleetFault::DirectoryStalled(name) =
@@ -40,7 +40,7 @@ impl Ledger {
         node: NodeId,
         is_stopped: bool,
     ) -> Result<Applied, Refusal> {
-        self.may_tell(&node, RULES_WITH_USERS)?;
+        self.check_sender(&node, RULES_WITH_USERS)?;
         let has_changed = match is_stopped {
             true => self.stopped.insert(node),
             false => self.stopped.remove(&node),

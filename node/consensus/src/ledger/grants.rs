@@ -1,6 +1,6 @@
-//! Leases: granted, renewed, expired, and each closed exactly once.
+//! Exclusive leases. Each is granted, may be renewed or expire, and is closed exactly once.
 
-use super::queue::Kept;
+use super::queue::Blocked;
 use super::roster::signature_of;
 use super::{Applied, Ledger, LedgerEvent, Row, check, limits};
 use hale_model::ledger::{
@@ -10,62 +10,66 @@ use hale_model::planted::{self, Mistake};
 use hale_model::{Fence, NodeId, OutcomeStatus};
 
 impl Ledger {
-    pub(super) fn acquire(&mut self, index: u64, ask: Acquire) -> Result<Applied, Refusal> {
-        check::ttl(ask.ttl_ms, &limits::TTL_MS)?;
-        if let Scope::Custom(name) = &ask.scope {
+    pub(super) fn acquire(&mut self, index: u64, request: Acquire) -> Result<Applied, Refusal> {
+        check::ttl(request.ttl_ms, &limits::TTL_MS)?;
+        if let Scope::Custom(name) = &request.scope {
             check::text("the scope", name, limits::MAX_BY_BYTES)?;
         }
-        if ask.entry.signer != ask.holder {
+        if request.entry.signer != request.holder {
             return Err(Refusal::BadSignature);
         }
-        self.check(&ask.entry, EntryKind::Intent)?;
-        if let Some(answer) = self.asked_before(&ask)? {
+        self.check(&request.entry, EntryKind::Intent)?;
+        if let Some(answer) = self.existing_grant(&request)? {
             return Ok(Applied::done(answer));
         }
         if let Some(freeze) = &self.head.frozen {
             let (by, reason) = (freeze.by.clone(), freeze.reason.clone());
             return Err(Refusal::Frozen { by, reason });
         }
-        self.check_approval(&ask)?;
-        self.check_place(&ask)?;
-        let needs = self.budgets_of(ask.service.as_ref());
-        if let Some(kept) = self.kept_by_scope(&ask) {
-            return self.wait(index, ask, kept);
+        self.check_approval(&request)?;
+        self.check_queue_owner(&request)?;
+        let budgets = self.budgets_of(request.service.as_ref());
+        if let Some(blocked) = self.blocked_by_scope(&request) {
+            return self.wait(index, request, blocked);
         }
-        self.check_room(&ask)?;
-        let kept = self.kept_by_budgets(&ask, &needs);
-        if let Some(kept) = kept.or_else(|| self.kept_by_breaker(&ask)) {
-            return self.wait(index, ask, kept);
+        self.check_grant_limits(&request)?;
+        let blocked = self.blocked_by_budgets(&request, &budgets);
+        if let Some(blocked) = blocked.or_else(|| self.blocked_by_breaker(&request)) {
+            return self.wait(index, request, blocked);
         }
-        Ok(self.grant(index, ask, &needs))
+        Ok(self.grant(index, request, &budgets))
     }
 
-    fn kept_by_scope(&self, ask: &Acquire) -> Option<Kept> {
-        let conflicts = |l: &&Lease| self.excludes(l) && l.scope.conflicts(&ask.scope);
+    fn blocked_by_scope(&self, request: &Acquire) -> Option<Blocked> {
+        let conflicts = |l: &&Lease| self.excludes(l) && l.scope.conflicts(&request.scope);
         let held = self.grants.values().find(conflicts).map(held);
-        match held.or_else(|| self.shared_lease_conflict(ask)) {
-            Some(why) => Some(Kept {
+        match held.or_else(|| self.shared_lease_conflict(request)) {
+            Some(why) => Some(Blocked {
                 waits_for: WaitsFor::Scope,
                 why,
             }),
-            None => self.behind_for_scope(ask),
+            None => self.queued_for_scope(request),
         }
     }
 
-    /// Whether others are kept from its scope. A node that was removed may not know that yet: its
-    /// grants exclude others until they are closed, which is when it can't act any more.
+    /// Returns whether a lease blocks its scope. A removed node may be unaware of its removal, so
+    /// its grants block until they are closed, when it can no longer act.
     pub(super) fn excludes(&self, lease: &Lease) -> bool {
         lease.live || !self.is_enrolled(&lease.holder)
     }
 
-    /// One run has one grant, however often it is asked for.
-    fn asked_before(&self, ask: &Acquire) -> Result<Option<Answer>, Refusal> {
-        if let Some(lease) = self.grants.values().find(|l| l.execution == ask.execution) {
-            if lease.holder != ask.holder || lease.scope != ask.scope {
+    /// Handles a repeated request, so that an execution gets at most one grant.
+    fn existing_grant(&self, request: &Acquire) -> Result<Option<Answer>, Refusal> {
+        if let Some(lease) = self
+            .grants
+            .values()
+            .find(|l| l.execution == request.execution)
+        {
+            if lease.holder != request.holder || lease.scope != request.scope {
                 return Err(held(lease));
             }
-            if lease.plan_digest != ask.plan_digest {
-                let (approved, asked) = (lease.plan_digest, ask.plan_digest);
+            if lease.plan_digest != request.plan_digest {
+                let (approved, asked) = (lease.plan_digest, request.plan_digest);
                 return Err(Refusal::PlanChanged { approved, asked });
             }
             if !lease.live {
@@ -76,7 +80,7 @@ impl Ledger {
                 ttl_ms: lease.ttl_ms,
             }));
         }
-        let closed = |(fence, execution): &_| (*execution == ask.execution).then_some(*fence);
+        let closed = |(fence, execution): &_| (*execution == request.execution).then_some(*fence);
         match self
             .recent
             .values()
@@ -88,8 +92,8 @@ impl Ledger {
         }
     }
 
-    fn check_approval(&self, ask: &Acquire) -> Result<(), Refusal> {
-        let Some(id) = &ask.approval else {
+    fn check_approval(&self, request: &Acquire) -> Result<(), Refusal> {
+        let Some(id) = &request.approval else {
             return Ok(());
         };
         let approval = self
@@ -101,17 +105,17 @@ impl Ledger {
                 state: approval.state,
             });
         }
-        if approval.plan_digest != ask.plan_digest {
-            let (approved, asked) = (approval.plan_digest, ask.plan_digest);
+        if approval.plan_digest != request.plan_digest {
+            let (approved, asked) = (approval.plan_digest, request.plan_digest);
             return Err(Refusal::PlanChanged { approved, asked });
         }
-        if approval.node != ask.holder {
+        if approval.node != request.holder {
             return Err(Refusal::UnknownApproval(id.clone()));
         }
         Ok(())
     }
 
-    fn check_room(&self, ask: &Acquire) -> Result<(), Refusal> {
+    fn check_grant_limits(&self, request: &Acquire) -> Result<(), Refusal> {
         let full = |what: &str, limit: usize| {
             Err(Refusal::Full {
                 what: what.into(),
@@ -124,7 +128,7 @@ impl Ledger {
         let own = self
             .grants
             .values()
-            .filter(|l| l.holder == ask.holder)
+            .filter(|l| l.holder == request.holder)
             .count();
         if own >= limits::MAX_OPEN_GRANTS_PER_NODE {
             return full("open leases of one node", limits::MAX_OPEN_GRANTS_PER_NODE);
@@ -132,42 +136,42 @@ impl Ledger {
         Ok(())
     }
 
-    /// The fence is the log index; where several grants share one log entry, the next free number
-    /// after the last fence. Either way it only rises.
+    /// Allocates a strictly increasing fencing token: the log index, or the next free number if
+    /// several grants share a log entry.
     pub(super) fn next_fence(&mut self, index: u64) -> Fence {
         let fence = Fence(index.max(self.head.last_fence.0.saturating_add(1)));
         self.head.last_fence = fence;
         fence
     }
 
-    fn grant(&mut self, index: u64, ask: Acquire, budgets: &[String]) -> Applied {
+    fn grant(&mut self, index: u64, request: Acquire, budgets: &[String]) -> Applied {
         let fence = self.next_fence(index);
         let mut out = Applied::done(Answer::Granted {
             fence,
-            ttl_ms: ask.ttl_ms,
+            ttl_ms: request.ttl_ms,
         });
-        if let Some(id) = &ask.approval {
-            self.settle(index, id, ApprovalState::Used, &mut out);
+        if let Some(id) = &request.approval {
+            self.set_approval_state(index, id, ApprovalState::Used, &mut out);
         }
-        self.end_wait(&ask.execution, &mut out);
-        self.mark(budgets, fence, &mut out);
-        self.mind_its_text(fence, &ask);
+        self.end_wait(&request.execution, &mut out);
+        self.charge(budgets, fence, &mut out);
+        self.exclude_if_other_version(fence, &request);
         let lease = Lease {
             fence,
-            scope: ask.scope,
-            holder: ask.holder,
-            ttl_ms: ask.ttl_ms,
+            scope: request.scope,
+            holder: request.holder,
+            ttl_ms: request.ttl_ms,
             generation: 0,
-            execution: ask.execution,
-            plan_digest: ask.plan_digest,
-            playbook: ask.playbook,
-            service: ask.service,
+            execution: request.execution,
+            plan_digest: request.plan_digest,
+            playbook: request.playbook,
+            service: request.service,
             live: true,
         };
         self.grants.insert(fence, lease.clone());
         self.touched.insert(Row::Grant(fence));
         out.news.push(LedgerEvent::Granted(lease));
-        self.write(fence, ask.entry, &mut out);
+        self.write(fence, request.entry, &mut out);
         out
     }
 
@@ -208,8 +212,8 @@ impl Ledger {
         Ok(out)
     }
 
-    /// The holder closes its grant. Once the lease ran out, any member may report it abandoned:
-    /// a node that never comes back can't say so itself.
+    /// Closes a grant for its holder. After the lease expires, any member may report it as
+    /// abandoned, because the holder may never return.
     pub(super) fn close(
         &mut self,
         fence: Fence,
@@ -220,7 +224,7 @@ impl Ledger {
     ) -> Result<Applied, Refusal> {
         self.check(&entry, EntryKind::Record)?;
         let Some(lease) = self.grants.get(&fence) else {
-            return self.closed_before(fence, &entry);
+            return self.repeat_close(fence, &entry);
         };
         if lease.holder != holder {
             return Err(Refusal::StaleFence(fence));
@@ -235,12 +239,12 @@ impl Ledger {
                 "a successful execution must be closed as done".into(),
             ));
         }
-        let stays = planted::is(Mistake::ClosedTwice);
-        if self.written_before(&entry).is_some() && !stays {
+        let stays_open = planted::is(Mistake::ClosedTwice);
+        if self.find_duplicate(&entry).is_some() && !stays_open {
             return Err(Refusal::BadEntry("this record was already written".into()));
         }
         let lease = lease.clone();
-        if !stays {
+        if !stays_open {
             self.grants.remove(&fence);
         }
         self.touched.insert(Row::Grant(fence));
@@ -248,10 +252,10 @@ impl Ledger {
         let mut out = Applied::nothing();
         self.end_wait(&lease.execution, &mut out);
         let signature = signature_of(&entry);
-        let place = self.write(fence, entry, &mut out);
+        let entry_ref = self.write(fence, entry, &mut out);
         self.remember(
             signature,
-            place.clone(),
+            entry_ref.clone(),
             Some((fence, lease.execution.clone())),
         );
         out.news.push(LedgerEvent::Closed {
@@ -259,11 +263,13 @@ impl Ledger {
             disposition,
             outcome,
         });
-        out.answer = Answer::Done { entry: Some(place) };
+        out.answer = Answer::Done {
+            entry: Some(entry_ref),
+        };
         Ok(out)
     }
 
-    /// The grants of a node that was removed: it holds them no longer.
+    /// Expires the leases of a removed node.
     pub(super) fn orphan_grants_of(&mut self, node: &NodeId, out: &mut Applied) {
         for lease in self.grants.values_mut().filter(|l| l.holder == *node) {
             if lease.live {
@@ -275,14 +281,14 @@ impl Ledger {
         }
     }
 
-    /// The same close again is answered as the first time; another one is refused.
-    fn closed_before(&self, fence: Fence, entry: &Signed) -> Result<Applied, Refusal> {
-        let was = |r: &&super::Recent| r.closed.as_ref().is_some_and(|(f, _)| *f == fence);
+    /// Returns the original response for a retried close, and refuses a different one.
+    fn repeat_close(&self, fence: Fence, entry: &Signed) -> Result<Applied, Refusal> {
+        let has_fence = |r: &&super::Recent| r.closed.as_ref().is_some_and(|(f, _)| *f == fence);
         let recent = self
             .recent
             .values()
             .rev()
-            .find(was)
+            .find(has_fence)
             .ok_or(Refusal::StaleFence(fence))?;
         if recent.signature != signature_of(entry) {
             return Err(Refusal::AlreadyClosed(fence));

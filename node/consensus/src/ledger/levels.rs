@@ -1,7 +1,7 @@
-//! What playbooks have earned, environment by environment. Which level follows from the evidence is a
-//! node's policy; the ledger sees to it that the evidence on the chain is what it has counted itself.
+//! Earned autonomy per environment. A node's policy derives a level from the evidence; the ledger
+//! checks that the logged evidence matches its own counts.
 
-use super::record::Place;
+use super::record::HistoryKey;
 use super::{Applied, Ledger, RULES_WITH_LEVELS, Row, check, limits};
 use hale_model::ledger::{
     Acquire, Answer, EntryKind, History, Level, LevelChange, Refusal, Signed,
@@ -12,13 +12,13 @@ use serde::{Deserialize, Serialize};
 /// A playbook on a service in one environment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(super) struct Earned {
-    /// The part of its history that came about there.
+    /// The outcomes recorded in this environment.
     history: History,
     /// The level that was signed last.
     level: Option<Level>,
 }
 
-/// As much of an intent as tells which text runs.
+/// The part of an intent that identifies the playbook's version.
 #[derive(Deserialize)]
 struct Intent {
     plan: Plan,
@@ -30,13 +30,13 @@ struct Plan {
 }
 
 impl Ledger {
-    /// The environment that a node has told.
+    /// Returns the environment that a node has reported.
     pub fn environment(&self, node: &NodeId) -> Option<&str> {
         self.environments.get(node).map(String::as_str)
     }
 
-    /// How a playbook did on a service in an environment. What nodes did before they told theirs counts
-    /// in each.
+    /// Returns a playbook's history for a service in an environment. Outcomes from nodes that had
+    /// not reported an environment count in all of them.
     pub fn history_in(
         &self,
         playbook: &PlaybookName,
@@ -50,7 +50,7 @@ impl Ledger {
         })
     }
 
-    /// The level that was signed last for a playbook on a service in an environment.
+    /// Returns the latest signed level of a playbook for a service in an environment.
     pub fn level(
         &self,
         playbook: &PlaybookName,
@@ -61,12 +61,12 @@ impl Ledger {
         all.get(environment)?.level
     }
 
-    pub(super) fn tell_environment(
+    pub(super) fn set_environment(
         &mut self,
         node: NodeId,
         environment: String,
     ) -> Result<Applied, Refusal> {
-        self.may_tell(&node, RULES_WITH_LEVELS)?;
+        self.check_sender(&node, RULES_WITH_LEVELS)?;
         check::text(
             "the environment",
             &environment,
@@ -77,21 +77,21 @@ impl Ledger {
         Ok(Applied::nothing())
     }
 
-    /// Puts something down to a node's environment. False where there is no room for it: then it is not
-    /// to be counted at all, or it would count everywhere.
-    pub(super) fn attribute(&mut self, node: &NodeId, place: &Place, more: History) -> bool {
+    /// Attributes outcomes to a node's environment. Returns `false` at a size limit; the caller
+    /// must then discard them, or they would count in every environment.
+    pub(super) fn attribute(&mut self, node: &NodeId, key: &HistoryKey, delta: History) -> bool {
         let Some(environment) = self.environments.get(node).cloned() else {
-            // Of one that was removed it is not known any more.
+            // The environment of a removed node is no longer known.
             return self.is_enrolled(node) || self.rules() < RULES_WITH_LEVELS;
         };
-        let earned = self.earned_at(place, environment);
-        earned.map(|e| e.history = e.history.plus(more)).is_ok()
+        let earned = self.earned_at(key, environment);
+        earned.map(|e| e.history = e.history.plus(delta)).is_ok()
     }
 
-    /// In a fleet that is half changed, what the former text does earns the new one nothing.
-    pub(super) fn mind_its_text(&mut self, fence: Fence, ask: &Acquire) {
-        if let Some(counted) = self.edition(&ask.playbook)
-            && let Ok(Intent { plan }) = serde_json::from_slice(&ask.entry.body)
+    /// Keeps runs of another playbook version, as during a rollout, out of the tracked history.
+    pub(super) fn exclude_if_other_version(&mut self, fence: Fence, request: &Acquire) {
+        if let Some(counted) = self.edition(&request.playbook)
+            && let Ok(Intent { plan }) = serde_json::from_slice(&request.entry.body)
             && plan.playbook_digest != counted
         {
             self.leave_uncounted(fence);
@@ -105,27 +105,27 @@ impl Ledger {
         }
     }
 
-    /// Forgets how a playbook did. Its levels stay until their loss is signed.
+    /// Resets a playbook's history. Its levels remain until a demotion is signed.
     pub(super) fn forget_earned(&mut self, playbook: &PlaybookName) {
         let running = self.leases().filter(|l| l.playbook == *playbook);
         for fence in running.map(|l| l.fence).collect::<Vec<_>>() {
             self.leave_uncounted(fence);
         }
-        self.earned.retain(|place, all| {
-            if place.0 == *playbook {
+        self.earned.retain(|key, all| {
+            if key.0 == *playbook {
                 all.retain(|_, earned| {
                     earned.history = History::default();
                     earned.level.is_some()
                 });
                 self.touched
-                    .insert(Row::Earned(place.0.clone(), place.1.clone()));
+                    .insert(Row::Earned(key.0.clone(), key.1.clone()));
             }
             !all.is_empty()
         });
     }
 
     pub(super) fn set_level(&mut self, entry: Signed) -> Result<Applied, Refusal> {
-        self.may_tell(&entry.signer, RULES_WITH_LEVELS)?;
+        self.check_sender(&entry.signer, RULES_WITH_LEVELS)?;
         let change: LevelChange = self.read(&entry, EntryKind::Level)?;
         let (playbook, service) = (&change.playbook, change.service.as_ref());
         let signed = self.level(playbook, service, &change.environment);
@@ -143,28 +143,28 @@ impl Ledger {
         if counted != change.evidence || signed.is_some_and(|level| level != change.from) {
             return refused("the evidence or previous level does not match the ledger");
         }
-        let place = (change.playbook, change.service);
-        self.earned_at(&place, change.environment)?.level = Some(change.to);
+        let key = (change.playbook, change.service);
+        self.earned_at(&key, change.environment)?.level = Some(change.to);
         let mut out = Applied::nothing();
         let entry = Some(self.write(Fence(0), entry, &mut out));
         out.answer = Answer::Done { entry };
         Ok(out)
     }
 
-    fn earned_at(&mut self, place: &Place, environment: String) -> Result<&mut Earned, Refusal> {
+    fn earned_at(&mut self, key: &HistoryKey, environment: String) -> Result<&mut Earned, Refusal> {
         let full = |what: &str, limit: usize| Refusal::Full {
             what: what.into(),
             limit: limit as u64,
         };
-        if self.earned.len() >= limits::MAX_HISTORIES && !self.earned.contains_key(place) {
+        if self.earned.len() >= limits::MAX_HISTORIES && !self.earned.contains_key(key) {
             return Err(full("playbooks on services", limits::MAX_HISTORIES));
         }
-        let all = self.earned.entry(place.clone()).or_default();
+        let all = self.earned.entry(key.clone()).or_default();
         if all.len() >= limits::MAX_ENVIRONMENTS && !all.contains_key(&environment) {
             return Err(full("environments", limits::MAX_ENVIRONMENTS));
         }
         self.touched
-            .insert(Row::Earned(place.0.clone(), place.1.clone()));
+            .insert(Row::Earned(key.0.clone(), key.1.clone()));
         Ok(all.entry(environment).or_default())
     }
 }

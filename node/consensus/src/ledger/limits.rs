@@ -1,71 +1,69 @@
-//! How much the ledger holds. Every node applies the same limits, so they are part of the state
-//! machine: changing one is a new version of it.
+//! The ledger's size limits. They are part of the state machine, so changing one requires a new
+//! rules version.
 
-/// Grants that are not closed yet, live or expired, in the whole cluster.
+/// The maximum number of open grants in the cluster, live or expired.
 pub const MAX_OPEN_GRANTS: usize = 4096;
-/// Grants one node may have open: a node that never closes its own can't starve the others.
+/// The maximum number of open grants per node, so that one node cannot starve the others.
 pub const MAX_OPEN_GRANTS_PER_NODE: usize = 64;
-/// Approvals that wait or were given and not used yet.
+/// The maximum number of approvals that are pending, or granted but unused.
 pub const MAX_OPEN_APPROVALS: usize = 256;
-/// Approvals one node may have open.
+/// The maximum number of open approvals per node.
 pub const MAX_OPEN_APPROVALS_PER_NODE: usize = 32;
-/// Approvals that ended, kept to be shown.
+/// The number of closed approvals retained for display.
 pub const MAX_ENDED_APPROVALS: usize = 256;
-/// Nodes on the roster.
+/// The maximum number of nodes on the roster.
 pub const MAX_NODES: usize = 8192;
-/// Pairs of playbook and service whose outcomes are counted; later pairs stay uncounted.
+/// The maximum number of playbook and service pairs with a history. Further pairs are not counted.
 pub const MAX_HISTORIES: usize = 4096;
-/// Closed grants and appended records that are remembered, to recognise a repetition.
+/// The number of closed grants and appended records retained to detect retries.
 pub const MAX_RECENT: usize = 1024;
-/// The shortest and the longest lease, in milliseconds: one second, one day.
+/// The allowed TTL of a lease, in milliseconds: 1 second to 1 day.
 pub const TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=86_400_000;
-/// The shortest and the longest wait for an answer, in milliseconds: one second, one week.
+/// The allowed TTL of an approval, in milliseconds: 1 second to 1 week.
 pub const APPROVAL_TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=604_800_000;
-/// The largest plan put before a human, in bytes.
+/// The largest plan in an approval request, in bytes.
 pub const MAX_PLAN_BYTES: usize = 64 << 10;
 /// The longest text a command carries (a reason, a rationale, a version, a custom scope), in bytes.
 pub const MAX_TEXT_BYTES: usize = 4096;
 /// The longest name of a person, in bytes.
 pub const MAX_BY_BYTES: usize = 255;
-/// Nodes that were removed and are remembered, so that none comes back.
+/// The number of removed nodes that are remembered to prevent them from rejoining.
 pub const MAX_REMOVED: usize = 4096;
-/// Join tokens, those that ended and are still remembered with them.
+/// The maximum number of join tokens, including retained inactive ones.
 pub const MAX_TOKENS: usize = 64;
 /// How many nodes may join with one token.
 pub const TOKEN_USES: std::ops::RangeInclusive<u32> = 1..=10_000;
-/// The shortest and the longest life of a token, in milliseconds: one second, 30 days.
+/// The allowed TTL of a join token, in milliseconds: 1 second to 30 days.
 pub const TOKEN_TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=2_592_000_000;
-/// Executions that wait for a lease, in the whole cluster.
+/// The maximum number of queued executions in the cluster.
 pub const MAX_WAITING: usize = 1024;
-/// Executions of one node that wait for a lease.
+/// The maximum number of queued executions per node.
 pub const MAX_WAITING_PER_NODE: usize = 64;
-/// An execution that has not asked again for so long loses its place: five questions, at the pace
-/// of one a second.
+/// A queued execution loses its position after this long without a retry. Retries come every 1 s.
 pub const WAIT_TTL: std::time::Duration = std::time::Duration::from_secs(5);
-/// Budgets.
+/// The maximum number of budgets.
 pub const MAX_BUDGETS: usize = 128;
 /// The longest name of a budget, in bytes.
 pub const MAX_BUDGET_NAME_BYTES: usize = 64;
-/// The most that an hourly budget may allow: so many marks are kept of it.
+/// The highest limit of an hourly budget, which bounds its stored charges.
 pub const MAX_PER_HOUR: u32 = 10_000;
-/// After so long by the leader's clock a mark on an hourly budget is taken back.
+/// The time on the leader's clock after which a charge to an hourly budget is refunded.
 pub const REFILL_AFTER: std::time::Duration = std::time::Duration::from_secs(3600);
-/// Shared leases, in the whole cluster.
+/// The maximum number of shared leases in the cluster.
 pub const MAX_LOOKS: usize = 4096;
-/// Shared leases of one node.
+/// The maximum number of shared leases per node.
 pub const MAX_LOOKS_PER_NODE: usize = 64;
-/// The shortest and the longest shared lease, in milliseconds: one second, half a minute. Who wants to
-/// act waits for it.
+/// The allowed TTL of a shared lease, in milliseconds. It is short because it delays remediation.
 pub const LOOK_TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=30_000;
 /// The longest name of an environment, in bytes.
 pub const MAX_ENVIRONMENT_BYTES: usize = 64;
-/// Environments in which one playbook on one service is counted; in further ones it earns nothing.
+/// The maximum number of environments per playbook and service. Further ones earn no autonomy.
 pub const MAX_ENVIRONMENTS: usize = 32;
-/// Root-cause notes; the one that was closed first gives way to a new one.
+/// The maximum number of root-cause notes. A new one replaces the one that was closed first.
 pub const MAX_NOTES: usize = 1024;
-/// Open root-cause notes of one host.
+/// The maximum number of open root-cause notes per host.
 pub const MAX_NOTES_PER_HOST: usize = 32;
-/// Maintenance windows; the one that ended first gives way to a new one.
+/// The maximum number of maintenance windows. A new one replaces the one that ended first.
 pub const MAX_WINDOWS: usize = 1024;
 /// The maximum number of silences. A new one replaces the one that expired first.
 pub const MAX_SILENCES: usize = 256;

@@ -12,7 +12,7 @@ impl Ledger {
 
     /// Starts or ends a window. Repeating either changes nothing.
     pub(super) fn set_window(&mut self, entry: Signed) -> Result<Applied, Refusal> {
-        self.may_tell(&entry.signer, RULES_WITH_SAFETY)?;
+        self.check_sender(&entry.signer, RULES_WITH_SAFETY)?;
         let window: Window = self.read(&entry, EntryKind::Maintenance)?;
         check::text("the schema", &window.schema, limits::MAX_BY_BYTES)?;
         check::text("the ID", &window.id, limits::MAX_BY_BYTES)?;

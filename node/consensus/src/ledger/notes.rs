@@ -1,19 +1,18 @@
-//! Root-cause notes: one for each kind of trouble that keeps coming back on a host, until a person says
-//! what its cause was.
+//! Root-cause notes. Each tracks one recurring fault on a host until an operator records its cause.
 
 use super::{Applied, Ledger, RULES_WITH_LEVELS, Row, check, limits};
 use hale_model::ledger::{Answer, EntryKind, Note, Refusal, Signed};
 use hale_model::{Fence, NodeId};
 
 impl Ledger {
-    /// The root-cause notes that are open, and closed ones as far as there is room.
+    /// Returns the open root-cause notes and the retained closed ones.
     pub fn notes(&self) -> impl Iterator<Item = &Note> {
         self.notes.values()
     }
 
-    /// Opens or closes a note. To say either again changes nothing.
-    pub(super) fn take_note(&mut self, entry: Signed) -> Result<Applied, Refusal> {
-        self.may_tell(&entry.signer, RULES_WITH_LEVELS)?;
+    /// Opens or closes a note. Repeating either changes nothing.
+    pub(super) fn apply_note(&mut self, entry: Signed) -> Result<Applied, Refusal> {
+        self.check_sender(&entry.signer, RULES_WITH_LEVELS)?;
         let note: Note = self.read(&entry, EntryKind::Note)?;
         check::text("the schema", &note.schema, limits::MAX_BY_BYTES)?;
         check::text("the title", &note.title, limits::MAX_TEXT_BYTES)?;
@@ -23,7 +22,7 @@ impl Ledger {
         }
         match &note.closed {
             None if known.is_some_and(|k| k.closed.is_none()) => return Ok(Applied::nothing()),
-            None => self.make_room_for(&note, &entry.signer)?,
+            None => self.admit_note(&note, &entry.signer)?,
             Some(closing) => {
                 check::text("the name", &closing.by, limits::MAX_BY_BYTES)?;
                 check::text("the cause", &closing.cause, limits::MAX_TEXT_BYTES)?;
@@ -44,7 +43,7 @@ impl Ledger {
         Ok(out)
     }
 
-    fn make_room_for(&mut self, note: &Note, signer: &NodeId) -> Result<(), Refusal> {
+    fn admit_note(&mut self, note: &Note, signer: &NodeId) -> Result<(), Refusal> {
         if self.roster.get(signer) != Some(&note.host) {
             return Err(Refusal::BadEntry(
                 "a node can only open notes for its own host".into(),
@@ -54,8 +53,8 @@ impl Ledger {
             what: "open root-cause notes".into(),
             limit: limit as u64,
         };
-        let its_own = |n: &&Note| n.host == note.host && n.closed.is_none();
-        if self.notes().filter(its_own).count() >= limits::MAX_NOTES_PER_HOST {
+        let is_open_on_host = |n: &&Note| n.host == note.host && n.closed.is_none();
+        if self.notes().filter(is_open_on_host).count() >= limits::MAX_NOTES_PER_HOST {
             return Err(full(limits::MAX_NOTES_PER_HOST));
         }
         if self.notes.len() >= limits::MAX_NOTES && !self.notes.contains_key(&note.signature) {

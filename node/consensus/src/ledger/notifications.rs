@@ -62,7 +62,7 @@ impl Ledger {
         node: NodeId,
         change: OutboxChange,
     ) -> Result<Applied, Refusal> {
-        self.may_tell(&node, RULES_WITH_USERS)?;
+        self.check_sender(&node, RULES_WITH_USERS)?;
         match change {
             OutboxChange::Receivers(receivers) => {
                 check_receivers(receivers.iter())?;
@@ -123,7 +123,7 @@ impl Ledger {
 
     /// Creates or ends a silence, or acknowledges or resolves an alert.
     pub(super) fn apply_notification_entry(&mut self, entry: Signed) -> Result<Applied, Refusal> {
-        self.may_tell(&entry.signer, RULES_WITH_USERS)?;
+        self.check_sender(&entry.signer, RULES_WITH_USERS)?;
         let body: NotificationEntry = self.read(&entry, EntryKind::Notification)?;
         check::text("the ID", &body.id, limits::MAX_BY_BYTES)?;
         check::text("the name", &body.by, limits::MAX_BY_BYTES)?;

@@ -23,7 +23,7 @@ const MAX_ALERT_HOSTS: usize = 2048;
 const MAX_NAMED_HOSTS: usize = 64;
 /// The maximum length of an alert's list of sent messages.
 const MAX_SENT: usize = 256;
-/// For this long after a message, the same news from another host is not sent again.
+/// For this long after a message, the same notice from another host is not sent again.
 pub const GROUP_WINDOW: Duration = Duration::from_secs(15 * 60);
 /// How long a message is retried.
 pub const RETRY_PERIOD: Duration = Duration::from_secs(24 * 3600);

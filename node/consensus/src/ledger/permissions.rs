@@ -2,7 +2,7 @@
 //! own rights, whatever its API checks.
 
 use super::access_state::AccessRow;
-use super::{Applied, Ledger, RULES_WITH_USERS, limits, too_early};
+use super::{Applied, Ledger, RULES_WITH_USERS, limits, upgrade_required};
 use hale_model::access::{
     AccessChange, Actor, Caller, HostLabels, LocalTokenScope, Method, Role, Selector, role_refusal,
     scope_refusal, verifier_of,
@@ -13,7 +13,7 @@ use hale_model::{Digest, HostName, NodeId, ServiceName, Timestamp};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// What a command demands of its actor.
+/// The authorization that a command requires.
 enum Requirement {
     /// A role on a target. No host means all hosts, and no service means the whole host.
     Role(Role, Option<HostName>, Option<ServiceName>),
@@ -23,7 +23,7 @@ enum Requirement {
     Anyone,
     /// The token with this hash.
     Token(Digest),
-    /// The leader's word.
+    /// The leader's attestation.
     Leader,
 }
 
@@ -38,7 +38,7 @@ pub(super) fn actor_of(entry: &Signed) -> Option<Actor> {
 }
 
 impl Ledger {
-    /// Returns what a command demands, or `None` if nodes propose it without a person.
+    /// Returns a command's requirement, or `None` if nodes propose it automatically.
     fn requirement(&self, command: &Command, body: &Value) -> Option<Requirement> {
         let cluster = |role| Requirement::Role(role, None, None);
         let stated_target = |role| {
@@ -133,7 +133,7 @@ impl Ledger {
         delegated: Delegated,
     ) -> Result<Applied, Refusal> {
         if self.rules() < RULES_WITH_USERS {
-            return Err(too_early());
+            return Err(upgrade_required());
         }
         let Delegated { proof, command } = delegated;
         let Proof::Token {
@@ -200,7 +200,7 @@ impl Ledger {
                 )
                 && self.is_enrolled(&entry.signer)
         };
-        // A command from a node that is no member fails its own checks.
+        // A command from a node that is not a member fails its own checks.
         let Some(entry) = command.entry().filter(is_relevant) else {
             return by_node();
         };

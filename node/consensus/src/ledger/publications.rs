@@ -51,7 +51,7 @@ impl Ledger {
         entry: Signed,
         texts: Vec<String>,
     ) -> Result<Applied, Refusal> {
-        self.may_tell(&entry.signer, RULES_WITH_USERS)?;
+        self.check_sender(&entry.signer, RULES_WITH_USERS)?;
         let new: Publication = self.read(&entry, EntryKind::Playbooks)?;
         if self.published.versions.get(&new.version) == Some(&new) {
             return Ok(Applied::nothing());

@@ -1,32 +1,32 @@
-//! Who waits for a lease: first come, first served among those that can't go at once. Whoever
-//! waits asks again and again; one that stops asking loses its place by the leader's clock.
+//! The FIFO queue of executions that wait for a lease. A queued execution must keep repeating its
+//! request, or the leader expires its position.
 
 use super::{Applied, Ledger, LedgerEvent, RULES_WITH_QUEUE, Row, limits};
 use hale_model::ledger::{Acquire, Answer, Refusal, Waiting, WaitsFor};
 use hale_model::{ExecutionId, NodeId};
 
-/// Why an execution can't go now.
-pub(super) struct Kept {
+/// The reason why an execution cannot start yet.
+pub(super) struct Blocked {
     pub(super) waits_for: WaitsFor,
     pub(super) why: Refusal,
 }
 
 impl Ledger {
-    /// Executions that wait for a lease, in the order in which they asked.
+    /// Returns the queued executions, oldest first.
     pub fn waiting(&self) -> impl Iterator<Item = &Waiting> {
         self.waiting.values()
     }
 
-    /// The place of an execution in the line.
-    pub(super) fn place_of(&self, execution: &ExecutionId) -> Option<u64> {
-        self.places.get(execution).copied()
+    /// Returns an execution's position in the queue.
+    pub(super) fn position_of(&self, execution: &ExecutionId) -> Option<u64> {
+        self.positions.get(execution).copied()
     }
 
-    /// Nobody else goes on with the place of a node's execution.
-    pub(super) fn check_place(&self, ask: &Acquire) -> Result<(), Refusal> {
-        let place = self.place_of(&ask.execution);
+    /// Checks that the execution was not queued by another node.
+    pub(super) fn check_queue_owner(&self, request: &Acquire) -> Result<(), Refusal> {
+        let place = self.position_of(&request.execution);
         match place.and_then(|p| self.waiting.get(&p)) {
-            Some(w) if w.holder != ask.holder => Err(Refusal::BadEntry(format!(
+            Some(w) if w.holder != request.holder => Err(Refusal::BadEntry(format!(
                 "execution {} is already queued by node {}",
                 w.execution,
                 w.holder.short()
@@ -35,89 +35,96 @@ impl Ledger {
         }
     }
 
-    /// Whether one that waits for the same scope asked before.
-    pub(super) fn behind_for_scope(&self, ask: &Acquire) -> Option<Kept> {
-        let before = self.before(ask);
+    /// Blocks a request if an earlier one waits for a conflicting scope.
+    pub(super) fn queued_for_scope(&self, request: &Acquire) -> Option<Blocked> {
+        let before = self.before(request);
         let why = queued(
-            ask,
-            before.filter(|w| w.waits_for == WaitsFor::Scope && w.scope.conflicts(&ask.scope)),
+            request,
+            before.filter(|w| w.waits_for == WaitsFor::Scope && w.scope.conflicts(&request.scope)),
         )?;
         let waits_for = WaitsFor::Scope;
-        Some(Kept { waits_for, why })
+        Some(Blocked { waits_for, why })
     }
 
-    /// Whether one of these budgets is spent, or one that waits for it asked before.
-    pub(super) fn kept_by_budgets(&self, ask: &Acquire, needs: &[String]) -> Option<Kept> {
-        let (mut names, why) = match self.spent(needs) {
+    /// Blocks a request if one of its budgets is exhausted or an earlier request waits for one.
+    pub(super) fn blocked_by_budgets(
+        &self,
+        request: &Acquire,
+        budgets: &[String],
+    ) -> Option<Blocked> {
+        let (mut names, why) = match self.exhausted(budgets) {
             Some((names, why)) => (names, Some(why)),
             None => (vec![], None),
         };
         let shared = |w: &Waiting| match &w.waits_for {
             WaitsFor::Scope => vec![],
             WaitsFor::Budgets(theirs) => {
-                let shared = theirs.iter().filter(|n| needs.contains(n));
+                let shared = theirs.iter().filter(|n| budgets.contains(n));
                 shared.cloned().collect::<Vec<_>>()
             }
         };
-        let behind = queued(ask, self.before(ask).filter(|w| !shared(w).is_empty()));
-        names.extend(self.before(ask).flat_map(shared));
+        let behind = queued(
+            request,
+            self.before(request).filter(|w| !shared(w).is_empty()),
+        );
+        names.extend(self.before(request).flat_map(shared));
         names.sort();
         names.dedup();
         let why = why.or(behind)?;
         let waits_for = WaitsFor::Budgets(names);
-        Some(Kept { waits_for, why })
+        Some(Blocked { waits_for, why })
     }
 
-    /// Those who asked before.
-    fn before(&self, ask: &Acquire) -> impl Iterator<Item = &Waiting> {
-        let until = self.place_of(&ask.execution).unwrap_or(u64::MAX);
+    /// Returns the executions that are queued ahead of a request.
+    fn before(&self, request: &Acquire) -> impl Iterator<Item = &Waiting> {
+        let until = self.position_of(&request.execution).unwrap_or(u64::MAX);
         self.waiting.range(..until).map(|(_, w)| w)
     }
 
-    /// Puts an execution that can't go now in the line, or keeps its place there.
+    /// Queues a blocked execution, or refreshes its position.
     pub(super) fn wait(
         &mut self,
         index: u64,
-        ask: Acquire,
-        kept: Kept,
+        request: Acquire,
+        blocked: Blocked,
     ) -> Result<Applied, Refusal> {
         if self.rules() < RULES_WITH_QUEUE {
-            return Err(kept.why);
+            return Err(blocked.why);
         }
-        let mut out = Applied::done(Answer::Refused(kept.why));
-        let known = self.place_of(&ask.execution);
-        // A place is for one scope and one service: whoever asks for another begins anew.
-        let keeps = known
+        let mut out = Applied::done(Answer::Refused(blocked.why));
+        let known = self.position_of(&request.execution);
+        // A request that changes its scope or service moves to the back.
+        let is_unchanged = known
             .and_then(|p| self.waiting.get(&p))
-            .is_some_and(|w| w.scope == ask.scope && w.service == ask.service);
-        if known.is_some() && !keeps {
-            self.end_wait(&ask.execution, &mut out);
+            .is_some_and(|w| w.scope == request.scope && w.service == request.service);
+        if known.is_some() && !is_unchanged {
+            self.end_wait(&request.execution, &mut out);
         }
-        let place = match known.filter(|_| keeps) {
+        let place = match known.filter(|_| is_unchanged) {
             Some(place) => place,
             None => {
-                self.check_room_to_wait(&ask.holder)?;
+                self.check_queue_limits(&request.holder)?;
                 let last = self.waiting.last_key_value();
                 last.map_or(0, |(place, _)| place.saturating_add(1))
             }
         };
         let waiting = Waiting {
             place,
-            execution: ask.execution,
-            holder: ask.holder,
-            scope: ask.scope,
-            service: ask.service,
+            execution: request.execution,
+            holder: request.holder,
+            scope: request.scope,
+            service: request.service,
             generation: index,
-            waits_for: kept.waits_for,
+            waits_for: blocked.waits_for,
         };
-        self.places.insert(waiting.execution.clone(), place);
+        self.positions.insert(waiting.execution.clone(), place);
         self.touched.insert(Row::Wait(place));
         out.news.push(LedgerEvent::Waits(waiting.clone()));
         self.waiting.insert(place, waiting);
         Ok(out)
     }
 
-    fn check_room_to_wait(&self, holder: &NodeId) -> Result<(), Refusal> {
+    fn check_queue_limits(&self, holder: &NodeId) -> Result<(), Refusal> {
         let full = |what: &str, limit: usize| {
             Err(Refusal::Full {
                 what: what.into(),
@@ -142,14 +149,14 @@ impl Ledger {
     }
 
     pub(super) fn end_wait(&mut self, execution: &ExecutionId, out: &mut Applied) {
-        if let Some(place) = self.places.remove(execution) {
+        if let Some(place) = self.positions.remove(execution) {
             self.waiting.remove(&place);
             self.touched.insert(Row::Wait(place));
             out.news.push(LedgerEvent::WaitEnded(execution.clone()));
         }
     }
 
-    /// All that this node waits for.
+    /// Removes all of a node's executions from the queue.
     pub(super) fn end_waits_of(&mut self, node: &NodeId, out: &mut Applied) {
         let own = self.waiting.values().filter(|w| w.holder == *node);
         let own: Vec<_> = own.map(|w| w.execution.clone()).collect();
@@ -163,22 +170,22 @@ impl Ledger {
         generation: u64,
     ) -> Result<Applied, Refusal> {
         let mut out = Applied::nothing();
-        let place = self.place_of(execution);
-        let seen = place
+        let place = self.position_of(execution);
+        let is_current = place
             .and_then(|p| self.waiting.get(&p))
             .is_some_and(|w| w.generation == generation);
-        if seen {
+        if is_current {
             self.end_wait(execution, &mut out);
         }
         Ok(out)
     }
 }
 
-/// Its place behind those.
-fn queued<'a>(ask: &Acquire, mut before: impl Iterator<Item = &'a Waiting>) -> Option<Refusal> {
+/// Returns the refusal for a request that is queued behind these executions, if there are any.
+fn queued<'a>(request: &Acquire, mut before: impl Iterator<Item = &'a Waiting>) -> Option<Refusal> {
     let first = before.next()?;
     Some(Refusal::Queued {
-        scope: ask.scope.clone(),
+        scope: request.scope.clone(),
         position: u32::try_from(before.count() + 2).unwrap_or(u32::MAX),
         ahead: first.execution.clone(),
     })

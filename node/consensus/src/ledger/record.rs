@@ -1,4 +1,4 @@
-//! How playbooks did: what is counted of them, on which service, and since which text.
+//! Playbook histories: outcome counts per service, reset when the playbook's version changes.
 
 use super::{Applied, Ledger, RULES_WITH_EDITIONS, RULES_WITH_SAFETY, Row, limits};
 use hale_model::ledger::{History, Lease, MAX_EDITIONS, Refusal, Sighting};
@@ -6,10 +6,10 @@ use hale_model::{Digest, NodeId, OutcomeStatus, PlaybookName, ServiceName};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// A playbook on a service, or on hosts themselves.
-pub(super) type Place = (PlaybookName, Option<ServiceName>);
+/// A playbook and a service. `None` stands for the host itself.
+pub(super) type HistoryKey = (PlaybookName, Option<ServiceName>);
 
-/// How its runs ended.
+/// The outcomes of a playbook's runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(super) struct Outcomes {
     succeeded: u64,
@@ -17,7 +17,7 @@ pub(super) struct Outcomes {
     aborted: u64,
 }
 
-/// What became of incidents for which it did not run.
+/// The outcomes of incidents for which the playbook was chosen but did not run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(super) struct Sightings {
     went_away: u64,
@@ -26,50 +26,55 @@ pub(super) struct Sightings {
 }
 
 impl Ledger {
-    /// How a playbook did on a service.
+    /// Returns a playbook's history for a service.
     pub fn history(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> History {
         self.history_at(&(playbook.clone(), service.cloned()))
     }
 
-    /// How all playbooks did, wherever something is known of them.
+    /// Returns every recorded history.
     pub fn histories(
         &self,
     ) -> impl Iterator<Item = (&PlaybookName, Option<&ServiceName>, History)> {
         let seen_only = self.sightings.keys();
-        let seen_only = seen_only.filter(|place| !self.outcomes.contains_key(*place));
-        let places = self.outcomes.keys().chain(seen_only);
-        places.map(|place| (&place.0, place.1.as_ref(), self.history_at(place)))
+        let seen_only = seen_only.filter(|key| !self.outcomes.contains_key(*key));
+        let keys = self.outcomes.keys().chain(seen_only);
+        keys.map(|key| (&key.0, key.1.as_ref(), self.history_at(key)))
     }
 
-    /// The services on which a playbook has a history or a level; none stands for hosts themselves.
+    /// Returns the services for which a playbook has a history or a level. `None` is the host
+    /// itself.
     pub fn services_of(&self, playbook: &PlaybookName) -> BTreeSet<Option<&ServiceName>> {
         let from = || (playbook.clone(), None)..;
-        let is_its = |place: &&Place| place.0 == *playbook;
+        let has_playbook = |key: &&HistoryKey| key.0 == *playbook;
         let ran = self
             .outcomes
             .range(from())
             .map(|(p, _)| p)
-            .take_while(is_its);
+            .take_while(has_playbook);
         let seen = self
             .sightings
             .range(from())
             .map(|(p, _)| p)
-            .take_while(is_its);
-        let earned = self.earned.range(from()).map(|(p, _)| p).take_while(is_its);
+            .take_while(has_playbook);
+        let earned = self
+            .earned
+            .range(from())
+            .map(|(p, _)| p)
+            .take_while(has_playbook);
         ran.chain(seen)
             .chain(earned)
             .map(|p| p.1.as_ref())
             .collect()
     }
 
-    /// The text of a playbook that the history counts from, if a node told of one.
+    /// Returns the digest of the playbook version that the history tracks, if one was reported.
     pub fn edition(&self, playbook: &PlaybookName) -> Option<Digest> {
         self.editions.get(playbook).copied()
     }
 
-    fn history_at(&self, place: &Place) -> History {
-        let ran = self.outcomes.get(place).copied().unwrap_or_default();
-        let seen = self.sightings.get(place).copied().unwrap_or_default();
+    fn history_at(&self, key: &HistoryKey) -> History {
+        let ran = self.outcomes.get(key).copied().unwrap_or_default();
+        let seen = self.sightings.get(key).copied().unwrap_or_default();
         History {
             succeeded: ran.succeeded,
             failed: ran.failed,
@@ -86,79 +91,79 @@ impl Ledger {
             self.touched.insert(Row::Uncounted(lease.fence));
             return;
         }
-        let mut one = History::default();
+        let mut delta = History::default();
         match outcome {
             // Its node reports when the incident has resolved.
             OutcomeStatus::Success if self.rules() >= RULES_WITH_SAFETY => return,
-            OutcomeStatus::Success => one.succeeded = 1,
-            // What nobody finished has not helped either.
+            OutcomeStatus::Success => delta.succeeded = 1,
+            // An abandoned run did not fix the fault either.
             OutcomeStatus::Failed | OutcomeStatus::RolledBack | OutcomeStatus::Abandoned => {
-                one.failed = 1;
+                delta.failed = 1;
             }
-            OutcomeStatus::Aborted => one.aborted = 1,
+            OutcomeStatus::Aborted => delta.aborted = 1,
             OutcomeStatus::Escalated
             | OutcomeStatus::Denied
             | OutcomeStatus::Expired
             | OutcomeStatus::SelfResolved
             | OutcomeStatus::WouldHaveRun => return,
         }
-        let place = (lease.playbook.clone(), lease.service.clone());
-        self.add_outcome(&lease.holder, place, one);
+        let key = (lease.playbook.clone(), lease.service.clone());
+        self.add_outcome(&lease.holder, key, delta);
     }
 
-    fn add_outcome(&mut self, node: &NodeId, place: Place, one: History) {
+    fn add_outcome(&mut self, node: &NodeId, key: HistoryKey, delta: History) {
         let is_full = self.outcomes.len() >= limits::MAX_HISTORIES;
-        if is_full && !self.outcomes.contains_key(&place) || !self.attribute(node, &place, one) {
+        if is_full && !self.outcomes.contains_key(&key) || !self.attribute(node, &key, delta) {
             return;
         }
         self.touched
-            .insert(Row::History(place.0.clone(), place.1.clone()));
-        let outcomes = self.outcomes.entry(place).or_default();
-        outcomes.succeeded += one.succeeded;
-        outcomes.failed += one.failed;
-        outcomes.aborted += one.aborted;
+            .insert(Row::History(key.0.clone(), key.1.clone()));
+        let outcomes = self.outcomes.entry(key).or_default();
+        outcomes.succeeded += delta.succeeded;
+        outcomes.failed += delta.failed;
+        outcomes.aborted += delta.aborted;
     }
 
-    /// Counts what became of an incident for which a playbook was chosen.
-    pub(super) fn see(
+    /// Counts the outcome of an incident for which a playbook was chosen.
+    pub(super) fn record_sighting(
         &mut self,
         node: NodeId,
-        place: Place,
-        what: Sighting,
+        key: HistoryKey,
+        sighting: Sighting,
     ) -> Result<Applied, Refusal> {
-        self.may_tell(&node, RULES_WITH_EDITIONS)?;
-        let mut one = History::default();
-        match what {
-            Sighting::WentAway => one.went_away = 1,
-            Sighting::Agreed => one.agreed = 1,
-            Sighting::Disagreed => one.disagreed = 1,
+        self.check_sender(&node, RULES_WITH_EDITIONS)?;
+        let mut delta = History::default();
+        match sighting {
+            Sighting::WentAway => delta.went_away = 1,
+            Sighting::Agreed => delta.agreed = 1,
+            Sighting::Disagreed => delta.disagreed = 1,
             Sighting::Resolved => {
-                self.may_tell(&node, RULES_WITH_SAFETY)?;
-                one.succeeded = 1;
-                self.add_outcome(&node, place, one);
+                self.check_sender(&node, RULES_WITH_SAFETY)?;
+                delta.succeeded = 1;
+                self.add_outcome(&node, key, delta);
                 return Ok(Applied::nothing());
             }
         }
         let is_full = self.sightings.len() >= limits::MAX_HISTORIES;
-        if is_full && !self.sightings.contains_key(&place) || !self.attribute(&node, &place, one) {
+        if is_full && !self.sightings.contains_key(&key) || !self.attribute(&node, &key, delta) {
             return Ok(Applied::nothing());
         }
-        let seen = self.sightings.entry(place.clone()).or_default();
-        seen.went_away = seen.went_away.saturating_add(one.went_away);
-        seen.agreed = seen.agreed.saturating_add(one.agreed);
-        seen.disagreed = seen.disagreed.saturating_add(one.disagreed);
-        self.touched.insert(Row::Sightings(place.0, place.1));
+        let seen = self.sightings.entry(key.clone()).or_default();
+        seen.went_away = seen.went_away.saturating_add(delta.went_away);
+        seen.agreed = seen.agreed.saturating_add(delta.agreed);
+        seen.disagreed = seen.disagreed.saturating_add(delta.disagreed);
+        self.touched.insert(Row::Sightings(key.0, key.1));
         Ok(Applied::nothing())
     }
 
-    /// Takes in which texts there are. What another text earned or lost is forgotten; the records of
-    /// its runs stay on the chain.
-    pub(super) fn tell_editions(
+    /// Records the current playbook versions. A new version resets the playbook's history; earlier
+    /// runs remain in the audit log.
+    pub(super) fn set_editions(
         &mut self,
         node: NodeId,
         editions: Vec<(PlaybookName, Digest)>,
     ) -> Result<Applied, Refusal> {
-        self.may_tell(&node, RULES_WITH_EDITIONS)?;
+        self.check_sender(&node, RULES_WITH_EDITIONS)?;
         if editions.len() > MAX_EDITIONS {
             return Err(Refusal::Full {
                 what: "playbook versions in one command".into(),
@@ -172,12 +177,12 @@ impl Ledger {
         }
         for (playbook, digest) in editions {
             let known = self.editions.get(&playbook);
-            if known == Some(&digest) || (known.is_none() && self.has_all_editions()) {
+            if known == Some(&digest) || (known.is_none() && self.is_at_edition_limit()) {
                 continue;
             }
-            // What came before any text was known of is not known to be of another.
+            // History from before the first reported version is assumed to belong to it.
             if known.is_some() {
-                self.forget(&playbook);
+                self.reset_history(&playbook);
             }
             self.touched.insert(Row::Edition(playbook.clone()));
             self.editions.insert(playbook, digest);
@@ -185,30 +190,34 @@ impl Ledger {
         Ok(Applied::nothing())
     }
 
-    fn has_all_editions(&self) -> bool {
+    fn is_at_edition_limit(&self) -> bool {
         self.editions.len() >= limits::MAX_HISTORIES
     }
 
-    /// Forgets how a playbook did.
-    fn forget(&mut self, playbook: &PlaybookName) {
+    fn reset_history(&mut self, playbook: &PlaybookName) {
         self.forget_earned(playbook);
-        let is_its = |place: &&Place| place.0 == *playbook;
-        let ran: Vec<Place> = self.outcomes.keys().filter(is_its).cloned().collect();
-        for place in ran {
-            self.outcomes.remove(&place);
-            self.touched.insert(Row::History(place.0, place.1));
+        let has_playbook = |key: &&HistoryKey| key.0 == *playbook;
+        let ran: Vec<HistoryKey> = self.outcomes.keys().filter(has_playbook).cloned().collect();
+        for key in ran {
+            self.outcomes.remove(&key);
+            self.touched.insert(Row::History(key.0, key.1));
         }
-        let seen: Vec<Place> = self.sightings.keys().filter(is_its).cloned().collect();
-        for place in seen {
-            self.sightings.remove(&place);
-            self.touched.insert(Row::Sightings(place.0, place.1));
+        let seen: Vec<HistoryKey> = self
+            .sightings
+            .keys()
+            .filter(has_playbook)
+            .cloned()
+            .collect();
+        for key in seen {
+            self.sightings.remove(&key);
+            self.touched.insert(Row::Sightings(key.0, key.1));
         }
     }
 
-    /// Whether a node may say what means something from these rules on.
-    pub(super) fn may_tell(&self, node: &NodeId, rules: u32) -> Result<(), Refusal> {
+    /// Checks that the sender is a member and that the required rules version is in force.
+    pub(super) fn check_sender(&self, node: &NodeId, rules: u32) -> Result<(), Refusal> {
         if self.rules() < rules {
-            return Err(super::too_early());
+            return Err(super::upgrade_required());
         }
         match self.is_enrolled(node) {
             true => Ok(()),

@@ -1,4 +1,4 @@
-//! The ledger goes on from one node's copy, after its quorum or all of its nodes were lost.
+//! Resumes the ledger from one node's copy after the loss of its quorum or of all nodes.
 
 use super::{Applied, Ledger, LedgerEvent, Row, limits};
 use hale_audit::recovery::Recovery;
@@ -6,8 +6,8 @@ use hale_model::ledger::{Answer, EntryKind, Refusal, Signed};
 use hale_model::{Fence, HostName, NodeId};
 
 impl Ledger {
-    /// Who else had a log of its own is off the roster: its log may hold what this one lacks. The
-    /// node that a restored state names is enrolled by its own word, once.
+    /// Removes the other former Raft members, whose logs may have entries that this one lacks. The
+    /// node named in a restored state may enrol itself, once.
     pub(super) fn recovered(
         &mut self,
         index: u64,
@@ -25,14 +25,16 @@ impl Ledger {
                 limit: limits::MAX_NODES as u64,
             });
         }
-        self.check_bare(&entry, EntryKind::Recovery)?;
-        tells(&entry, by, lost)?;
-        if let Some(place) = self.written_before(&entry) {
-            return Ok(Applied::done(Answer::Done { entry: Some(place) }));
+        self.check_signed(&entry, EntryKind::Recovery)?;
+        check_body(&entry, by, lost)?;
+        if let Some(entry_ref) = self.find_duplicate(&entry) {
+            return Ok(Applied::done(Answer::Done {
+                entry: Some(entry_ref),
+            }));
         }
         if let Some((_, host)) = &restored {
-            let mut stay = self.roster.iter().filter(|(n, _)| **n != by);
-            if let Some((node, _)) = stay.find(|(n, h)| *h == host && !lost.contains(n)) {
+            let mut others = self.roster.iter().filter(|(n, _)| **n != by);
+            if let Some((node, _)) = others.find(|(n, h)| *h == host && !lost.contains(n)) {
                 let (host, node) = (host.clone(), *node);
                 return Err(Refusal::HostTaken { host, node });
             }
@@ -40,7 +42,7 @@ impl Ledger {
         let mut out = Applied::nothing();
         for node in lost {
             if let Some(host) = self.roster.get(node).cloned() {
-                self.take_off(index, *node, host, &mut out);
+                self.unregister(index, *node, host, &mut out);
             }
         }
         if let Some((_, host)) = restored {
@@ -55,15 +57,16 @@ impl Ledger {
         self.end_origin();
         self.exempt_from_confinement(by);
         let signature = super::roster::signature_of(&entry);
-        let place = self.write(Fence(0), entry, &mut out);
-        self.remember(signature, place.clone(), None);
-        out.answer = Answer::Done { entry: Some(place) };
+        let entry_ref = self.write(Fence(0), entry, &mut out);
+        self.remember(signature, entry_ref.clone(), None);
+        out.answer = Answer::Done {
+            entry: Some(entry_ref),
+        };
         Ok(out)
     }
 
-    /// The state of a backup, for a node that goes on from it: nobody joins with a token made
-    /// before, no lease is held, nobody looks
-    /// and nobody waits.
+    /// Prepares a backup's state for the restoring node: invalidates join tokens and leases, and
+    /// empties the lease queue.
     pub(crate) fn restored(mut self, by: NodeId, host: HostName) -> Result<Self, Refusal> {
         if self.was_removed(&by) {
             return Err(Refusal::WasRemoved(by));
@@ -71,23 +74,23 @@ impl Ledger {
         self.tokens.values_mut().for_each(|t| t.token.live = false);
         self.grants.values_mut().for_each(|l| l.live = false);
         self.waiting.clear();
-        self.places.clear();
-        self.looks.clear();
+        self.positions.clear();
+        self.shared_leases.clear();
         self.restored = Some((by, host));
         Ok(self)
     }
 }
 
-/// The chain must say what the ledger does: an auditor learns the roster from the bodies.
-fn tells(entry: &Signed, by: NodeId, lost: &[NodeId]) -> Result<(), Refusal> {
+/// Checks that the entry matches the command, because auditors derive the roster from entries.
+fn check_body(entry: &Signed, by: NodeId, lost: &[NodeId]) -> Result<(), Refusal> {
     let bad = |what: &str| Err(Refusal::BadEntry(what.into()));
-    let Some(told) = Recovery::of(&entry.body) else {
+    let Some(recovery) = Recovery::of(&entry.body) else {
         return bad("the body is not a recovery record");
     };
-    if told.node != by || entry.signer != by {
+    if recovery.node != by || entry.signer != by {
         return bad("a recovery must be signed by the node that performed it");
     }
-    if lost.contains(&by) || !told.lost.iter().eq(lost) {
+    if lost.contains(&by) || !recovery.lost.iter().eq(lost) {
         return bad("the body must list the lost nodes in order, without the recovering node");
     }
     Ok(())

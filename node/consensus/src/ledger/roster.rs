@@ -1,4 +1,4 @@
-//! Who belongs to the cluster, and records that need no lease.
+//! Cluster membership, and records that need no lease.
 
 use super::{Applied, Ledger, LedgerEvent, Recent, Row, check, limits};
 use hale_audit::{enrolment, removal};
@@ -6,18 +6,18 @@ use hale_model::ledger::{Answer, EntryKind, EntryRef, Refusal, Signed};
 use hale_model::{Digest, ExecutionId, Fence, HostName, NodeId, TokenId};
 
 impl Ledger {
-    /// The first node vouches for itself; each later one is vouched for by a member.
+    /// Enrols a node. The founder signs its own entry; a member must sign any other.
     pub(super) fn enrol(
         &mut self,
         node: NodeId,
         host: HostName,
         entry: Signed,
     ) -> Result<Applied, Refusal> {
-        let founds = self.roster.is_empty() && entry.signer == node;
-        if !founds && !self.is_enrolled(&entry.signer) {
+        let is_founder = self.roster.is_empty() && entry.signer == node;
+        if !is_founder && !self.is_enrolled(&entry.signer) {
             return Err(Refusal::UnknownNode(entry.signer));
         }
-        self.check_bare(&entry, EntryKind::Enrolment)?;
+        self.check_signed(&entry, EntryKind::Enrolment)?;
         if self.roster.get(&node) == Some(&host) {
             return Ok(Applied::nothing());
         }
@@ -28,10 +28,10 @@ impl Ledger {
             }
             other => other,
         })?;
-        Ok(self.put_on_roster(node, host, entry))
+        Ok(self.register(node, host, entry))
     }
 
-    /// A member vouches for a node that showed a token. Admitting it again spends nothing.
+    /// Admits a node that presented a token to a member. A retry does not use the token again.
     pub(super) fn admit(
         &mut self,
         token: &TokenId,
@@ -40,14 +40,14 @@ impl Ledger {
         entry: Signed,
     ) -> Result<Applied, Refusal> {
         self.check(&entry, EntryKind::Enrolment)?;
-        names(node, enrolment::node_of(&entry.body))?;
+        check_named(node, enrolment::node_of(&entry.body))?;
         if self.roster.get(&node) == Some(&host) {
             return Ok(Applied::nothing());
         }
         self.check_enrolment(&entry, &node, &host)?;
         self.check_token(token)?;
         self.check_newcomer(&node, &host)?;
-        let mut out = self.put_on_roster(node, host, entry);
+        let mut out = self.register(node, host, entry);
         self.spend_token(token, &mut out);
         Ok(out)
     }
@@ -69,23 +69,25 @@ impl Ledger {
         Ok(())
     }
 
-    fn put_on_roster(&mut self, node: NodeId, host: HostName, entry: Signed) -> Applied {
+    fn register(&mut self, node: NodeId, host: HostName, entry: Signed) -> Applied {
         let mut out = Applied::nothing();
         self.roster.insert(node, host.clone());
         self.touched.insert(Row::Node(node));
         out.news.push(LedgerEvent::Enrolled { node, host });
-        let place = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done { entry: Some(place) };
+        let entry_ref = self.write(Fence(0), entry, &mut out);
+        out.answer = Answer::Done {
+            entry: Some(entry_ref),
+        };
         out
     }
 
-    /// Whether a node was taken off the roster, as far back as that is remembered.
+    /// Returns whether a node is among the remembered removed nodes.
     pub fn was_removed(&self, node: &NodeId) -> bool {
         self.removed.contains_key(node)
     }
 
-    /// Nothing that the node says counts from here on; what it left open ends or waits to be
-    /// closed by another.
+    /// Removes a node and rejects its further commands. Its open grants remain until another node
+    /// closes them.
     pub(super) fn remove(
         &mut self,
         index: u64,
@@ -96,12 +98,12 @@ impl Ledger {
     ) -> Result<Applied, Refusal> {
         check::text("the name", by, limits::MAX_BY_BYTES)?;
         check::text("the reason", reason, limits::MAX_TEXT_BYTES)?;
-        // Also for the node itself, which is no member any more when it asks again.
+        // This precedes the membership check, so that a node can retry its own removal.
         if self.was_removed(&node) && !self.is_enrolled(&node) {
             return Ok(Applied::nothing());
         }
         self.check(&entry, EntryKind::Removal)?;
-        names(node, removal::node_of(&entry.body))?;
+        check_named(node, removal::node_of(&entry.body))?;
         let Some(host) = self.roster.get(&node).cloned() else {
             return Err(Refusal::UnknownNode(node));
         };
@@ -109,13 +111,21 @@ impl Ledger {
             return Err(Refusal::LastNode);
         }
         let mut out = Applied::nothing();
-        self.take_off(index, node, host, &mut out);
-        let place = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done { entry: Some(place) };
+        self.unregister(index, node, host, &mut out);
+        let entry_ref = self.write(Fence(0), entry, &mut out);
+        out.answer = Answer::Done {
+            entry: Some(entry_ref),
+        };
         Ok(out)
     }
 
-    pub(super) fn take_off(&mut self, index: u64, node: NodeId, host: HostName, out: &mut Applied) {
+    pub(super) fn unregister(
+        &mut self,
+        index: u64,
+        node: NodeId,
+        host: HostName,
+        out: &mut Applied,
+    ) {
         self.roster.remove(&node);
         self.touched.insert(Row::Node(node));
         if self.services.remove(&node).is_some() {
@@ -153,20 +163,23 @@ impl Ledger {
 
     pub(super) fn append_record(&mut self, entry: Signed) -> Result<Applied, Refusal> {
         self.check(&entry, EntryKind::Record)?;
-        if let Some(place) = self.written_before(&entry) {
-            return Ok(Applied::done(Answer::Done { entry: Some(place) }));
+        if let Some(entry_ref) = self.find_duplicate(&entry) {
+            return Ok(Applied::done(Answer::Done {
+                entry: Some(entry_ref),
+            }));
         }
         let mut out = Applied::done(Answer::Done { entry: None });
         let signature = signature_of(&entry);
-        let place = self.write(Fence(0), entry, &mut out);
-        self.remember(signature, place.clone(), None);
-        out.answer = Answer::Done { entry: Some(place) };
+        let entry_ref = self.write(Fence(0), entry, &mut out);
+        self.remember(signature, entry_ref.clone(), None);
+        out.answer = Answer::Done {
+            entry: Some(entry_ref),
+        };
         Ok(out)
     }
 
-    /// Where this very record stands, if it was written not long ago: whoever got no answer asks
-    /// again, and must not be written twice.
-    pub(super) fn written_before(&self, entry: &Signed) -> Option<EntryRef> {
+    /// Returns the position of an identical recent record, so that a retry is not written twice.
+    pub(super) fn find_duplicate(&self, entry: &Signed) -> Option<EntryRef> {
         let number = self.written.get(&signature_of(entry))?;
         self.recent.get(number).map(|r| r.entry.clone())
     }
@@ -189,9 +202,9 @@ impl Ledger {
         );
         self.touched.insert(Row::Recent(number));
         while self.recent.len() > limits::MAX_RECENT {
-            if let Some((oldest, gone)) = self.recent.pop_first() {
-                self.written.remove(&gone.signature);
-                // What came and went between two checkpoints was never stored.
+            if let Some((oldest, evicted)) = self.recent.pop_first() {
+                self.written.remove(&evicted.signature);
+                // A row added and evicted between two checkpoints was never stored.
                 if oldest < self.stored {
                     self.touched.insert(Row::Recent(oldest));
                 } else {
@@ -202,8 +215,8 @@ impl Ledger {
     }
 }
 
-/// The chain must say what the ledger does: an auditor learns the roster from the bodies.
-fn names(node: NodeId, named: Option<NodeId>) -> Result<(), Refusal> {
+/// Checks that the entry names the node, because auditors derive the roster from entries.
+fn check_named(node: NodeId, named: Option<NodeId>) -> Result<(), Refusal> {
     if named == Some(node) {
         return Ok(());
     }

@@ -1,12 +1,12 @@
-//! The ledger's state as rows of bytes: what a store keeps of it, one row a thing, and what a
-//! snapshot is made of, all rows in order with a version and a checksum.
+//! Encodes the ledger's state as rows. The store holds one row per item, and a snapshot holds all
+//! rows in order with a version and a checksum.
 
 use super::access_state::{AccessContent, AccessRow};
 use super::audit::Cosigning;
 use super::outbox::{OutboxContent, OutboxRow};
 use super::record::{Outcomes, Sightings};
 use super::signals::{SignalContent, SignalRow};
-use super::{Asked, Earned, Head, Ledger, Made, RULES, Recent};
+use super::{Earned, Head, Ledger, RULES, Recent, StoredApproval, StoredToken};
 use hale_model::ledger::{Budget, Lease, Note, Receipt, SharedLease, Waiting, Window};
 use hale_model::notify::{Receiver, Silence};
 use hale_model::planted::{self, Mistake};
@@ -16,10 +16,10 @@ use hale_model::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The name of one row.
+/// The key of a row.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Row {
-    /// The chain's tip, the last fence, the freeze.
+    /// The audit log's head, the last fencing token and the pause state.
     Head,
     /// A node on the roster.
     Node(NodeId),
@@ -29,33 +29,33 @@ pub enum Row {
     Approval(ApprovalId),
     /// The outcomes of a playbook on a service.
     History(PlaybookName, Option<ServiceName>),
-    /// A record written not long ago, by its entry's number.
+    /// A recent record, by its audit log index.
     Recent(u64),
     /// A join token.
     Token(TokenId),
-    /// A node that was taken off the roster.
+    /// A removed node.
     Removed(NodeId),
-    /// An execution that waits, by its place.
+    /// A queued execution, by its position.
     Wait(u64),
     /// A budget, by its name.
     Budget(String),
-    /// A grant's mark on an hourly budget.
+    /// A grant's charge to an hourly budget.
     Mark(String, Fence),
-    /// What a node runs.
+    /// A node's services.
     Services(NodeId),
     /// The rules in force.
     Rules,
-    /// Who restored the state from a backup.
+    /// The node that restored the state from a backup.
     Restored,
-    /// What was seen of a playbook on a service where it did not run.
+    /// The outcomes of incidents for which a playbook did not run.
     Sightings(PlaybookName, Option<ServiceName>),
-    /// The text that a playbook has.
+    /// A playbook's tracked version.
     Edition(PlaybookName),
     /// A shared lease.
     Look(Fence),
     /// A node's environment.
     Environment(NodeId),
-    /// What a playbook has earned on a service, in each environment.
+    /// A playbook's history and level for a service, per environment.
     Earned(PlaybookName, Option<ServiceName>),
     /// A root-cause note, by its incidents' signature.
     Note(Digest),
@@ -89,34 +89,34 @@ pub enum Row {
     Signals(SignalRow),
 }
 
-/// Why bytes are not a ledger's state.
+/// An error in encoding or decoding the ledger's state.
 #[derive(Debug, thiserror::Error)]
 pub enum StateError {
-    /// They are none, or cut short.
+    /// The data is truncated or not a ledger state.
     #[error("the data is not a ledger state")]
     NotAState,
-    /// Another version wrote them.
+    /// The format version is unsupported.
     #[error(
         "the ledger state has version {0}, but this binary supports {VERSION}; use a newer binary"
     )]
     Version(u8),
-    /// It follows rules that this binary does not know.
+    /// The rules version is unsupported.
     #[error(
         "the ledger uses rules version {0}, but this binary supports {RULES}; use a newer binary"
     )]
     Rules(u32),
-    /// They changed since they were written.
+    /// The checksum does not match.
     #[error("the ledger state does not match its checksum")]
     Checksum,
-    /// A row can't be read.
+    /// A row cannot be decoded.
     #[error("cannot decode a row of the ledger state")]
     Row(#[source] wire::WireError),
-    /// The state can't be written.
+    /// A row cannot be encoded.
     #[error("cannot encode a row of the ledger state")]
     Encode(#[source] wire::WireError),
 }
 
-/// A row and what it holds now; nothing if it is gone.
+/// A row and its new content, or `None` if it was deleted.
 pub type Change = (Row, Option<Vec<u8>>);
 
 /// The version of the rows and of the snapshot around them.
@@ -124,16 +124,16 @@ const VERSION: u8 = 1;
 const MAGIC: [u8; 4] = *b"HLED";
 const HEADER_BYTES: usize = 4 + 1 + 32;
 
-/// A row's bytes tell what it is, so that a store needs no schema.
+/// A row's content. It is self-describing, so the store needs no schema.
 #[derive(Serialize, Deserialize)]
 enum Content {
     Head(Head),
     Node(NodeId, HostName),
     Grant(Lease),
-    Approval(Asked),
+    Approval(StoredApproval),
     History(PlaybookName, Option<ServiceName>, Outcomes),
     Recent(Recent),
-    Token(Made),
+    Token(StoredToken),
     Removed(NodeId, u64),
     Wait(Waiting),
     Budget(Budget),
@@ -164,10 +164,10 @@ enum Content {
 }
 
 impl Ledger {
-    /// What changed since the last call: each row that is to be stored (`Some`) or removed.
+    /// Returns the rows that changed since the last call.
     ///
     /// # Errors
-    /// If a row is over the limit of one value; nothing is forgotten then.
+    /// Fails if a row exceeds the size limit. The changes then remain pending.
     pub fn take_touched(&mut self) -> Result<Vec<Change>, StateError> {
         let rows: Result<Vec<_>, _> = self
             .touched
@@ -180,10 +180,10 @@ impl Ledger {
         Ok(rows)
     }
 
-    /// All rows, in order.
+    /// Returns all rows in order.
     ///
     /// # Errors
-    /// If a row is over the limit of one value.
+    /// Fails if a row exceeds the size limit.
     pub fn rows(&self) -> Result<Vec<(Row, Vec<u8>)>, StateError> {
         let mut names = vec![Row::Head];
         names.extend(self.roster.keys().map(|n| Row::Node(*n)));
@@ -211,7 +211,7 @@ impl Ledger {
                 .map(|(p, s)| Row::Sightings(p.clone(), s.clone())),
         );
         names.extend(self.editions.keys().map(|p| Row::Edition(p.clone())));
-        names.extend(self.looks.keys().map(|f| Row::Look(*f)));
+        names.extend(self.shared_leases.keys().map(|f| Row::Look(*f)));
         names.extend(self.environments.keys().map(|n| Row::Environment(*n)));
         names.extend(self.earned.keys().cloned().map(|(p, s)| Row::Earned(p, s)));
         names.extend(self.notes.keys().map(|d| Row::Note(*d)));
@@ -270,7 +270,7 @@ impl Ledger {
                 let services = self.services.get(n);
                 services.map(|s| Content::Services(*n, s.clone()))
             }
-            // A ledger that was never told any has no such row, as before there were rules.
+            // The row is absent until a version is set, as in the original format.
             Row::Rules => (self.rules > 0).then_some(Content::Rules(self.rules)),
             Row::Restored => {
                 let restored = self.restored.clone();
@@ -284,7 +284,7 @@ impl Ledger {
                 let digest = self.editions.get(p);
                 digest.map(|d| Content::Edition(p.clone(), *d))
             }
-            Row::Look(f) => self.looks.get(f).cloned().map(Content::Look),
+            Row::Look(f) => self.shared_leases.get(f).cloned().map(Content::Look),
             Row::Environment(n) => {
                 let environment = self.environments.get(n);
                 environment.map(|e| Content::Environment(*n, e.clone()))
@@ -336,10 +336,10 @@ impl Ledger {
             .transpose()
     }
 
-    /// The ledger that these rows are of, in any order.
+    /// Builds a ledger from rows in any order.
     ///
     /// # Errors
-    /// If one can't be read.
+    /// Fails if a row cannot be decoded.
     pub fn from_rows<B: AsRef<[u8]>>(
         rows: impl IntoIterator<Item = B>,
     ) -> Result<Self, StateError> {
@@ -354,8 +354,8 @@ impl Ledger {
                 Content::Grant(lease) => {
                     ledger.grants.insert(lease.fence, lease);
                 }
-                Content::Approval(asked) => {
-                    ledger.approvals.insert(asked.approval.id.clone(), asked);
+                Content::Approval(stored) => {
+                    ledger.approvals.insert(stored.approval.id.clone(), stored);
                 }
                 Content::History(playbook, service, outcomes) => {
                     ledger.outcomes.insert((playbook, service), outcomes);
@@ -364,15 +364,15 @@ impl Ledger {
                     ledger.written.insert(recent.signature, recent.entry.index);
                     ledger.recent.insert(recent.entry.index, recent);
                 }
-                Content::Token(made) => {
-                    ledger.tokens.insert(made.token.id.clone(), made);
+                Content::Token(stored) => {
+                    ledger.tokens.insert(stored.token.id.clone(), stored);
                 }
                 Content::Removed(node, at) => {
                     ledger.removed.insert(node, at);
                 }
                 Content::Wait(waiting) => {
                     let (place, execution) = (waiting.place, waiting.execution.clone());
-                    ledger.places.insert(execution, place);
+                    ledger.positions.insert(execution, place);
                     ledger.waiting.insert(place, waiting);
                 }
                 Content::Budget(budget) => {
@@ -395,8 +395,8 @@ impl Ledger {
                 Content::Edition(playbook, digest) => {
                     ledger.editions.insert(playbook, digest);
                 }
-                Content::Look(share) => {
-                    ledger.looks.insert(share.fence, share);
+                Content::Look(lease) => {
+                    ledger.shared_leases.insert(lease.fence, lease);
                 }
                 Content::Environment(node, environment) => {
                     ledger.environments.insert(node, environment);
@@ -451,11 +451,11 @@ impl Ledger {
         Ok(ledger)
     }
 
-    /// The whole state: `"HLED" version(1) sha256(32) { len(4) row }*`, equal for equal ledgers.
-    /// The chain's entries are not in it.
+    /// Encodes the state deterministically as `"HLED" version(1) sha256(32) { len(4) row }*`. Audit
+    /// log entries are not included.
     ///
     /// # Errors
-    /// If a row is over the limit of one value.
+    /// Fails if a row exceeds the size limit.
     pub fn encode(&self) -> Result<Vec<u8>, StateError> {
         let mut rows = vec![];
         for (_, row) in self.rows()? {
@@ -470,10 +470,10 @@ impl Ledger {
         Ok(out)
     }
 
-    /// Reads what [`Ledger::encode`] wrote.
+    /// Decodes the output of [`Ledger::encode`].
     ///
     /// # Errors
-    /// If the bytes are no state, of another version, or damaged.
+    /// Fails if the data is malformed, damaged or of another version.
     pub fn decode(bytes: &[u8]) -> Result<Self, StateError> {
         let (head, mut rows) = bytes
             .split_at_checked(HEADER_BYTES)
@@ -498,10 +498,10 @@ impl Ledger {
         Self::from_rows(found)
     }
 
-    /// Everything is to be stored anew, as after a snapshot was installed.
+    /// Returns all rows and clears the pending changes, for rewriting the whole store.
     ///
     /// # Errors
-    /// If a row is over the limit of one value.
+    /// Fails if a row exceeds the size limit.
     pub fn take_all(&mut self) -> Result<Vec<(Row, Vec<u8>)>, StateError> {
         self.touched = BTreeSet::new();
         self.stored = self.head.entries;

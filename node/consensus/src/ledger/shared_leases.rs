@@ -10,12 +10,16 @@ use hale_model::{ExecutionId, Fence, NodeId};
 impl Ledger {
     /// Returns the held shared leases, ordered by fencing token.
     pub fn looks(&self) -> impl Iterator<Item = &SharedLease> {
-        self.looks.values()
+        self.shared_leases.values()
     }
 
-    pub(super) fn look(&mut self, index: u64, look: Look) -> Result<Applied, Refusal> {
+    pub(super) fn acquire_shared_lease(
+        &mut self,
+        index: u64,
+        look: Look,
+    ) -> Result<Applied, Refusal> {
         if self.rules() < RULES_WITH_LOOKS {
-            return Err(super::too_early());
+            return Err(super::upgrade_required());
         }
         check::ttl(look.ttl_ms, &limits::LOOK_TTL_MS)?;
         if let Scope::Custom(name) = &look.scope {
@@ -24,7 +28,7 @@ impl Ledger {
         if !self.is_enrolled(&look.node) {
             return Err(Refusal::UnknownNode(look.node));
         }
-        if let Some(known) = self.looks.values().find(|l| l.look.id == look.id) {
+        if let Some(known) = self.shared_leases.values().find(|l| l.look.id == look.id) {
             return if known.look == look {
                 Ok(granted(known))
             } else {
@@ -39,25 +43,25 @@ impl Ledger {
         }
         self.check_shared_lease_limits(&look.node)?;
         let fence = self.next_fence(index);
-        let share = SharedLease { fence, look };
-        let mut out = granted(&share);
+        let lease = SharedLease { fence, look };
+        let mut out = granted(&lease);
         self.touched.extend([Row::Head, Row::Look(fence)]);
-        out.news.push(LedgerEvent::Looks(share.clone()));
-        self.looks.insert(fence, share);
+        out.news.push(LedgerEvent::Looks(lease.clone()));
+        self.shared_leases.insert(fence, lease);
         Ok(out)
     }
 
     /// Returns a refusal if an exclusive lease on the scope is held or queued.
     fn exclusive_lease_conflict(&self, scope: &Scope) -> Option<Refusal> {
-        let mut acting = self.grants.values();
-        if let Some(lease) = acting.find(|l| self.excludes(l) && l.scope.conflicts(scope)) {
+        let mut exclusive = self.grants.values();
+        if let Some(lease) = exclusive.find(|l| self.excludes(l) && l.scope.conflicts(scope)) {
             return Some(super::grants::held(lease));
         }
         // An execution that waits only for a budget will not act soon. Once a shared lease blocks
         // it, it waits for the scope and keeps its queue position.
-        let waits_for_it =
+        let waits_for_scope =
             |w: &&Waiting| w.waits_for == WaitsFor::Scope && w.scope.conflicts(scope);
-        let ahead: Vec<_> = self.waiting.values().filter(waits_for_it).collect();
+        let ahead: Vec<_> = self.waiting.values().filter(waits_for_scope).collect();
         Some(Refusal::Queued {
             scope: scope.clone(),
             position: u32::try_from(ahead.len() + 1).unwrap_or(u32::MAX),
@@ -66,22 +70,26 @@ impl Ledger {
     }
 
     /// Returns a refusal if a shared lease conflicts with the requested exclusive lease.
-    pub(super) fn shared_lease_conflict(&self, ask: &Acquire) -> Option<Refusal> {
-        let mut looks = self.looks.values();
+    pub(super) fn shared_lease_conflict(&self, request: &Acquire) -> Option<Refusal> {
+        let mut leases = self.shared_leases.values();
         let conflicts = |l: &&SharedLease| {
-            l.look.scope.conflicts(&ask.scope) && !planted::is(Mistake::LookIgnored)
+            l.look.scope.conflicts(&request.scope) && !planted::is(Mistake::LookIgnored)
         };
-        let share = looks.find(conflicts)?;
+        let lease = leases.find(conflicts)?;
         Some(Refusal::LookedAt {
-            scope: share.look.scope.clone(),
-            fence: share.fence,
-            node: share.look.node,
+            scope: lease.look.scope.clone(),
+            fence: lease.fence,
+            node: lease.look.node,
         })
     }
 
     fn check_shared_lease_limits(&self, node: &NodeId) -> Result<(), Refusal> {
-        let own = self.looks.values().filter(|l| l.look.node == *node).count();
-        let (what, limit) = if self.looks.len() >= limits::MAX_LOOKS {
+        let own = self
+            .shared_leases
+            .values()
+            .filter(|l| l.look.node == *node)
+            .count();
+        let (what, limit) = if self.shared_leases.len() >= limits::MAX_LOOKS {
             ("shared leases in the cluster", limits::MAX_LOOKS)
         } else if own >= limits::MAX_LOOKS_PER_NODE {
             ("shared leases of one node", limits::MAX_LOOKS_PER_NODE)
@@ -101,8 +109,8 @@ impl Ledger {
         id: &ExecutionId,
     ) -> Result<Applied, Refusal> {
         let mut out = Applied::nothing();
-        let share = self.looks.values().find(|l| l.look.id == *id);
-        match share.map(|l| (l.fence, l.look.node)) {
+        let lease = self.shared_leases.values().find(|l| l.look.id == *id);
+        match lease.map(|l| (l.fence, l.look.node)) {
             Some((fence, holder)) if holder != *node => return Err(Refusal::StaleFence(fence)),
             Some((fence, _)) => self.remove_shared_lease(fence, &mut out),
             None => {}
@@ -112,7 +120,7 @@ impl Ledger {
 
     pub(super) fn expire_shared_lease(&mut self, fence: Fence) -> Result<Applied, Refusal> {
         let mut out = Applied::nothing();
-        if self.looks.contains_key(&fence) {
+        if self.shared_leases.contains_key(&fence) {
             self.remove_shared_lease(fence, &mut out);
         }
         Ok(out)
@@ -120,22 +128,22 @@ impl Ledger {
 
     /// Releases all shared leases of a node.
     pub(super) fn release_shared_leases_of(&mut self, node: &NodeId, out: &mut Applied) {
-        let own = self.looks.values().filter(|l| l.look.node == *node);
+        let own = self.shared_leases.values().filter(|l| l.look.node == *node);
         let own: Vec<Fence> = own.map(|l| l.fence).collect();
         own.into_iter()
             .for_each(|fence| self.remove_shared_lease(fence, out));
     }
 
     fn remove_shared_lease(&mut self, fence: Fence, out: &mut Applied) {
-        self.looks.remove(&fence);
+        self.shared_leases.remove(&fence);
         self.touched.insert(Row::Look(fence));
         out.news.push(LedgerEvent::LookEnded(fence));
     }
 }
 
-fn granted(share: &SharedLease) -> Applied {
+fn granted(lease: &SharedLease) -> Applied {
     Applied::done(Answer::Granted {
-        fence: share.fence,
-        ttl_ms: share.look.ttl_ms,
+        fence: lease.fence,
+        ttl_ms: lease.look.ttl_ms,
     })
 }

@@ -41,7 +41,7 @@ impl Ledger {
         node: NodeId,
         change: SignalChange,
     ) -> Result<Applied, Refusal> {
-        self.may_tell(&node, RULES_WITH_SIGNALS)?;
+        self.check_sender(&node, RULES_WITH_SIGNALS)?;
         match change {
             SignalChange::Aliases(names) => self.set_aliases(node, names)?,
             SignalChange::Claim {
@@ -165,7 +165,7 @@ impl Ledger {
         Ok(out)
     }
 
-    /// Returns the hosts for which the signal is news.
+    /// Stores a signal and returns the hosts for which it changed.
     fn store_signal(
         &mut self,
         upstream: Upstream,
@@ -186,7 +186,7 @@ impl Ledger {
             Some((Succession::Repeat, before, revision)) if before == host => (revision, vec![]),
             Some((_, before, _)) => (index, before.into_iter().chain(host.clone()).collect()),
             None => {
-                self.make_room(upstream, at)?;
+                self.evict_signal(upstream, at)?;
                 (index, host.iter().cloned().collect())
             }
         };
@@ -202,7 +202,7 @@ impl Ledger {
         Ok(changed)
     }
 
-    fn make_room(&mut self, upstream: Upstream, at: Timestamp) -> Result<(), Full> {
+    fn evict_signal(&mut self, upstream: Upstream, at: Timestamp) -> Result<(), Full> {
         let feed = self.signals.feed_mut(upstream);
         if feed.signals.len() < limits::MAX_SIGNALS {
             return Ok(());
@@ -237,14 +237,14 @@ impl Ledger {
     }
 }
 
-/// Every stored signal of an upstream is firing, and there is no room for another.
+/// The upstream is at its limit, and all of its stored signals are firing.
 struct Full;
 
 /// How a signal relates to the stored one with the same key.
 enum Succession {
     Outdated,
     Repeat,
-    News,
+    Changed,
 }
 
 fn succession(upstream: Upstream, known: &Signal, next: &Signal) -> Succession {
@@ -257,7 +257,7 @@ fn succession(upstream: Upstream, known: &Signal, next: &Signal) -> Succession {
         (Resolved, Firing) if is_alert && next.at <= known.at => Succession::Outdated,
         _ if is_alert && next.at < known.at => Succession::Outdated,
         (before, state) if before == state && known.level == next.level => Succession::Repeat,
-        _ => Succession::News,
+        _ => Succession::Changed,
     }
 }
 

@@ -1,4 +1,4 @@
-//! What must hold of the ledger, whatever it is told.
+//! Tests of leases, approvals and entry validation, and helpers for the other ledger tests.
 
 mod access;
 mod audit;
@@ -31,10 +31,10 @@ fn key(n: u8) -> Keypair {
     Keypair::from_seed(&[n + 1; 32])
 }
 
-fn signed(kind: EntryKind, by: u8, what: &str) -> Signed {
+fn signed(kind: EntryKind, by: u8, text: &str) -> Signed {
     Signed::new(
         kind,
-        canonical::to_bytes(&json!({ "what": what })).unwrap(),
+        canonical::to_bytes(&json!({ "what": text })).unwrap(),
         &key(by),
     )
 }
@@ -51,7 +51,7 @@ fn enrol(n: u8, by: u8) -> Command {
 
 fn recovered(by: u8, cause: Cause, lost: &[u8]) -> Command {
     let lost: BTreeSet<_> = lost.iter().map(|n| key(*n).node_id()).collect();
-    let told = Recovery {
+    let recovery = Recovery {
         node: key(by).node_id(),
         host: HostName::new(format!("host-{by}")).unwrap(),
         cluster: format!("{:016x}", 7),
@@ -66,7 +66,7 @@ fn recovered(by: u8, cause: Cause, lost: &[u8]) -> Command {
     Command::Recovered {
         by: key(by).node_id(),
         lost: lost.into_iter().collect(),
-        entry: told.sign(&key(by)),
+        entry: recovery.sign(&key(by)),
     }
 }
 
@@ -86,7 +86,7 @@ fn plan(n: u8) -> Digest {
     Digest::of(&[n])
 }
 
-fn ask_for(by: u8, on: u8, run: u8, approval: Option<u8>) -> Acquire {
+fn lease_request(by: u8, on: u8, run: u8, approval: Option<u8>) -> Acquire {
     Acquire {
         scope: scope(on),
         holder: key(by).node_id(),
@@ -104,7 +104,7 @@ fn approval_id(n: u8) -> ApprovalId {
     ApprovalId::new(format!("apr_{n}")).unwrap()
 }
 
-fn question(n: u8, by: u8) -> Approval {
+fn approval_request(n: u8, by: u8) -> Approval {
     Approval {
         id: approval_id(n),
         incident: IncidentId::new("inc_1").unwrap(),
@@ -134,13 +134,13 @@ fn answer(n: u8, approve: bool) -> Command {
     }
 }
 
-fn close(fence: Fence, holder: u8, what: &str) -> Command {
+fn close(fence: Fence, holder: u8, text: &str) -> Command {
     Command::Close {
         fence,
         holder: key(holder).node_id(),
         disposition: Disposition::Done,
         outcome: OutcomeStatus::Success,
-        entry: signed(EntryKind::Record, holder, what),
+        entry: signed(EntryKind::Record, holder, text),
     }
 }
 
@@ -154,7 +154,7 @@ fn freeze(frozen: bool) -> Command {
     }
 }
 
-/// Three nodes on the roster.
+/// Returns a ledger with 3 members and the first rules version.
 fn founded() -> Ledger {
     let mut ledger = Ledger::default();
     for n in 0..3 {
@@ -167,12 +167,12 @@ fn founded() -> Ledger {
     ledger
 }
 
-/// The same by entries that an auditor reads, with the rules that this binary knows.
+/// Returns a ledger with 3 members, verifiable enrolments and the newest rules.
 fn cluster() -> Ledger {
     cluster_and_chain().0
 }
 
-/// The entries that [`cluster`] begins with.
+/// Returns the entries that [`cluster`] begins with.
 fn founding() -> Vec<Entry> {
     cluster_and_chain().1
 }
@@ -213,8 +213,8 @@ fn done(ledger: &mut Ledger, index: u64, command: Command) -> Applied {
     applied
 }
 
-fn granted(ledger: &mut Ledger, index: u64, ask: Acquire) -> Fence {
-    match ledger.apply(index, Command::Acquire(ask)).answer {
+fn granted(ledger: &mut Ledger, index: u64, request: Acquire) -> Fence {
+    match ledger.apply(index, Command::Acquire(request)).answer {
         Answer::Granted { fence, .. } => fence,
         other => panic!("not granted: {other:?}"),
     }
@@ -236,9 +236,9 @@ fn refusal(ledger: &mut Ledger, index: u64, command: Command) -> Refusal {
 }
 
 #[test]
-fn the_intent_is_on_the_chain_with_the_grant_under_its_fence() {
+fn a_grant_logs_its_intent_with_its_fencing_token() {
     let mut ledger = founded();
-    let applied = ledger.apply(17, Command::Acquire(ask_for(0, 0, 1, None)));
+    let applied = ledger.apply(17, Command::Acquire(lease_request(0, 0, 1, None)));
     assert_eq!(
         applied.answer,
         Answer::Granted {
@@ -256,18 +256,27 @@ fn the_intent_is_on_the_chain_with_the_grant_under_its_fence() {
 }
 
 #[test]
-fn grants_that_share_a_log_entry_have_fences_of_their_own() {
+fn grants_in_one_log_entry_get_distinct_fencing_tokens() {
     let mut ledger = founded();
-    assert_eq!(granted(&mut ledger, 9, ask_for(0, 0, 1, None)), Fence(9));
-    assert_eq!(granted(&mut ledger, 9, ask_for(1, 1, 2, None)), Fence(10));
-    assert_eq!(granted(&mut ledger, 10, ask_for(2, 5, 3, None)), Fence(11));
+    assert_eq!(
+        granted(&mut ledger, 9, lease_request(0, 0, 1, None)),
+        Fence(9)
+    );
+    assert_eq!(
+        granted(&mut ledger, 9, lease_request(1, 1, 2, None)),
+        Fence(10)
+    );
+    assert_eq!(
+        granted(&mut ledger, 10, lease_request(2, 5, 3, None)),
+        Fence(11)
+    );
 }
 
 #[test]
-fn asking_twice_for_one_run_gives_the_one_grant() {
+fn a_repeated_request_returns_the_same_grant() {
     let mut ledger = founded();
-    let fence = granted(&mut ledger, 9, ask_for(0, 0, 1, None));
-    let again = ledger.apply(10, Command::Acquire(ask_for(0, 0, 1, None)));
+    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
+    let again = ledger.apply(10, Command::Acquire(lease_request(0, 0, 1, None)));
     assert_eq!(
         again.answer,
         Answer::Granted {
@@ -278,17 +287,17 @@ fn asking_twice_for_one_run_gives_the_one_grant() {
     assert!(again.entries.is_empty(), "the intent is not written twice");
     let other_plan = Acquire {
         plan_digest: plan(9),
-        ..ask_for(0, 0, 1, None)
+        ..lease_request(0, 0, 1, None)
     };
     let refused = refusal(&mut ledger, 11, Command::Acquire(other_plan));
     assert!(matches!(refused, Refusal::PlanChanged { .. }));
 }
 
 #[test]
-fn a_host_excludes_its_services_until_its_lease_runs_out() {
+fn a_host_lease_blocks_its_services_until_it_expires() {
     let mut ledger = founded();
-    let fence = granted(&mut ledger, 9, ask_for(0, 0, 1, None));
-    let service = Command::Acquire(ask_for(1, 2, 2, None));
+    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
+    let service = Command::Acquire(lease_request(1, 2, 2, None));
     assert!(matches!(
         refusal(&mut ledger, 10, service.clone()),
         Refusal::Held { .. }
@@ -319,15 +328,15 @@ fn a_host_excludes_its_services_until_its_lease_runs_out() {
         Answer::Granted { .. }
     ));
     assert_eq!(refusal(&mut ledger, 15, renew), Refusal::StaleFence(fence));
-    // Its grant still waits to be closed, by its holder.
+    // The holder can still close the expired grant.
     let applied = ledger.apply(16, close(fence, 0, "late"));
     assert!(matches!(applied.answer, Answer::Done { entry: Some(_) }));
 }
 
 #[test]
-fn a_grant_is_closed_once_and_the_same_close_again_is_answered_alike() {
+fn closing_a_grant_is_idempotent() {
     let mut ledger = founded();
-    let fence = granted(&mut ledger, 9, ask_for(0, 0, 1, None));
+    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
     assert_eq!(
         refusal(&mut ledger, 10, close(fence, 1, "not mine")),
         Refusal::StaleFence(fence)
@@ -341,7 +350,7 @@ fn a_grant_is_closed_once_and_the_same_close_again_is_answered_alike() {
         refusal(&mut ledger, 13, other),
         Refusal::AlreadyClosed(fence)
     );
-    let rerun = Command::Acquire(ask_for(0, 0, 1, None));
+    let rerun = Command::Acquire(lease_request(0, 0, 1, None));
     assert_eq!(
         refusal(&mut ledger, 14, rerun),
         Refusal::AlreadyClosed(fence)
@@ -357,9 +366,9 @@ fn a_grant_is_closed_once_and_the_same_close_again_is_answered_alike() {
 }
 
 #[test]
-fn only_an_expired_grant_is_reported_abandoned_by_another() {
+fn another_node_can_abandon_only_an_expired_grant() {
     let mut ledger = founded();
-    let fence = granted(&mut ledger, 9, ask_for(0, 0, 1, None));
+    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
     let report = Command::Close {
         fence,
         holder: key(0).node_id(),
@@ -388,8 +397,8 @@ fn only_an_expired_grant_is_reported_abandoned_by_another() {
 #[test]
 fn an_approval_is_given_for_one_plan_and_used_once() {
     let mut ledger = founded();
-    ledger.apply(5, Command::AskApproval(question(1, 0)));
-    let run = |n| Command::Acquire(ask_for(0, 0, n, Some(1)));
+    ledger.apply(5, Command::AskApproval(approval_request(1, 0)));
+    let run = |n| Command::Acquire(lease_request(0, 0, n, Some(1)));
     let state = ApprovalState::Waiting;
     assert_eq!(
         refusal(&mut ledger, 6, run(1)),
@@ -412,7 +421,7 @@ fn an_approval_is_given_for_one_plan_and_used_once() {
     ledger.apply(8, answer(1, true));
     let changed = Acquire {
         plan_digest: plan(3),
-        ..ask_for(0, 0, 1, Some(1))
+        ..lease_request(0, 0, 1, Some(1))
     };
     let refused = refusal(&mut ledger, 9, Command::Acquire(changed));
     assert!(matches!(refused, Refusal::PlanChanged { .. }));
@@ -435,9 +444,9 @@ fn an_approval_is_given_for_one_plan_and_used_once() {
 }
 
 #[test]
-fn an_approval_that_ran_out_can_not_be_answered() {
+fn an_expired_approval_cannot_be_decided() {
     let mut ledger = founded();
-    ledger.apply(5, Command::AskApproval(question(1, 0)));
+    ledger.apply(5, Command::AskApproval(approval_request(1, 0)));
     let expired = Command::CloseApproval {
         approval: approval_id(1),
         state: ApprovalState::Expired,
@@ -456,13 +465,13 @@ fn an_approval_that_ran_out_can_not_be_answered() {
 }
 
 #[test]
-fn a_frozen_cluster_starts_nothing_and_finishes_what_runs() {
+fn a_freeze_blocks_new_grants_but_allows_closing() {
     let mut ledger = founded();
-    let fence = granted(&mut ledger, 5, ask_for(0, 0, 1, None));
+    let fence = granted(&mut ledger, 5, lease_request(0, 0, 1, None));
     ledger.apply(6, freeze(true));
-    let ask = Command::Acquire(ask_for(1, 1, 2, None));
+    let request = Command::Acquire(lease_request(1, 1, 2, None));
     assert!(matches!(
-        refusal(&mut ledger, 7, ask.clone()),
+        refusal(&mut ledger, 7, request.clone()),
         Refusal::Frozen { .. }
     ));
     assert!(matches!(
@@ -471,19 +480,19 @@ fn a_frozen_cluster_starts_nothing_and_finishes_what_runs() {
     ));
     ledger.apply(9, freeze(false));
     assert!(matches!(
-        ledger.apply(10, ask).answer,
+        ledger.apply(10, request).answer,
         Answer::Granted { .. }
     ));
 }
 
 #[test]
-fn entries_that_do_not_hold_are_refused() {
+fn invalid_entries_are_refused() {
     let mut ledger = founded();
     let append = |entry| Command::Append { entry };
-    let stranger = signed(EntryKind::Record, 9, "x");
+    let outsider = signed(EntryKind::Record, 9, "x");
     assert_eq!(
-        refusal(&mut ledger, 5, append(stranger.clone())),
-        Refusal::UnknownNode(stranger.signer)
+        refusal(&mut ledger, 5, append(outsider.clone())),
+        Refusal::UnknownNode(outsider.signer)
     );
     let good = signed(EntryKind::Record, 0, "x");
     let forged = Signed {
@@ -515,12 +524,12 @@ fn entries_that_do_not_hold_are_refused() {
 fn a_node_that_never_closes_does_not_starve_the_others() {
     let mut ledger = founded();
     for n in 0..=limits::MAX_OPEN_GRANTS_PER_NODE {
-        let ask = Acquire {
+        let request = Acquire {
             scope: Scope::Custom(format!("scope {n}")),
             execution: ExecutionId::new(format!("exe_{n}")).unwrap(),
-            ..ask_for(0, 0, 1, None)
+            ..lease_request(0, 0, 1, None)
         };
-        let applied = ledger.apply(10 + n as u64, Command::Acquire(ask));
+        let applied = ledger.apply(10 + n as u64, Command::Acquire(request));
         let fits = n < limits::MAX_OPEN_GRANTS_PER_NODE;
         assert_eq!(
             matches!(applied.answer, Answer::Granted { .. }),
@@ -528,7 +537,7 @@ fn a_node_that_never_closes_does_not_starve_the_others() {
             "{n}"
         );
     }
-    granted(&mut ledger, 500, ask_for(1, 1, 200, None));
+    granted(&mut ledger, 500, lease_request(1, 1, 200, None));
 }
 
 #[test]

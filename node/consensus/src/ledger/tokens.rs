@@ -1,18 +1,18 @@
-//! Join tokens: made, used, revoked, run out.
+//! Creates, uses, revokes and expires join tokens.
 
-use super::{Applied, Ledger, LedgerEvent, Made, Row, check, limits};
+use super::{Applied, Ledger, LedgerEvent, Row, StoredToken, check, limits};
 use hale_model::ledger::{Answer, EntryKind, Refusal, Signed, Token};
 use hale_model::{Fence, TokenId};
 
 impl Ledger {
-    /// Tokens: all that are live, and the last that ended while there is room.
+    /// Returns the live tokens and the retained inactive ones.
     pub fn tokens(&self) -> impl Iterator<Item = &Token> {
-        self.tokens.values().map(|made| &made.token)
+        self.tokens.values().map(|stored| &stored.token)
     }
 
-    /// One token.
+    /// Returns a token by its ID.
     pub fn token(&self, id: &TokenId) -> Option<&Token> {
-        self.tokens.get(id).map(|made| &made.token)
+        self.tokens.get(id).map(|stored| &stored.token)
     }
 
     pub(super) fn create_token(
@@ -39,25 +39,27 @@ impl Ledger {
             return Err(Refusal::BadEntry(format!("token {id} already exists")));
         }
         let mut out = Applied::nothing();
-        self.make_room_for_a_token()?;
+        self.evict_token()?;
         let id = token.id.clone();
         let made_for_ms = Some(token.ttl_ms);
         let since = index;
-        self.tokens.insert(id.clone(), Made { token, since });
-        self.tell_token(&id, made_for_ms, &mut out);
-        let place = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done { entry: Some(place) };
+        self.tokens.insert(id.clone(), StoredToken { token, since });
+        self.emit_token(&id, made_for_ms, &mut out);
+        let entry_ref = self.write(Fence(0), entry, &mut out);
+        out.answer = Answer::Done {
+            entry: Some(entry_ref),
+        };
         Ok(out)
     }
 
-    /// A token that ended makes room, the oldest first.
-    fn make_room_for_a_token(&mut self) -> Result<(), Refusal> {
+    /// Evicts the oldest inactive token if the table is full.
+    fn evict_token(&mut self) -> Result<(), Refusal> {
         if self.tokens.len() < limits::MAX_TOKENS {
             return Ok(());
         }
-        let ended = self.tokens.values().filter(|made| !made.token.live);
-        let oldest = ended.min_by_key(|made| (made.since, &made.token.id));
-        let Some(oldest) = oldest.map(|made| made.token.id.clone()) else {
+        let ended = self.tokens.values().filter(|stored| !stored.token.live);
+        let oldest = ended.min_by_key(|stored| (stored.since, &stored.token.id));
+        let Some(oldest) = oldest.map(|stored| stored.token.id.clone()) else {
             return Err(Refusal::Full {
                 what: "active join tokens (revoke one with `hale token revoke`)".into(),
                 limit: limits::MAX_TOKENS as u64,
@@ -84,8 +86,10 @@ impl Ledger {
             return Ok(out);
         }
         self.end_token(id, &mut out);
-        let place = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done { entry: Some(place) };
+        let entry_ref = self.write(Fence(0), entry, &mut out);
+        out.answer = Answer::Done {
+            entry: Some(entry_ref),
+        };
         Ok(out)
     }
 
@@ -101,13 +105,13 @@ impl Ledger {
     }
 
     fn end_token(&mut self, id: &TokenId, out: &mut Applied) {
-        if let Some(made) = self.tokens.get_mut(id) {
-            made.token.live = false;
-            self.tell_token(id, None, out);
+        if let Some(stored) = self.tokens.get_mut(id) {
+            stored.token.live = false;
+            self.emit_token(id, None, out);
         }
     }
 
-    /// Whether a node may join with it.
+    /// Checks that a token can admit a node.
     pub(super) fn check_token(&self, id: &TokenId) -> Result<(), Refusal> {
         let known = self
             .token(id)
@@ -122,23 +126,23 @@ impl Ledger {
     }
 
     pub(super) fn spend_token(&mut self, id: &TokenId, out: &mut Applied) {
-        if let Some(made) = self.tokens.get_mut(id) {
-            made.token.uses_left = made.token.uses_left.saturating_sub(1);
-            self.tell_token(id, None, out);
+        if let Some(stored) = self.tokens.get_mut(id) {
+            stored.token.uses_left = stored.token.uses_left.saturating_sub(1);
+            self.emit_token(id, None, out);
         }
     }
 
-    fn tell_token(&mut self, id: &TokenId, made_for_ms: Option<u64>, out: &mut Applied) {
+    fn emit_token(&mut self, id: &TokenId, made_for_ms: Option<u64>, out: &mut Applied) {
         let Some(token) = self.token(id) else {
             return;
         };
-        let news = LedgerEvent::Token {
+        let event = LedgerEvent::Token {
             id: id.clone(),
             uses_left: token.uses_left,
             live: token.live,
             made_for_ms,
         };
         self.touched.insert(Row::Token(id.clone()));
-        out.news.push(news);
+        out.news.push(event);
     }
 }

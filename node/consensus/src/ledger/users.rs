@@ -64,7 +64,7 @@ impl Ledger {
         node: NodeId,
         tags: BTreeMap<String, String>,
     ) -> Result<Applied, Refusal> {
-        self.may_tell(&node, RULES_WITH_USERS)?;
+        self.check_sender(&node, RULES_WITH_USERS)?;
         let bytes: usize = tags
             .iter()
             .map(|(name, value)| name.len() + value.len() + 2)
@@ -95,7 +95,7 @@ impl Ledger {
     }
 
     pub(super) fn apply_access(&mut self, entry: Signed) -> Result<Applied, Refusal> {
-        self.may_tell(&entry.signer, RULES_WITH_USERS)?;
+        self.check_sender(&entry.signer, RULES_WITH_USERS)?;
         if entry.body.len() > limits::MAX_ACCESS_ENTRY_BYTES {
             return full(
                 "bytes of an entry about access",
@@ -105,7 +105,7 @@ impl Ledger {
         match entry.kind {
             EntryKind::Access => {
                 if let AccessEvent::DryRun { .. } = self.read(&entry, EntryKind::Access)? {
-                    self.may_tell(&entry.signer, super::RULES_WITH_DRY_RUNS)?;
+                    self.check_sender(&entry.signer, super::RULES_WITH_DRY_RUNS)?;
                 }
             }
             _ => self.change_access(self.read(&entry, EntryKind::User)?)?,

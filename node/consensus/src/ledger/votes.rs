@@ -1,4 +1,4 @@
-//! Approval policies at work: who has approved a request, and how many must.
+//! Applies approval policies, and counts the approvers of each request.
 
 use super::Ledger;
 use super::access_state::AccessRow;
@@ -17,7 +17,7 @@ pub struct ApprovalRule {
     pub exclude_requester: bool,
 }
 
-/// What policies and scopes need to know of a request.
+/// The attributes of a request that policies and scopes depend on.
 struct Request<'a> {
     /// The registered name of the host that will run the plan.
     host: &'a HostName,

@@ -1,10 +1,10 @@
-//! The copy on disk, and whom a node outside the group believes.
+//! Tests the replica's persistence and its choice of trusted sources.
 
 use super::*;
 use crate::config::Config;
-use crate::network::{self, Acks, Alive, Asker, PeerTransport, TransportError};
+use crate::network::{self, Acks, Alive, PeerTransport, RpcClient, TransportError};
 use crate::proposer::Queue;
-use crate::types::Pack;
+use crate::types::Batch;
 use crate::{ChainStore, recovery};
 use hale_model::chain::Entry;
 use hale_model::ledger::{Command, EntryKind, Signed};
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 #[test]
-fn a_copy_is_kept_whole_or_not_used() {
+fn a_copy_round_trips_and_damage_is_detected() {
     let dir = tempfile::tempdir().unwrap();
     assert!(Copy::read(dir.path()).unwrap().is_none());
     let copy = Copy {
@@ -36,8 +36,8 @@ fn a_copy_is_kept_whole_or_not_used() {
     assert!(Copy::read(dir.path()).is_err());
 }
 
-fn told(applied: u64, term: u64, state: Option<Vec<u8>>) -> Followed {
-    Followed {
+fn update(applied: u64, term: u64, state: Option<Vec<u8>>) -> LedgerUpdate {
+    LedgerUpdate {
         state,
         applied,
         packs: vec![],
@@ -47,28 +47,31 @@ fn told(applied: u64, term: u64, state: Option<Vec<u8>>) -> Followed {
 }
 
 #[test]
-fn a_copy_begins_anew_after_a_recovery_and_leaves_the_old_ledger_behind() {
+fn a_recovery_forces_a_resync_and_invalidates_the_old_ledger() {
     let dir = tempfile::tempdir().unwrap();
     let mirror = Mirror::open(dir.path()).unwrap();
-    let (from, teller) = (node(1), Teller::new(8));
+    let (from, event_bus) = (node(1), EventBus::new(8));
     let from_one = group(4, &[1]);
     mirror.learn(from_one);
     let empty = || Some(Ledger::default().encode().unwrap());
-    let take = |t: Followed, after| mirror.take(t, after, from, &teller).unwrap();
-    assert!(take(told(300, 4, empty()), 0));
-    assert!(take(told(310, 5, None), 300));
-    // A recovered ledger may be shorter; what was added to it does not fit what is here.
-    let term = 5 + recovery::LEAP;
-    assert!(!take(told(305, term, None), 310));
-    assert_eq!(mirror.wants_after(), 0);
-    assert!(!take(told(320, 6, empty()), 0), "the old ledger");
-    assert!(take(told(305, term, empty()), 0));
-    assert_eq!((mirror.ledger.applied(), mirror.wants_after()), (305, 305));
-    assert!(!take(told(330, 7, None), 305), "the old ledger");
-    // One that keeps all of its log tells it from the start.
+    let apply = |t: LedgerUpdate, after| mirror.apply_update(t, after, from, &event_bus).unwrap();
+    assert!(apply(update(300, 4, empty()), 0));
+    assert!(apply(update(310, 5, None), 300));
+    // A recovered ledger may be shorter, so its incremental updates do not apply.
+    let term = 5 + recovery::RECOVERY_GAP;
+    assert!(!apply(update(305, term, None), 310));
+    assert_eq!(mirror.next_poll_index(), 0);
+    assert!(!apply(update(320, 6, empty()), 0), "the old ledger");
+    assert!(apply(update(305, term, empty()), 0));
+    assert_eq!(
+        (mirror.ledger.applied(), mirror.next_poll_index()),
+        (305, 305)
+    );
+    assert!(!apply(update(330, 7, None), 305), "the old ledger");
+    // A source that retains its whole log replays it from the start.
     let term = 2 * term;
-    assert!(!take(told(200, term, None), 305));
-    assert!(take(told(200, term, None), 0));
+    assert!(!apply(update(200, term, None), 305));
+    assert!(apply(update(200, term, None), 0));
     assert_eq!(mirror.ledger.applied(), 200);
 }
 
@@ -108,7 +111,7 @@ fn enrol(n: u8) -> Command {
     }
 }
 
-/// A ledger whose roster has the first nodes, and its log index.
+/// Returns a ledger with nodes 1 to `nodes` on the roster, and its log index.
 fn ledger(nodes: u8) -> (Ledger, u64) {
     let mut ledger = Ledger::default();
     for n in 1..=nodes {
@@ -118,19 +121,19 @@ fn ledger(nodes: u8) -> (Ledger, u64) {
     (ledger, u64::from(nodes))
 }
 
-/// How a node answers.
+/// The behavior of a mock node.
 #[derive(Clone)]
-enum Does {
-    /// As one of the group does: with the whole state.
-    Leads(Group, Vec<u8>, u64),
-    /// As one outside does.
-    Knows(Group),
+enum Behavior {
+    /// A Raft member, which responds with the full state.
+    Member(Group, Vec<u8>, u64),
+    /// A node outside the group, which responds with the membership only.
+    Outsider(Group),
 }
 
-/// The other nodes: those that are named are alive.
-struct World(BTreeMap<NodeId, Does>);
+/// A mock transport in which only the listed nodes are alive.
+struct MockTransport(BTreeMap<NodeId, Behavior>);
 
-impl PeerTransport for World {
+impl PeerTransport for MockTransport {
     fn ask(
         &self,
         to: Peer,
@@ -138,25 +141,25 @@ impl PeerTransport for World {
         frame: Vec<u8>,
         _: Duration,
     ) -> Later<Result<Vec<u8>, TransportError>> {
-        let does = self.0.get(&to.node).cloned();
+        let behavior = self.0.get(&to.node).cloned();
         Box::pin(async move {
-            let gone = || TransportError::Unreachable {
+            let unreachable = || TransportError::Unreachable {
                 peer: to.node.short(),
                 why: "it is down".into(),
             };
-            let request = network::parse_request(CLUSTER, &frame).map_err(|_| gone())?;
-            let reply = match (does.ok_or_else(gone)?, request) {
-                (Does::Leads(group, state, applied), Request::Follow { .. }) => {
-                    Reply::Followed(Box::new(Followed {
+            let request = network::parse_request(CLUSTER, &frame).map_err(|_| unreachable())?;
+            let reply = match (behavior.ok_or_else(unreachable)?, request) {
+                (Behavior::Member(group, state, applied), Request::Follow { .. }) => {
+                    Reply::Followed(Box::new(LedgerUpdate {
                         state: Some(state),
                         applied,
                         group,
-                        ..Followed::default()
+                        ..LedgerUpdate::default()
                     }))
                 }
-                (Does::Leads(group, ..) | Does::Knows(group), _) => Reply::Group(group),
+                (Behavior::Member(group, ..) | Behavior::Outsider(group), _) => Reply::Group(group),
             };
-            network::frame_reply(CLUSTER, &reply).map_err(|_| gone())
+            network::frame_reply(CLUSTER, &reply).map_err(|_| unreachable())
         })
     }
 
@@ -198,8 +201,8 @@ impl ChainStore for NoChain {
     }
 }
 
-/// The tenth node, outside the group; it knows the first three of term 5, and three on the roster.
-fn outside(dir: &Path, others: &[(u8, Does)]) -> Shell {
+/// Creates node 10, outside the group. It knows voters 1 to 3 in term 5, and a roster of 3.
+fn outside(dir: &Path, others: &[(u8, Behavior)]) -> Context {
     let (known, applied) = ledger(3);
     let copy = Copy {
         applied,
@@ -207,136 +210,140 @@ fn outside(dir: &Path, others: &[(u8, Does)]) -> Shell {
         group: group(5, &[1, 2, 3]),
     };
     copy.write(dir).unwrap();
-    let others = others.iter().map(|(n, does)| (node(*n), does.clone()));
-    let asker = Asker {
+    let others = others
+        .iter()
+        .map(|(n, behavior)| (node(*n), behavior.clone()));
+    let client = RpcClient {
         cluster: CLUSTER,
-        transport: Arc::new(World(others.collect())),
+        transport: Arc::new(MockTransport(others.collect())),
         acks: Acks::default(),
         idle: crate::idle::Idle::default(),
     };
     let host = HostName::new("host-10").unwrap();
     let config = Config::new(dir.to_owned(), key(10), CLUSTER, host);
     let mirror = Mirror::open(dir).unwrap();
-    Shell::new(config, Arc::new(NoChain), asker, Queue::new().0, mirror)
+    Context::new(config, Arc::new(NoChain), client, Queue::new().0, mirror)
 }
 
-/// Some rounds; says whether one of them told something fresh.
-async fn rounds(shell: &Shell) -> bool {
-    let mut told = false;
+/// Polls 5 times and returns whether any update was fresh.
+async fn poll(ctx: &Context) -> bool {
+    let mut is_fresh = false;
     for _ in 0..5 {
-        told |= round(shell).await;
+        is_fresh |= poll_members(ctx).await;
     }
-    told
+    is_fresh
 }
 
-fn leads(term: u64, voters: &[u8], roster: u8) -> Does {
+fn member(term: u64, voters: &[u8], roster: u8) -> Behavior {
     let (ledger, applied) = ledger(roster);
-    Does::Leads(group(term, voters), ledger.encode().unwrap(), applied)
+    Behavior::Member(group(term, voters), ledger.encode().unwrap(), applied)
 }
 
 #[tokio::test]
-async fn one_member_that_lies_is_not_believed_whatever_the_others_know() {
+async fn a_single_false_report_is_never_trusted() {
     let dir = tempfile::tempdir().unwrap();
-    let old = || Does::Knows(group(5, &[1, 2, 3]));
-    for term in [5, 6, 5 + recovery::LEAP, u64::MAX] {
+    let old = || Behavior::Outsider(group(5, &[1, 2, 3]));
+    for term in [5, 6, 5 + recovery::RECOVERY_GAP, u64::MAX] {
         for others in [vec![], vec![(7, old()), (8, old())]] {
-            let liar = (9, leads(term, &[9], 9));
-            let shell = outside(dir.path(), &[others, vec![liar]].concat());
-            assert!(!rounds(&shell).await);
-            assert_eq!(shell.group(), group(5, &[1, 2, 3]));
-            let applied = (shell.applied(), shell.view().roster().count());
+            let liar = (9, member(term, &[9], 9));
+            let ctx = outside(dir.path(), &[others, vec![liar]].concat());
+            assert!(!poll(&ctx).await);
+            assert_eq!(ctx.group(), group(5, &[1, 2, 3]));
+            let applied = (ctx.applied(), ctx.view().roster().count());
             assert_eq!(applied, (3, 3), "term {term}");
         }
     }
 }
 
 #[tokio::test]
-async fn what_a_liar_told_is_counted_once_the_group_is_heard_again() {
+async fn a_false_report_is_counted_when_the_group_responds() {
     let dir = tempfile::tempdir().unwrap();
-    let others = [(9, leads(6, &[9], 9)), (2, leads(5, &[1, 2, 3], 4))];
-    let shell = outside(dir.path(), &others);
+    let others = [(9, member(6, &[9], 9)), (2, member(5, &[1, 2, 3], 4))];
+    let ctx = outside(dir.path(), &others);
     let lie = group(6, &[9]);
-    shell.mirror.hear(vec![(node(9), lie)]);
-    assert!(rounds(&shell).await);
-    assert_eq!(shell.view().roster().count(), 4);
-    assert_eq!(voters(&shell.group()), [node(1), node(2), node(3)]);
-    assert_eq!(shell.counters.refused.load(Ordering::Relaxed), 1);
+    ctx.mirror.record_hints(vec![(node(9), lie)]);
+    assert!(poll(&ctx).await);
+    assert_eq!(ctx.view().roster().count(), 4);
+    assert_eq!(voters(&ctx.group()), [node(1), node(2), node(3)]);
+    assert_eq!(ctx.counters.refused.load(Ordering::Relaxed), 1);
 }
 
 #[tokio::test]
 async fn a_node_that_was_down_while_all_voters_were_replaced_finds_the_new_ones() {
     let dir = tempfile::tempdir().unwrap();
-    let liar = (9, leads(u64::MAX, &[4, 5, 6], 9));
-    let news = |n| (n, leads(9, &[4, 5, 6], 6));
-    let knows = |n| (n, Does::Knows(group(9, &[4, 5, 6])));
+    let liar = (9, member(u64::MAX, &[4, 5, 6], 9));
+    let new_voter = |n| (n, member(9, &[4, 5, 6], 6));
+    let outsider = |n| (n, Behavior::Outsider(group(9, &[4, 5, 6])));
     for others in [
-        vec![news(4), news(5), news(6)],
-        vec![news(5), knows(8)],
-        vec![knows(7), knows(8), news(4), liar],
+        vec![new_voter(4), new_voter(5), new_voter(6)],
+        vec![new_voter(5), outsider(8)],
+        vec![outsider(7), outsider(8), new_voter(4), liar],
     ] {
-        let shell = outside(dir.path(), &others);
-        assert!(rounds(&shell).await);
-        assert_eq!(shell.group(), group(9, &[4, 5, 6]));
-        assert_eq!(shell.view().roster().count(), 6);
+        let ctx = outside(dir.path(), &others);
+        assert!(poll(&ctx).await);
+        assert_eq!(ctx.group(), group(9, &[4, 5, 6]));
+        assert_eq!(ctx.view().roster().count(), 6);
     }
 }
 
 #[tokio::test]
-async fn one_of_the_known_group_that_is_of_it_no_more_tells_who_is() {
+async fn a_former_member_can_report_the_new_group() {
     let dir = tempfile::tempdir().unwrap();
     let others = [
-        (2, Does::Knows(group(9, &[4]))),
-        (4, leads(9, &[4], 4)),
-        (9, leads(12, &[9], 9)),
+        (2, Behavior::Outsider(group(9, &[4]))),
+        (4, member(9, &[4], 4)),
+        (9, member(12, &[9], 9)),
     ];
-    let shell = outside(dir.path(), &others);
-    assert!(rounds(&shell).await);
-    assert_eq!(shell.group(), group(9, &[4]));
-    assert_eq!(shell.view().roster().count(), 4);
+    let ctx = outside(dir.path(), &others);
+    assert!(poll(&ctx).await);
+    assert_eq!(ctx.group(), group(9, &[4]));
+    assert_eq!(ctx.view().roster().count(), 4);
 }
 
 #[tokio::test]
-async fn a_ledger_that_was_recovered_is_begun_anew_however_its_group_is_learnt() {
-    let (dir, term) = (tempfile::tempdir().unwrap(), 5 + recovery::LEAP);
-    // The recovered ledger is shorter than what is here.
-    let of_known = vec![(3, leads(term, &[3], 2))];
+async fn a_recovery_is_detected_from_any_membership_source() {
+    let (dir, term) = (tempfile::tempdir().unwrap(), 5 + recovery::RECOVERY_GAP);
+    // The recovered ledger is shorter than the replica.
+    let of_known = vec![(3, member(term, &[3], 2))];
     let by_known = vec![
-        (2, Does::Knows(group(term, &[4, 5]))),
-        (4, leads(term, &[4, 5], 2)),
+        (2, Behavior::Outsider(group(term, &[4, 5]))),
+        (4, member(term, &[4, 5], 2)),
     ];
-    let by_others = vec![(4, leads(term, &[4, 5], 2)), (5, leads(term, &[4, 5], 2))];
+    let by_others = vec![(4, member(term, &[4, 5], 2)), (5, member(term, &[4, 5], 2))];
     for others in [of_known, by_known, by_others] {
-        let shell = outside(dir.path(), &others);
-        assert!(rounds(&shell).await);
-        assert_eq!(shell.group().term, term);
-        assert_eq!((shell.applied(), shell.view().roster().count()), (2, 2));
+        let ctx = outside(dir.path(), &others);
+        assert!(poll(&ctx).await);
+        assert_eq!(ctx.group().term, term);
+        assert_eq!((ctx.applied(), ctx.view().roster().count()), (2, 2));
     }
 }
 
 #[test]
-fn a_node_without_a_copy_goes_by_its_own_log() {
+fn a_node_without_a_copy_uses_its_own_log() {
     let dir = tempfile::tempdir().unwrap();
     let mirror = Mirror::open(dir.path()).unwrap();
     let sources = |alive: &[u8]| {
         let alive = group(0, alive).voters;
-        let (near, far) = mirror.sources(&alive, &node(10));
-        (near.len(), far.len())
+        let (preferred, fallback) = mirror.sources(&alive, &node(10));
+        (preferred.len(), fallback.len())
     };
     assert_eq!(sources(&[1, 9]), (0, 0));
-    mirror.note_own(group(5, &[1, 2, 10]));
+    mirror.set_own_group(group(5, &[1, 2, 10]));
     assert_eq!(sources(&[1, 9]), (1, 1));
-    // What it was told later counts more.
+    // A later report takes precedence.
     mirror.learn(group(6, &[4]));
     assert_eq!(sources(&[1, 9]), (0, 1));
-    let told = |from| {
-        let told = Followed {
-            packs: vec![(1, Pack(vec![enrol(1)]))],
+    let update = |from| {
+        let update = LedgerUpdate {
+            packs: vec![(1, Batch(vec![enrol(1)]))],
             applied: 1,
             group: group(6, &[4]),
-            ..Followed::default()
+            ..LedgerUpdate::default()
         };
-        mirror.take(told, 0, node(from), &Teller::new(8)).unwrap()
+        mirror
+            .apply_update(update, 0, node(from), &EventBus::new(8))
+            .unwrap()
     };
-    assert!(!told(1) && !told(9) && mirror.ledger.applied() == 0);
-    assert!(told(4) && mirror.ledger.applied() == 1);
+    assert!(!update(1) && !update(9) && mirror.ledger.applied() == 0);
+    assert!(update(4) && mirror.ledger.applied() == 1);
 }

@@ -1,6 +1,6 @@
 //! The files of a recovery: the marker, and a new node's state.
 
-use super::{MARKER, Marker, Place, seats_of};
+use super::{MARKER, Marker, Place, sole_voter};
 use crate::ledger::Ledger;
 use crate::store::StoreError;
 use crate::store::log::LogStore;
@@ -11,7 +11,7 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-/// The recovery that the chain is still to be told of.
+/// Reads the marker of a recovery that is not in the audit log yet.
 pub(super) fn marker(dir: &Path) -> Result<Option<Marker>, StoreError> {
     let path = dir.join(MARKER);
     let bytes = match std::fs::read(&path) {
@@ -23,20 +23,20 @@ pub(super) fn marker(dir: &Path) -> Result<Option<Marker>, StoreError> {
     marker.map(Some).map_err(|e| StoreError::damaged(&path, e))
 }
 
-/// The chain tells of it.
-pub(super) fn forget(dir: &Path) -> Result<(), StoreError> {
+/// Durably removes the marker.
+pub(super) fn remove_marker(dir: &Path) -> Result<(), StoreError> {
     let path = dir.join(MARKER);
     std::fs::remove_file(&path).map_err(StoreError::io(&path))?;
     let synced = File::open(dir).and_then(|d| d.sync_all());
     synced.map_err(StoreError::io(dir))
 }
 
-/// Whether the log went through the entry that made its node the only voter.
-pub(super) fn holds(log: &LogStore, at: Place) -> io::Result<bool> {
+/// Returns whether the log contains, or has purged, the recovery's membership entry.
+pub(super) fn contains_entry(log: &LogStore, at: Place) -> io::Result<bool> {
     if log.ends()?.purged.is_some_and(|p| p.index >= at.index) {
         return Ok(true);
     }
-    let found = log.stretch(at.index)?;
+    let found = log.read_from(at.index)?;
     Ok(found.first().is_some_and(|e| Place::from(e.log_id) == at))
 }
 
@@ -53,7 +53,7 @@ pub(super) fn write_state(
     let rows = rows.map_err(|e| StoreError::damaged(&path, e))?;
     let progress = Progress {
         last: Some(last),
-        membership: StoredMembership::new(Some(last), seats_of(me)),
+        membership: StoredMembership::new(Some(last), sole_voter(me)),
     };
     store
         .replace(rows, &progress)

@@ -1,11 +1,10 @@
-//! What a stopped node's own files say: of the group, of how far it came, of what was not known to
-//! be committed.
+//! Inspects a stopped node's files for its membership, progress and unconfirmed entries.
 
 use super::RecoveryError;
 use crate::chain_store::ChainStore;
 use crate::ledger::{Ledger, Tip};
 use crate::mirror::Copy;
-use crate::store::log::{Ends, LogStore};
+use crate::store::log::{LogBounds, LogStore};
 use crate::store::state::{Progress, StateStore};
 use crate::store::{self, StoreError, machine};
 use crate::types::{LogEntry, LogId, Membership, Peer};
@@ -18,13 +17,13 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-/// Where a log entry stands. Of two logs the one that ends at the higher place is further (Raft
+/// The position of a log entry. The log with the higher last position is more up to date (Raft
 /// §5.4.1).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Place {
     /// The term of the leader that wrote it.
     pub term: u64,
-    /// Its number.
+    /// The log index.
     pub index: u64,
 }
 
@@ -43,30 +42,30 @@ impl fmt::Display for Place {
     }
 }
 
-/// What a stopped node's own files say.
+/// A summary of a stopped node's files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Survey {
-    /// Whose files they are.
+    /// The node's ID.
     pub node: NodeId,
-    /// Who votes, by this node's log.
+    /// The voters, according to this node's log.
     pub voters: Vec<Peer>,
-    /// Who stands by, by this node's log.
+    /// The learners, according to this node's log.
     pub learners: Vec<Peer>,
-    /// Who is on the roster once the whole log is applied.
+    /// The roster after applying the whole log.
     pub roster: Vec<(NodeId, HostName)>,
-    /// The log's end: what survivors are compared by.
+    /// The last log entry, by which surviving nodes are compared.
     pub last: Place,
-    /// How far the stored state was applied.
+    /// The last entry applied to the stored state.
     pub applied: Option<Place>,
-    /// The last log index of which this node knew that it was committed.
+    /// The last index known to be committed.
     pub committed: u64,
-    /// Log entries after that one. Each may have been acknowledged, or not.
+    /// The number of later entries, each of which may have been acknowledged.
     pub unconfirmed: u64,
-    /// The highest term that this node voted or heard in.
+    /// The highest term that this node has seen.
     pub highest_term: u64,
-    /// The chain as it is on the disk.
+    /// The head of the stored audit log.
     pub chain: Tip,
-    /// The chain once the whole log is applied.
+    /// The head of the audit log after applying the whole Raft log.
     pub leads_to: Tip,
     /// Whether this node's local token is confined to its host.
     pub is_confined: bool,
@@ -80,11 +79,11 @@ impl Survey {
     }
 }
 
-/// Looks at a stopped node's files. Nothing of what they say is changed; what a crash tore off the
-/// log's or the chain's end is cleared away, as at a start.
+/// Inspects a stopped node's files. The only change is that torn writes are removed from the ends
+/// of the logs, as at startup.
 ///
 /// # Errors
-/// If they are in use or damaged, or the node is not of the group.
+/// Fails if the files are in use or damaged, or the node is outside the Raft group.
 pub fn survey(
     dir: &Path,
     node: NodeId,
@@ -96,7 +95,7 @@ pub fn survey(
     Ok(opened.survey)
 }
 
-/// The files of a stopped node, open.
+/// The open, locked files of a stopped node.
 pub(super) struct Opened {
     pub(super) survey: Survey,
     pub(super) log: LogStore,
@@ -111,7 +110,7 @@ impl Opened {
         chain: &dyn ChainStore,
     ) -> Result<Self, RecoveryError> {
         let outside = || RecoveryError::Outside(dir.to_owned());
-        // What is not there is not made.
+        // Opening would create the missing files.
         if !dir.join("FORMAT").exists() || !dir.join("log").exists() {
             return Err(outside());
         }
@@ -119,8 +118,8 @@ impl Opened {
         let (state, progress, ledger) = StateStore::open(&dir.join("state"))?;
         drop(state);
         let log = LogStore::open(&dir.join("log"), node.raft_id())?;
-        let looked = look(dir, node, &log, progress, ledger, chain);
-        match looked {
+        let result = inspect(dir, node, &log, progress, ledger, chain);
+        match result {
             Ok(survey) => Ok(Self {
                 survey,
                 log,
@@ -138,7 +137,7 @@ impl Opened {
     }
 }
 
-fn look(
+fn inspect(
     dir: &Path,
     node: NodeId,
     log: &LogStore,
@@ -156,27 +155,27 @@ fn look(
         let what = "the log ends before the last applied entry";
         return Err(StoreError::damaged(&path, what).into());
     }
-    machine::fits(dir, &ledger, chain)?;
+    machine::check_chain(dir, &ledger, chain)?;
     let applied = progress.last;
     let mut replay = Replay {
         membership: progress.membership,
         ledger,
         chain,
-        on_chain: 0,
+        last_logged: 0,
     };
     let mut next = applied.map_or(0, |id| id.index + 1);
     loop {
-        let entries = log.stretch(next).map_err(unreadable)?;
+        let entries = log.read_from(next).map_err(unreadable)?;
         let Some(end) = entries.last() else { break };
         next = end.log_id.index + 1;
         for entry in entries {
-            replay.take(entry).map_err(unreadable)?;
+            replay.apply(entry).map_err(unreadable)?;
         }
     }
-    let seen = chain.len();
-    if seen > replay.ledger.tip().entries {
+    let stored_entries = chain.len();
+    if stored_entries > replay.ledger.tip().entries {
         let what = format!(
-            "the audit log has {seen} entries, but the Raft log yields {}",
+            "the audit log has {stored_entries} entries, but the Raft log yields {}",
             replay.ledger.tip().entries
         );
         return Err(StoreError::ChainMismatch { path, what }.into());
@@ -185,8 +184,8 @@ fn look(
     let copy = Copy::read(dir)?;
     let peers = |voting: bool| {
         let is_voter = |id: &u64| group.voter_ids().any(|v| v == *id);
-        let of = group.nodes().filter(move |(id, _)| is_voter(id) == voting);
-        of.map(|(_, peer)| peer.clone()).collect::<Vec<_>>()
+        let members = group.nodes().filter(move |(id, _)| is_voter(id) == voting);
+        members.map(|(_, peer)| peer.clone()).collect::<Vec<_>>()
     };
     if group.get_node(&node.raft_id()).is_none() {
         return Err(match group.voter_ids().next() {
@@ -200,7 +199,7 @@ fn look(
     let known = [
         applied.map_or(0, |id| id.index),
         ends.committed.map_or(0, |id| id.index),
-        replay.on_chain,
+        replay.last_logged,
     ];
     let committed = known.into_iter().max().unwrap_or(0);
     let caller = replay.ledger.local_caller(&node);
@@ -214,9 +213,9 @@ fn look(
         applied: applied.map(Place::from),
         committed,
         unconfirmed: last.index.saturating_sub(committed),
-        highest_term: highest(&ends, last, copy.as_ref()),
+        highest_term: highest_term(&ends, last, copy.as_ref()),
         chain: Tip {
-            entries: seen,
+            entries: stored_entries,
             hash: chain.tip(),
         },
         leads_to: replay.ledger.tip(),
@@ -235,36 +234,36 @@ fn names(peers: &[Peer]) -> String {
     names.join(", ")
 }
 
-fn highest(ends: &Ends, last: LogId, copy: Option<&Copy>) -> u64 {
+fn highest_term(ends: &LogBounds, last: LogId, copy: Option<&Copy>) -> u64 {
     let voted = ends.vote.map_or(0, |v| v.leader_id.term);
-    let told = copy.map_or(0, |c| c.group.term);
-    voted.max(told).max(last.leader_id.term)
+    let reported = copy.map_or(0, |c| c.group.term);
+    voted.max(reported).max(last.leader_id.term)
 }
 
-/// The log's end, applied to a state that nobody keeps.
+/// Applies the log's tail to a temporary state.
 struct Replay<'a> {
     membership: Membership,
     ledger: Ledger,
     chain: &'a dyn ChainStore,
-    /// The last log index whose entries are on the chain: only what is committed gets there.
-    on_chain: u64,
+    /// The last log index with entries in the audit log, which proves that it was committed.
+    last_logged: u64,
 }
 
 impl Replay<'_> {
-    fn take(&mut self, entry: LogEntry) -> io::Result<()> {
+    fn apply(&mut self, entry: LogEntry) -> io::Result<()> {
         let index = entry.log_id.index;
         match entry.payload {
             EntryPayload::Blank => {}
             EntryPayload::Membership(m) => {
                 self.membership = StoredMembership::new(Some(entry.log_id), m);
             }
-            EntryPayload::Normal(pack) => {
-                for command in pack.0 {
-                    machine::known(&command)?;
+            EntryPayload::Normal(batch) => {
+                for command in batch.0 {
+                    machine::check_supported(&command)?;
                     let applied = self.ledger.apply(index, command);
                     for entry in &applied.entries {
-                        if self.is_there(entry)? {
-                            self.on_chain = index;
+                        if self.is_logged(entry)? {
+                            self.last_logged = index;
                         }
                     }
                 }
@@ -273,7 +272,7 @@ impl Replay<'_> {
         Ok(())
     }
 
-    fn is_there(&self, entry: &Entry) -> io::Result<bool> {
+    fn is_logged(&self, entry: &Entry) -> io::Result<bool> {
         if entry.index >= self.chain.len() {
             return Ok(false);
         }

@@ -28,63 +28,59 @@ fn votes(sets: &[&[u8]], live: &[u8]) -> Votes {
     }
 }
 
-/// The places that are refused when these leave, in order, in one pack.
-fn refused(votes: &Votes, gone: &mut BTreeSet<NodeId>, leave: &[u8]) -> Vec<usize> {
-    let pack = Pack(leave.iter().map(|n| remove(*n)).collect());
-    let (allowed, refused) = judge(pack, votes, gone);
+/// Removes these nodes in one batch, and returns the positions of the refused commands.
+fn refused(votes: &Votes, pending: &mut BTreeSet<NodeId>, leave: &[u8]) -> Vec<usize> {
+    let batch = Batch(leave.iter().map(|n| remove(*n)).collect());
+    let (allowed, refused) = filter_removals(batch, votes, pending);
     assert_eq!(allowed.0.len() + refused.len(), leave.len());
     refused.into_keys().collect()
 }
 
 #[test]
-fn one_of_three_may_go_and_the_next_waits_for_its_seat_to_be_taken() {
-    let (three, mut gone) = (votes(&[&[1, 2, 3]], &[1, 2, 3]), nodes(&[]));
-    assert_eq!(refused(&three, &mut gone, &[2]), [0; 0]);
+fn a_second_removal_waits_for_the_first_voters_replacement() {
+    let (three, mut pending) = (votes(&[&[1, 2, 3]], &[1, 2, 3]), nodes(&[]));
+    assert_eq!(refused(&three, &mut pending, &[2]), [0; 0]);
     assert_eq!(
-        refused(&three, &mut gone, &[3]),
+        refused(&three, &mut pending, &[3]),
         [0],
-        "the other is under way"
+        "another removal is pending"
     );
-    assert_eq!(
-        refused(&three, &mut gone, &[2]),
-        [0; 0],
-        "the same once more"
-    );
-    // By now the first is off the roster, but still has its vote.
-    let (shut_out, mut gone) = (votes(&[&[1, 2, 3]], &[1, 3]), nodes(&[]));
-    assert_eq!(refused(&shut_out, &mut gone, &[3]), [0]);
+    assert_eq!(refused(&three, &mut pending, &[2]), [0; 0], "a retry");
+    // The first node has left the roster but is still a voter.
+    let (disconnected, mut pending) = (votes(&[&[1, 2, 3]], &[1, 3]), nodes(&[]));
+    assert_eq!(refused(&disconnected, &mut pending, &[3]), [0]);
     let replaced = votes(&[&[1, 3, 4]], &[1, 3, 4]);
-    assert_eq!(refused(&replaced, &mut gone, &[3]), [0; 0]);
+    assert_eq!(refused(&replaced, &mut pending, &[3]), [0; 0]);
 }
 
 #[test]
-fn those_in_one_pack_are_judged_one_after_the_other() {
-    let (five, mut gone) = (votes(&[&[1, 2, 3, 4, 5]], &[1, 2, 3, 4, 5]), nodes(&[]));
-    assert_eq!(refused(&five, &mut gone, &[5, 9, 4, 3, 8, 2]), [3, 5]);
+fn removals_in_one_batch_are_checked_in_order() {
+    let (five, mut pending) = (votes(&[&[1, 2, 3, 4, 5]], &[1, 2, 3, 4, 5]), nodes(&[]));
+    assert_eq!(refused(&five, &mut pending, &[5, 9, 4, 3, 8, 2]), [3, 5]);
 }
 
 #[test]
-fn the_dead_may_always_go_while_a_majority_lives_and_who_has_no_vote_too() {
-    let (one_dead, mut gone) = (votes(&[&[1, 2, 3]], &[1, 2]), nodes(&[]));
-    assert_eq!(refused(&one_dead, &mut gone, &[3, 7, 2]), [2]);
-    let (alone, mut gone) = (votes(&[&[1]], &[1]), nodes(&[]));
-    assert_eq!(refused(&alone, &mut gone, &[1, 2]), [0]);
+fn dead_voters_and_non_voters_can_be_removed() {
+    let (one_dead, mut pending) = (votes(&[&[1, 2, 3]], &[1, 2]), nodes(&[]));
+    assert_eq!(refused(&one_dead, &mut pending, &[3, 7, 2]), [2]);
+    let (alone, mut pending) = (votes(&[&[1]], &[1]), nodes(&[]));
+    assert_eq!(refused(&alone, &mut pending, &[1, 2]), [0]);
 }
 
 #[test]
-fn while_the_voters_change_both_halves_keep_a_majority() {
-    let (joint, mut gone) = (votes(&[&[1, 2, 3], &[1, 4, 5]], &[1, 2, 4, 5]), nodes(&[]));
-    assert_eq!(refused(&joint, &mut gone, &[2]), [0], "3 is dead");
-    assert_eq!(refused(&joint, &mut gone, &[5]), [0; 0]);
-    assert_eq!(refused(&joint, &mut gone, &[4]), [0]);
+fn joint_consensus_needs_a_majority_of_both_sets() {
+    let (joint, mut pending) = (votes(&[&[1, 2, 3], &[1, 4, 5]], &[1, 2, 4, 5]), nodes(&[]));
+    assert_eq!(refused(&joint, &mut pending, &[2]), [0], "3 is dead");
+    assert_eq!(refused(&joint, &mut pending, &[5]), [0; 0]);
+    assert_eq!(refused(&joint, &mut pending, &[4]), [0]);
 }
 
 #[test]
-fn each_refusal_stands_at_its_place() {
+fn refusals_keep_their_positions() {
     let why = Refusal::NoMajority { left: 1, voters: 3 };
     let done = || Answer::Done { entry: None };
     let refused = BTreeMap::from([(0, why.clone()), (2, why.clone())]);
     let (no, yes) = (Answer::Refused(why), done());
-    let answers = answered(vec![done(), done()], refused);
+    let answers = with_refusals(vec![done(), done()], refused);
     assert_eq!(answers, [no.clone(), yes.clone(), no, yes]);
 }

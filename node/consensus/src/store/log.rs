@@ -1,4 +1,4 @@
-//! The Raft log on disk, as openraft wants it: entries, the vote, how far was committed.
+//! Implements openraft's log storage: entries, the vote and the commit index.
 
 use super::syncs::Syncs;
 use super::wal::{OpenError, Wal};
@@ -18,18 +18,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// The most bytes one replication request takes from the log; a frame holds 16 MiB.
+/// The maximum size of the entries in one replication request. A frame holds 16 MiB.
 const MAX_READ_BYTES: usize = 6 << 20;
 
-/// How soon it is written down how far was committed.
+/// The maximum delay before the commit index is persisted.
 const COMMIT_SYNC_DELAY: Duration = Duration::from_millis(50);
 
-/// How long the log's disk takes.
+/// Sync statistics of the Raft log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SyncTimes {
-    /// How often the log was synced since the node started.
+    /// The number of syncs since startup.
     pub count: u64,
-    /// The sum over all, in microseconds.
+    /// Their total duration, in microseconds.
     pub total_us: u64,
     /// The median, in microseconds.
     pub p50_us: u64,
@@ -41,31 +41,31 @@ pub struct SyncTimes {
     pub written_bytes: u64,
 }
 
-/// How far a log goes.
+/// The vote and boundaries of a log.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Ends {
+pub(crate) struct LogBounds {
     pub(crate) vote: Option<Vote>,
     pub(crate) purged: Option<LogId>,
-    /// How far was committed, as far as was noted.
+    /// The last persisted commit index, which may lag the real one.
     pub(crate) committed: Option<LogId>,
     pub(crate) last: Option<LogId>,
 }
 
-/// The Raft log. Cloning shares it.
+/// The Raft log. Clones share it.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     path: PathBuf,
-    /// Empty once closed.
+    /// `None` once closed.
     wal: Arc<Mutex<Option<Arc<Wal>>>>,
     syncs: Syncs,
-    notes_soon: Arc<AtomicBool>,
-    /// This node's number in the group.
+    is_sync_scheduled: Arc<AtomicBool>,
+    /// This node's Raft ID.
     me: u64,
 }
 
 impl LogStore {
-    /// Opens the log in `path`, or makes an empty one. An entry that a crash cut short was never
-    /// acknowledged and is dropped; any other damage is an error. `me` is whose log it is.
+    /// Opens or creates the log of node `me`. A torn final write was never acknowledged and is
+    /// dropped; any other damage is an error.
     pub(crate) fn open(path: &Path, me: u64) -> Result<Self, StoreError> {
         fs::create_dir_all(path).map_err(StoreError::io(path))?;
         let wal = Arc::new(Wal::open(path).map_err(|e| open_error(path, e))?);
@@ -73,12 +73,12 @@ impl LogStore {
             path: path.to_owned(),
             wal: Arc::new(Mutex::new(Some(wal))),
             syncs: Syncs::default(),
-            notes_soon: Arc::default(),
+            is_sync_scheduled: Arc::default(),
             me,
         })
     }
 
-    /// Lets go of the files, whoever else still holds a clone.
+    /// Closes the files, even if clones remain.
     pub(crate) fn close(&self) {
         if let Some(wal) = locked(&self.wal).take() {
             wal.close();
@@ -114,7 +114,7 @@ impl LogStore {
         }
     }
 
-    /// What the disk still owes.
+    /// Returns the tracker of pending syncs.
     pub(crate) fn syncs(&self) -> &Syncs {
         &self.syncs
     }
@@ -129,7 +129,7 @@ impl LogStore {
         locked(&self.wal).clone().ok_or_else(closed)
     }
 
-    /// Writes and waits for the disk.
+    /// Applies a change and waits until it is durable.
     async fn durably(&self, f: impl FnOnce(&Wal) -> io::Result<()>) -> io::Result<()> {
         let (done, wait) = oneshot::channel();
         {
@@ -141,26 +141,26 @@ impl LogStore {
             .map_err(|_| io::Error::other("the Raft log writer stopped"))?
     }
 
-    /// What was noted and waits to be written goes with the next entry, or alone if none comes.
-    fn note_soon(&self) {
-        if self.notes_soon.swap(true, Ordering::Relaxed) {
+    /// Schedules a sync for the commit index, in case no further entry triggers one.
+    fn schedule_sync(&self) {
+        if self.is_sync_scheduled.swap(true, Ordering::Relaxed) {
             return;
         }
         let this = self.clone();
         tokio::spawn(async move {
             tokio::time::sleep(COMMIT_SYNC_DELAY).await;
-            this.notes_soon.store(false, Ordering::Relaxed);
-            // A log that is closed by now has written it.
+            this.is_sync_scheduled.store(false, Ordering::Relaxed);
+            // A closed log has already been synced.
             if let Ok(wal) = this.wal() {
                 let _ = wal.sync(None);
             }
         });
     }
 
-    /// What the log of a stopped node says of itself.
-    pub(crate) fn ends(&self) -> io::Result<Ends> {
+    /// Returns the vote and boundaries of a stopped node's log.
+    pub(crate) fn ends(&self) -> io::Result<LogBounds> {
         let wal = self.wal()?;
-        Ok(Ends {
+        Ok(LogBounds {
             vote: wal.vote().map(Vote::from),
             purged: wal.purged().map(LogId::from),
             committed: wal.committed().map(LogId::from),
@@ -168,14 +168,14 @@ impl LogStore {
         })
     }
 
-    /// Entries of a stopped node's log from an index on: some, as many as one read takes, or none.
-    pub(crate) fn stretch(&self, from: u64) -> io::Result<Vec<LogEntry>> {
+    /// Reads one size-limited run of entries from a stopped node's log.
+    pub(crate) fn read_from(&self, from: u64) -> io::Result<Vec<LogEntry>> {
         self.read(from, u64::MAX, MAX_READ_BYTES)
     }
 
-    /// Gives a stopped node's log a vote, and puts an entry at its end. The vote is on the disk
-    /// first: no log ends in a term that its node has not voted in. Where the log ends elsewhere,
-    /// what is before the entry is taken for purged. The caller's thread waits for the disk.
+    /// Saves a vote and appends an entry to a stopped node's log, blocking until both are durable.
+    /// The vote is synced first, so that the log never ends in a later term than the vote. If the
+    /// entry does not directly follow the log's end, everything before it is marked as purged.
     pub(crate) fn continue_with(&self, vote: Vote, entry: &LogEntry) -> io::Result<()> {
         let wal = self.wal()?;
         wal.save_vote(WalVote::from(vote))?;
@@ -283,9 +283,9 @@ impl RaftLogStorage<Types> for LogStore {
         saved.map_err(|e| fatal(ErrorSubject::Vote, ErrorVerb::Write, e))
     }
 
-    /// openraft reads it when it starts, and leads on at once where it says that this node was
-    /// elected. But what a leader replicated may be gone from its own disk after a crash, and
-    /// another entry must not take its place in the same term: it has to be elected again.
+    /// Returns this node's own vote as uncommitted, or openraft would resume leading at startup. A
+    /// crash can lose entries that the leader had already replicated, and they must not be replaced
+    /// within the same term, so a new election is required.
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
         let wal = self.wal();
         let wal = wal.map_err(|e| fatal(ErrorSubject::Vote, ErrorVerb::Read, e))?;
@@ -295,9 +295,9 @@ impl RaftLogStorage<Types> for LogStore {
         }))
     }
 
-    /// How far was committed is a hint for the next start, so nobody waits for it. What the log
-    /// does not hold (a snapshot was installed) or held before is left out. It is applied next:
-    /// not before the disk has it.
+    /// Records the commit index as a hint for the next start, without waiting for its sync. An old
+    /// index, or one beyond the log after a snapshot, is ignored. openraft applies the entries
+    /// next, so this waits until they are durable.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
         let Some(id) = committed.map(WalId::from) else {
             return Ok(());
@@ -308,7 +308,7 @@ impl RaftLogStorage<Types> for LogStore {
             return Ok(());
         }
         wal.commit(id).map_err(write_error)?;
-        self.note_soon();
+        self.schedule_sync();
         Ok(())
     }
 
@@ -332,17 +332,17 @@ impl RaftLogStorage<Types> for LogStore {
         let last = records.last().map(|(id, _)| id.index);
         let in_flight = self.syncs.begin(first, last);
         let wal = self.wal().map_err(write_error)?;
-        // Whoever leads this term makes the entry now: its own disk may work while the others' do.
-        // Any other answers its leader with this.
+        // The leader syncs in parallel with replication. A follower must sync before it
+        // acknowledges the entries.
         let term = records.last().map(|(id, _)| id.term);
         let leads =
             |vote: WalVote| vote.committed && vote.node == self.me && Some(vote.term) == term;
         let leads = wal.vote().is_some_and(leads);
-        // What was purged is applied and in a snapshot: there is nothing to write again.
+        // Purged entries are already in a snapshot.
         let purged = wal.purged().map(|p| p.index);
         records.retain(|(id, _)| Some(id.index) > purged);
         let written = || -> io::Result<()> {
-            // What begins before the log's end replaces the end (Raft §5.3).
+            // Overlapping entries replace the log's tail (Raft §5.3).
             if let Some((first, _)) = records.first()
                 && wal.last().is_some_and(|last| first.index <= last.index)
             {
@@ -351,19 +351,19 @@ impl RaftLogStorage<Types> for LogStore {
             wal.append(records)
         };
         written().map_err(write_error)?;
-        let (told, at_once) = if leads {
+        let (after_sync, immediate) = if leads {
             (None, Some(callback))
         } else {
             (Some(callback), None)
         };
         wal.sync(Some(Box::new(move |result| {
             in_flight.done(&result);
-            if let Some(told) = told {
-                told.log_io_completed(result);
+            if let Some(after_sync) = after_sync {
+                after_sync.log_io_completed(result);
             }
         })))
         .map_err(write_error)?;
-        if let Some(callback) = at_once {
+        if let Some(callback) = immediate {
             callback.log_io_completed(Ok(()));
         }
         Ok(())

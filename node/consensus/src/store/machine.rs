@@ -1,5 +1,5 @@
-//! The state machine as openraft drives it: commands to the ledger, entries to the chain, changes
-//! to the state's store at checkpoints.
+//! Implements openraft's state machine: applies commands to the ledger, appends to the audit log,
+//! and stores the state at checkpoints.
 
 use super::log::LogStore;
 use super::snapshot::SnapshotFile;
@@ -7,8 +7,8 @@ use super::state::{Progress, StateStore};
 use super::{StoreError, blocking, fatal, locked};
 use crate::chain_store::ChainStore;
 use crate::ledger::{Ledger, LedgerEvent, RULES, StateError};
-use crate::network::Followed;
-use crate::recent::RecentPacks;
+use crate::network::LedgerUpdate;
+use crate::recent::RecentBatches;
 use crate::types::{LogEntry, LogId, Membership, SnapshotMeta, StorageError, Types};
 use hale_audit::log::Summary;
 use hale_model::chain::Entry;
@@ -22,19 +22,19 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::{broadcast, watch};
 
-/// After so many applied log entries the state is stored: so many are re-applied after a crash.
-const CHECKPOINT_EVERY: usize = 1024;
-/// The signatures of so many log entries are verified together.
-const VERIFIED_AHEAD: usize = 8;
+/// The number of log entries between checkpoints, which bounds the replay after a crash.
+const CHECKPOINT_ENTRIES: usize = 1024;
+/// The number of log entries whose signatures are verified together.
+const VERIFY_BATCH_ENTRIES: usize = 8;
 
-/// So many commands are applied in less time than it takes to let another thread do it.
-const FEW_COMMANDS: usize = 32;
+/// Applying this many commands is faster than moving other tasks off the thread.
+const MAX_INLINE_COMMANDS: usize = 32;
 
-/// The ledger as all of the node reads it. Cloning shares it.
+/// The in-memory ledger that the whole node reads. Clones share it.
 #[derive(Clone)]
 pub(crate) struct LiveLedger {
     ledger: Arc<RwLock<Ledger>>,
-    /// Up to which log index it was applied, for whoever waits for more.
+    /// The last applied log index.
     applied: Arc<watch::Sender<u64>>,
 }
 
@@ -56,7 +56,7 @@ impl LiveLedger {
         self.ledger.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The log index it was applied up to.
+    /// Returns the last applied log index.
     pub(crate) fn applied(&self) -> u64 {
         *self.applied.borrow()
     }
@@ -70,94 +70,94 @@ impl LiveLedger {
     }
 }
 
-/// Tells whoever listens what changed. What was told up to a log index is not told again: not by
-/// a log that is applied anew after a crash, nor by another way the same news come.
-pub(crate) struct Teller {
-    news: broadcast::Sender<LedgerEvent>,
-    told: Mutex<u64>,
-    /// All that this node's own log leads to, told before or not: a leader's clock hangs on it.
+/// Broadcasts ledger events at most once per log index, even if the log is replayed or an index
+/// arrives through both Raft and the mirror.
+pub(crate) struct EventBus {
+    events: broadcast::Sender<LedgerEvent>,
+    published: Mutex<u64>,
+    /// Every event from the local log, including repeats. The leader's expiry timers need them.
     own: broadcast::Sender<LedgerEvent>,
 }
 
-impl Teller {
-    /// One that keeps so many news for listeners who are slow.
-    pub(crate) fn new(kept: usize) -> Self {
+impl EventBus {
+    /// Creates a bus that buffers `capacity` events for slow subscribers.
+    pub(crate) fn new(capacity: usize) -> Self {
         Self {
-            news: broadcast::Sender::new(kept),
-            told: Mutex::new(0),
-            own: broadcast::Sender::new(kept),
+            events: broadcast::Sender::new(capacity),
+            published: Mutex::new(0),
+            own: broadcast::Sender::new(capacity),
         }
     }
 
-    /// What this node's own log led to.
-    fn applied(&self, index: u64, news: Vec<LedgerEvent>) {
-        for one in &news {
-            let _ = self.own.send(one.clone());
+    /// Publishes the events of an entry in the local log.
+    fn applied(&self, index: u64, events: Vec<LedgerEvent>) {
+        for event in &events {
+            let _ = self.own.send(event.clone());
         }
-        self.tell(index, news);
+        self.publish(index, events);
     }
 
     pub(crate) fn subscribe_own(&self) -> broadcast::Receiver<LedgerEvent> {
         self.own.subscribe()
     }
 
-    /// What changed with one log index.
-    pub(crate) fn tell(&self, index: u64, news: Vec<LedgerEvent>) {
-        let mut told = locked(&self.told);
-        if index <= *told {
+    /// Publishes the events of a log index, unless it was already published.
+    pub(crate) fn publish(&self, index: u64, events: Vec<LedgerEvent>) {
+        let mut published = locked(&self.published);
+        if index <= *published {
             return;
         }
-        *told = index;
-        for one in news {
-            // Nobody listening is no error.
-            let _ = self.news.send(one);
+        *published = index;
+        for event in events {
+            // Sending fails only if there is no subscriber.
+            let _ = self.events.send(event);
         }
     }
 
-    /// All is another state now, which may be of a lower log index: its changes are told from here.
+    /// Announces a replaced state, and resumes publishing after its index, which may be lower.
     pub(crate) fn replaced(&self, index: u64) {
-        *locked(&self.told) = index;
-        let _ = self.news.send(LedgerEvent::Replaced);
+        *locked(&self.published) = index;
+        let _ = self.events.send(LedgerEvent::Replaced);
     }
 
     pub(crate) fn subscribe(&self) -> broadcast::Receiver<LedgerEvent> {
-        self.news.subscribe()
+        self.events.subscribe()
     }
 }
 
-/// The state machine. Cloning shares it.
+/// The state machine. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Machine {
     dir: PathBuf,
     ledger: LiveLedger,
     chain: Arc<dyn ChainStore>,
-    teller: Arc<Teller>,
+    event_bus: Arc<EventBus>,
     snapshot: SnapshotFile,
     inner: Arc<Mutex<Inner>>,
 }
 
 struct Inner {
-    /// Empty once closed, or once what is in memory must not be stored.
+    /// `None` once closed, or once the in-memory state must not be stored.
     state: Option<StateStore>,
     progress: Progress,
     since_checkpoint: usize,
-    recent: RecentPacks,
+    recent: RecentBatches,
 }
 
 impl Machine {
-    /// Opens the state in `dir`; `ledger` then shows it, and must fit the chain.
+    /// Loads the state in `dir` into `ledger`, after checking it against the audit log.
     pub(crate) fn open(
         dir: &Path,
         ledger: LiveLedger,
         chain: Arc<dyn ChainStore>,
-        teller: Arc<Teller>,
+        event_bus: Arc<EventBus>,
     ) -> Result<Self, StoreError> {
         let (state, progress, stored) = StateStore::open(&dir.join("state"))?;
         let snapshot = SnapshotFile::new(dir.join("snapshot"));
         snapshot.read()?;
         let unusable = |e: io::Error| StoreError::Chain { source: e };
         chain.reopen().map_err(unusable)?;
-        fits(dir, &stored, chain.as_ref())?;
+        check_chain(dir, &stored, chain.as_ref())?;
         *ledger.write() = stored;
         let applied = progress.last.map_or(0, |id| id.index);
         ledger.set_applied(applied);
@@ -165,20 +165,20 @@ impl Machine {
             state: Some(state),
             progress,
             since_checkpoint: 0,
-            recent: RecentPacks::after(applied),
+            recent: RecentBatches::after(applied),
         };
         let inner = Arc::new(Mutex::new(inner));
         Ok(Self {
             dir: dir.to_owned(),
             ledger,
             chain,
-            teller,
+            event_bus,
             snapshot,
             inner,
         })
     }
 
-    /// Stores what was applied and lets go of the files, whoever else still holds a clone.
+    /// Stores the applied state and closes the files, even if clones remain.
     pub(crate) fn close(&self) -> io::Result<()> {
         let mut inner = locked(&self.inner);
         let stored = match inner.since_checkpoint {
@@ -196,24 +196,24 @@ impl Machine {
             .map_or(0, StateStore::disk_bytes)
     }
 
-    /// Whether the chain ends where the ledger says. Once all of the log is applied it must: only
-    /// what was committed reaches the chain, so entries beyond mean that the log lost some.
-    pub(crate) fn chain_is_whole(&self) -> Result<(), StoreError> {
+    /// Checks that the audit log ends at the ledger's head once the whole Raft log is applied. Only
+    /// committed entries reach the audit log, so extra ones mean that the Raft log lost data.
+    pub(crate) fn check_chain_head(&self) -> Result<(), StoreError> {
         let tip = self.ledger.read().tip();
         if self.chain.len() == tip.entries && self.chain.tip() == tip.hash {
             return Ok(());
         }
-        let (there, known) = (self.chain.len(), tip.entries);
-        let what = format!("the audit log has {there} entries, but the Raft log yields {known}");
+        let (stored, known) = (self.chain.len(), tip.entries);
+        let what = format!("the audit log has {stored} entries, but the Raft log yields {known}");
         Err(StoreError::ChainMismatch {
             path: self.dir.join("log"),
             what,
         })
     }
 
-    /// Whether the log is the one the state came from. A log that lost its vote could vote twice; a
-    /// group of one has nobody to get a lost end from.
-    pub(crate) fn fits_log(&self, log: &LogStore) -> Result<(), StoreError> {
+    /// Checks that the Raft log matches the applied state. A node that lost its vote could vote
+    /// twice, and a sole voter cannot fetch a lost tail from a peer.
+    pub(crate) fn check_log(&self, log: &LogStore) -> Result<(), StoreError> {
         let progress = locked(&self.inner).progress.clone();
         let Some(applied) = progress.last else {
             return Ok(());
@@ -225,9 +225,9 @@ impl Machine {
                 "the log has no vote, but the applied state has one",
             ));
         }
-        let alone = progress.membership.membership().voter_ids().count() <= 1;
+        let is_sole_voter = progress.membership.membership().voter_ids().count() <= 1;
         let last = log.last();
-        if alone && last < Some(applied) {
+        if is_sole_voter && last < Some(applied) {
             let last = last.map_or_else(|| "nothing".into(), |id| id.to_string());
             let what = format!("the log ends at {last}, but the state was applied up to {applied}");
             return Err(StoreError::damaged(&path, what));
@@ -235,9 +235,9 @@ impl Machine {
         Ok(())
     }
 
-    /// Puts a stretch of the chain that a peer sent at the end, if it is what follows there.
+    /// Appends entries fetched from a peer, if they continue the audit log.
     pub(crate) fn fill_chain(&self, entries: &[Entry]) -> io::Result<()> {
-        let _alone = locked(&self.inner);
+        let _guard = locked(&self.inner);
         let (mut number, mut hash) = (self.chain.len(), self.chain.tip());
         for entry in entries {
             entry.follows(number, hash).map_err(io::Error::other)?;
@@ -248,11 +248,11 @@ impl Machine {
 
     /// Appends entries that the peer has pruned.
     pub(crate) fn fill_pruned(&self, summary: &Summary) -> io::Result<()> {
-        let _alone = locked(&self.inner);
+        let _guard = locked(&self.inner);
         self.chain.append_pruned(summary)
     }
 
-    /// The chain first, then the state: the state on disk is never ahead of the chain.
+    /// Syncs the audit log and then stores the state, so that the stored state is never ahead.
     fn checkpoint(&self, inner: &mut Inner) -> io::Result<()> {
         let Some(state) = &inner.state else {
             return Err(io::Error::other("the ledger state is closed"));
@@ -260,7 +260,7 @@ impl Machine {
         self.chain.sync()?;
         let changes = self.ledger.write().take_touched()?;
         if let Err(e) = state.write(changes, &inner.progress) {
-            // What changed is not known any more: the log makes it anew.
+            // The set of changed rows is lost, so the state must be rebuilt from the log.
             inner.state = None;
             return Err(e);
         }
@@ -277,20 +277,20 @@ impl Machine {
         let mut answers = vec![];
         let mut rest = entries;
         while !rest.is_empty() {
-            let some: Vec<_> = rest.drain(..rest.len().min(VERIFIED_AHEAD)).collect();
-            let commands = some.iter().flat_map(commands_of);
+            let chunk: Vec<_> = rest.drain(..rest.len().min(VERIFY_BATCH_ENTRIES)).collect();
+            let commands = chunk.iter().flat_map(commands_of);
             Signed::verify_batch(commands.filter_map(Command::entry));
-            for entry in some {
+            for entry in chunk {
                 let id = entry.log_id;
                 let answer = self.apply_one(entry, inner).map_err(|e| {
-                    // The ledger in memory is ahead of the chain now: it must not be stored.
+                    // The in-memory ledger is now ahead of the audit log and must not be stored.
                     inner.state = None;
                     Box::new(fatal(ErrorSubject::Apply(id), ErrorVerb::Write, e))
                 });
                 answers.push(answer?);
             }
         }
-        if inner.since_checkpoint >= CHECKPOINT_EVERY {
+        if inner.since_checkpoint >= CHECKPOINT_ENTRIES {
             let stored = self.checkpoint(inner);
             stored.map_err(|e| Box::new(write_error(e)))?;
         }
@@ -299,42 +299,42 @@ impl Machine {
 
     fn apply_one(&self, entry: LogEntry, inner: &mut Inner) -> io::Result<Vec<Answer>> {
         let index = entry.log_id.index;
-        let (mut answers, mut entries, mut news) = (vec![], vec![], vec![]);
+        let (mut answers, mut entries, mut events) = (vec![], vec![], vec![]);
         match entry.payload {
             EntryPayload::Blank => {}
             EntryPayload::Membership(m) => {
                 inner.progress.membership = StoredMembership::new(Some(entry.log_id), m);
             }
-            EntryPayload::Normal(pack) => {
-                inner.recent.push(index, &pack);
-                for command in pack.0 {
-                    known(&command)?;
+            EntryPayload::Normal(batch) => {
+                inner.recent.push(index, &batch);
+                for command in batch.0 {
+                    check_supported(&command)?;
                     let mut applied = self.ledger.write().apply(index, command);
                     answers.push(applied.answer);
                     entries.append(&mut applied.entries);
-                    news.append(&mut applied.news);
+                    events.append(&mut applied.news);
                 }
             }
         }
-        self.to_chain(&entries)?;
+        self.append_to_chain(&entries)?;
         inner.progress.last = Some(entry.log_id);
         inner.since_checkpoint += 1;
         inner.recent.reached(index);
         self.ledger.set_applied(index);
-        self.teller.applied(index, news);
+        self.event_bus.applied(index, events);
         Ok(answers)
     }
 
-    /// Puts entries on the chain. After a crash some are there already, and must be the same.
-    fn to_chain(&self, entries: &[Entry]) -> io::Result<()> {
+    /// Appends entries to the audit log. During a replay some already exist, and must match.
+    fn append_to_chain(&self, entries: &[Entry]) -> io::Result<()> {
         let Some(first) = entries.first() else {
             return Ok(());
         };
-        let there = self.chain.len().saturating_sub(first.index);
-        let known = (there.min(entries.len() as u64)) as usize;
-        let (again, new) = entries.split_at(known);
-        if let (Some(from), Some(to)) = (again.first(), again.last())
-            && !self.chain.holds(again)?
+        let stored = self.chain.len().saturating_sub(first.index);
+        let known = (stored.min(entries.len() as u64)) as usize;
+        let (replayed, new) = entries.split_at(known);
+        if let (Some(from), Some(to)) = (replayed.first(), replayed.last())
+            && !self.chain.holds(replayed)?
         {
             let (from, to) = (from.index, to.index);
             return Err(io::Error::other(format!(
@@ -352,12 +352,12 @@ impl Machine {
         let mut ledger = Ledger::decode(bytes)?;
         let tip = ledger.tip();
         if self.chain.len() < tip.entries {
-            let (there, wanted) = (self.chain.len(), tip.entries);
+            let (stored, wanted) = (self.chain.len(), tip.entries);
             return Err(io::Error::other(format!(
-                "the audit log has {there} of the {wanted} entries that the snapshot requires"
+                "the audit log has {stored} of the {wanted} entries that the snapshot requires"
             )));
         }
-        fits(&self.dir, &ledger, self.chain.as_ref()).map_err(io::Error::other)?;
+        check_chain(&self.dir, &ledger, self.chain.as_ref()).map_err(io::Error::other)?;
         self.chain.sync()?;
         let mut inner = locked(&self.inner);
         let progress = Progress {
@@ -371,48 +371,52 @@ impl Machine {
         let applied = progress.last.map_or(0, |id| id.index);
         inner.progress = progress;
         inner.since_checkpoint = 0;
-        inner.recent = RecentPacks::after(applied);
+        inner.recent = RecentBatches::after(applied);
         *self.ledger.write() = ledger;
         self.ledger.set_applied(applied);
-        self.teller.applied(applied, vec![LedgerEvent::Replaced]);
+        self.event_bus.applied(applied, vec![LedgerEvent::Replaced]);
         self.snapshot.write(meta, bytes)
     }
 
-    /// The state with the log index it is of.
+    /// Returns the applied index and the encoded state.
     pub(crate) fn state_now(&self) -> Result<(u64, Vec<u8>), StateError> {
         let inner = locked(&self.inner);
         let applied = inner.progress.last.map_or(0, |id| id.index);
         Ok((applied, self.ledger.read().encode()?))
     }
 
-    /// What was applied after a log index, for a node outside the group: the packs since, or the
-    /// whole state where they are not kept any more.
-    pub(crate) fn since(&self, after: u64) -> io::Result<Followed> {
+    /// Returns the batches applied after an index, or the full state if they are no longer
+    /// retained.
+    pub(crate) fn since(&self, after: u64) -> io::Result<LedgerUpdate> {
         let inner = locked(&self.inner);
         let applied = inner.progress.last.map_or(0, |id| id.index);
-        let mut out = Followed {
+        let mut out = LedgerUpdate {
             applied,
-            ..Followed::default()
+            ..LedgerUpdate::default()
         };
         match inner.recent.since(after) {
-            Some((packs, up_to)) => (out.packs, out.applied) = (packs, up_to),
+            Some((batches, up_to)) => (out.packs, out.applied) = (batches, up_to),
             None => out.state = Some(self.ledger.read().encode()?),
         }
         Ok(out)
     }
 }
 
-/// Whether the chain holds what the ledger's state stands on.
-pub(crate) fn fits(dir: &Path, ledger: &Ledger, chain: &dyn ChainStore) -> Result<(), StoreError> {
+/// Checks that the audit log contains the ledger's head.
+pub(crate) fn check_chain(
+    dir: &Path,
+    ledger: &Ledger,
+    chain: &dyn ChainStore,
+) -> Result<(), StoreError> {
     let tip = ledger.tip();
     let mismatch = |what| StoreError::ChainMismatch {
         path: dir.join("state"),
         what,
     };
     if chain.len() < tip.entries {
-        let (there, known) = (chain.len(), tip.entries);
+        let (stored, known) = (chain.len(), tip.entries);
         return Err(mismatch(format!(
-            "the audit log has {there} entries, but the ledger expects {known}"
+            "the audit log has {stored} entries, but the ledger expects {known}"
         )));
     }
     // A pruned entry cannot be read. Replaying the entries after it compares their links instead.
@@ -434,9 +438,8 @@ pub(crate) fn fits(dir: &Path, ledger: &Ledger, chain: &dyn ChainStore) -> Resul
     }
 }
 
-/// Whether this binary can go on after the command. It must not apply by the rules it knows what
-/// others apply by newer ones.
-pub(crate) fn known(command: &Command) -> Result<(), StateError> {
+/// Rejects an upgrade to unknown rules, under which this node would diverge from the others.
+pub(crate) fn check_supported(command: &Command) -> Result<(), StateError> {
     match command {
         Command::Rules { version } if *version > RULES => Err(StateError::Rules(*version)),
         _ => Ok(()),
@@ -445,7 +448,7 @@ pub(crate) fn known(command: &Command) -> Result<(), StateError> {
 
 fn commands_of(entry: &LogEntry) -> &[Command] {
     match &entry.payload {
-        EntryPayload::Normal(pack) => &pack.0,
+        EntryPayload::Normal(batch) => &batch.0,
         EntryPayload::Blank | EntryPayload::Membership(_) => &[],
     }
 }
@@ -470,15 +473,14 @@ impl RaftStateMachine<Types> for Machine {
         let entries: Vec<LogEntry> = entries.into_iter().collect();
         let commands: usize = entries.iter().map(|e| commands_of(e).len()).sum();
         let mut inner = locked(&self.inner);
-        let stores = inner.since_checkpoint + entries.len() >= CHECKPOINT_EVERY;
-        if stores || commands > FEW_COMMANDS {
+        let needs_checkpoint = inner.since_checkpoint + entries.len() >= CHECKPOINT_ENTRIES;
+        if needs_checkpoint || commands > MAX_INLINE_COMMANDS {
             return blocking(|| self.apply_all(entries, &mut inner)).map_err(|e| *e);
         }
         self.apply_all(entries, &mut inner).map_err(|e| *e)
     }
 
-    /// The snapshot is of this moment. The state is stored first: once the snapshot is there, the
-    /// log up to it may be purged.
+    /// Captures the current state. It is stored first, because the snapshot lets the log be purged.
     async fn get_snapshot_builder(&mut self) -> Builder {
         let mut inner = locked(&self.inner);
         let state = blocking(|| {
@@ -535,7 +537,7 @@ impl RaftStateMachine<Types> for Machine {
     }
 }
 
-/// Writes the snapshot of one moment, beside the state machine's work.
+/// Writes a captured snapshot while the state machine continues.
 pub(crate) struct Builder {
     meta: SnapshotMeta,
     state: io::Result<Vec<u8>>,

@@ -208,9 +208,9 @@ fn list_blobs(dir: &Path) -> io::Result<BTreeMap<PathBuf, u64>> {
 }
 
 fn wait_until_closed(dir: &Path) -> io::Result<()> {
-    let (file, began) = (File::open(dir.join("db"))?, Instant::now());
+    let (file, started) = (File::open(dir.join("db"))?, Instant::now());
     while let Err(error) = file.try_lock() {
-        if began.elapsed() > LOCK_TIMEOUT {
+        if started.elapsed() > LOCK_TIMEOUT {
             return Err(error.into());
         }
         std::thread::park_timeout(Duration::from_millis(5));

@@ -1,5 +1,5 @@
-//! The newest snapshot, one file: `"HSNP" version(1) sha256(32) meta-length(4) meta state`. It is
-//! what a node that lags behind the purged log is given.
+//! The snapshot file: `"HSNP" version(1) sha256(32) meta-length(4) meta state`. It is sent to nodes
+//! that need entries which were purged.
 
 use super::{StoreError, write_file};
 use crate::types::SnapshotMeta;
@@ -12,7 +12,7 @@ const MAGIC: [u8; 4] = *b"HSNP";
 const VERSION: u8 = 1;
 pub(crate) const HEADER_BYTES: usize = 4 + 1 + 32;
 
-/// The file that the newest snapshot is in.
+/// The file that holds the newest snapshot.
 #[derive(Debug, Clone)]
 pub(crate) struct SnapshotFile(PathBuf);
 
@@ -21,12 +21,12 @@ impl SnapshotFile {
         Self(path)
     }
 
-    /// Puts a snapshot in the place of the last one.
+    /// Atomically replaces the snapshot.
     pub(crate) fn write(&self, meta: &SnapshotMeta, state: &[u8]) -> io::Result<()> {
         write_file(&self.0, &bytes(meta, state)?)
     }
 
-    /// The snapshot, if there is one.
+    /// Reads the snapshot, if there is one.
     pub(crate) fn read(&self) -> Result<Option<(SnapshotMeta, Vec<u8>)>, StoreError> {
         let bytes = match fs::read(&self.0) {
             Ok(bytes) => bytes,
@@ -37,7 +37,7 @@ impl SnapshotFile {
     }
 }
 
-/// The file of a snapshot.
+/// Encodes a snapshot file.
 pub(crate) fn bytes(meta: &SnapshotMeta, state: &[u8]) -> io::Result<Vec<u8>> {
     let meta = wire::encode(meta).map_err(io::Error::other)?;
     let len = (meta.len() as u32).to_be_bytes();
@@ -49,7 +49,7 @@ pub(crate) fn bytes(meta: &SnapshotMeta, state: &[u8]) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// What such a file holds.
+/// Decodes a snapshot file.
 pub(crate) fn parse(path: &Path, bytes: &[u8]) -> Result<(SnapshotMeta, Vec<u8>), StoreError> {
     let short = || StoreError::damaged(path, "the file is truncated");
     let (head, rest) = bytes.split_at_checked(HEADER_BYTES).ok_or_else(short)?;

@@ -1,5 +1,4 @@
-//! The applied state on disk, and the one home of sled for the cluster's state: the ledger's rows,
-//! and how far they were applied, changed together or not at all.
+//! Stores the ledger's rows and the applied index in sled, and updates them atomically.
 
 use super::StoreError;
 use super::sled_dir::SledDir;
@@ -11,11 +10,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 const CHECKSUM_BYTES: usize = 8;
-/// The key of what is no row of the ledger; rows' keys begin with another byte.
+/// The key of the [`Progress`] value. Row keys start with a different byte.
 const APPLIED: &[u8] = b"applied";
 const ROW: u8 = b'/';
 
-/// How far the log was applied, and who is in the group.
+/// The last applied log entry and the membership at that entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Progress {
     pub(crate) last: Option<LogId>,
@@ -29,9 +28,9 @@ pub(crate) struct StateStore {
 }
 
 impl StateStore {
-    /// Opens the state in `path`, or makes an empty one, and reads it all.
+    /// Opens or creates the store in `path`, and loads all of it.
     pub(crate) fn open(path: &Path) -> Result<(Self, Progress, Ledger), StoreError> {
-        // sled asserts on some kinds of damage; an assertion is an answer too, not a crash.
+        // sled panics on some kinds of damage, which must be reported as an error.
         let dir = match std::panic::catch_unwind(|| SledDir::open(path)) {
             Ok(Ok(dir)) => dir,
             Ok(Err(sled::Error::Io(e))) if e.to_string().contains("lock") => {
@@ -71,7 +70,7 @@ impl StateStore {
         Ok((progress, ledger))
     }
 
-    /// Stores what changed, and how far that is, in one step; on the disk when it returns.
+    /// Stores the changed rows and the progress atomically and durably.
     pub(crate) fn write(&self, changes: Vec<Change>, progress: &Progress) -> io::Result<()> {
         let mut batch = sled::Batch::default();
         for (row, content) in changes {
@@ -84,7 +83,7 @@ impl StateStore {
         self.apply(batch, progress)
     }
 
-    /// Stores these rows instead of all there were.
+    /// Replaces all rows.
     pub(crate) fn replace(&self, rows: Vec<(Row, Vec<u8>)>, progress: &Progress) -> io::Result<()> {
         let mut batch = sled::Batch::default();
         for key in self.dir.db().iter().keys() {

@@ -1,8 +1,8 @@
-//! Which appends the disk has not answered yet, and who must wait for it.
+//! Tracks the appends that are not durable yet.
 //!
-//! A leader replicates what its own disk is still writing, so that the group's disks work at the
-//! same time (Ongaro's thesis §10.2.1). What that must not lead to is kept out here: nothing is
-//! counted, told or applied as committed before the disk has it ([`Syncs::reached`]).
+//! A leader replicates entries while its own disk is still writing them (Ongaro's thesis §10.2.1).
+//! [`Syncs::reached`] ensures that no entry is counted, announced or applied as committed before it
+//! is durable locally.
 
 use super::locked;
 use std::collections::BTreeMap;
@@ -11,28 +11,28 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// The syncs of one log. Cloning shares them.
+/// The syncs of one log. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Syncs {
-    owed: Arc<Mutex<Owed>>,
+    state: Arc<Mutex<State>>,
     changed: Arc<watch::Sender<()>>,
     /// The index of the entry that was written last.
     newest: Arc<watch::Sender<u64>>,
 }
 
 #[derive(Default)]
-struct Owed {
+struct State {
     last: u64,
-    /// When it was asked for, and the index of the first entry it is for.
+    /// The start time and first entry index of each pending sync.
     pending: BTreeMap<u64, (Instant, u64)>,
-    /// Once one failed nobody knows what is on the disk.
+    /// The first failure, after which the disk's contents are unknown.
     failed: Option<(io::ErrorKind, String)>,
 }
 
 impl Default for Syncs {
     fn default() -> Self {
         Self {
-            owed: Arc::default(),
+            state: Arc::default(),
             changed: Arc::new(watch::Sender::new(())),
             newest: Arc::new(watch::Sender::new(0)),
         }
@@ -40,42 +40,42 @@ impl Default for Syncs {
 }
 
 impl Syncs {
-    /// Entries from one index up to another, if there are any, are on their way to the disk.
+    /// Registers a pending sync of the entries from `first` to `last`, if there are any.
     pub(super) fn begin(&self, first: u64, last: Option<u64>) -> InFlight {
         if let Some(last) = last {
             self.newest.send_replace(last);
         }
-        let mut owed = locked(&self.owed);
-        owed.last += 1;
-        let number = owed.last;
-        owed.pending.insert(number, (Instant::now(), first));
+        let mut state = locked(&self.state);
+        state.last += 1;
+        let number = state.last;
+        state.pending.insert(number, (Instant::now(), first));
         InFlight {
             syncs: self.clone(),
             number,
-            is_answered: false,
+            is_complete: false,
         }
     }
 
-    /// For how long the disk has not answered the oldest, if one waits.
+    /// Returns the age of the oldest pending sync.
     pub(crate) fn oldest(&self) -> Option<Duration> {
-        let owed = locked(&self.owed);
-        let oldest = owed.pending.first_key_value();
+        let state = locked(&self.state);
+        let oldest = state.pending.first_key_value();
         oldest.map(|(_, (at, _))| at.elapsed())
     }
 
-    /// Returns when the disk has all entries up to this index.
+    /// Waits until all entries up to this index are durable.
     ///
     /// # Errors
-    /// If it failed.
+    /// Fails if any sync has failed.
     pub(crate) async fn reached(&self, index: u64) -> io::Result<()> {
         let mut changed = self.changed.subscribe();
         loop {
             {
-                let owed = locked(&self.owed);
-                if let Some((kind, why)) = &owed.failed {
+                let state = locked(&self.state);
+                if let Some((kind, why)) = &state.failed {
                     return Err(io::Error::new(*kind, why.clone()));
                 }
-                if owed.pending.values().all(|(_, first)| *first > index) {
+                if state.pending.values().all(|(_, first)| *first > index) {
                     return Ok(());
                 }
             }
@@ -83,18 +83,18 @@ impl Syncs {
         }
     }
 
-    /// Whether an entry beyond this index is written within so long.
+    /// Returns whether an entry after this index is written before the timeout.
     pub(crate) async fn written_beyond(&self, index: u64, within: Duration) -> bool {
         let mut newest = self.newest.subscribe();
         let beyond = newest.wait_for(|newest| *newest > index);
         tokio::time::timeout(within, beyond).await.is_ok()
     }
 
-    /// Returns why the disk failed, when it did.
+    /// Waits for a disk failure and returns its cause.
     pub(crate) async fn failed(&self) -> String {
         let mut changed = self.changed.subscribe();
         loop {
-            if let Some((_, why)) = &locked(&self.owed).failed {
+            if let Some((_, why)) = &locked(&self.state).failed {
                 return why.clone();
             }
             if changed.changed().await.is_err() {
@@ -103,38 +103,38 @@ impl Syncs {
         }
     }
 
-    fn answered(&self, number: u64, failed: Option<(io::ErrorKind, String)>) {
-        let mut owed = locked(&self.owed);
-        owed.pending.remove(&number);
-        if owed.failed.is_none() {
-            owed.failed = failed;
+    fn complete(&self, number: u64, failed: Option<(io::ErrorKind, String)>) {
+        let mut state = locked(&self.state);
+        state.pending.remove(&number);
+        if state.failed.is_none() {
+            state.failed = failed;
         }
-        drop(owed);
+        drop(state);
         self.changed.send_replace(());
     }
 }
 
-/// One of them, until the disk answers. Dropping it without an answer is a failure.
+/// A pending sync. Dropping it without a result counts as a failure.
 pub(super) struct InFlight {
     syncs: Syncs,
     number: u64,
-    is_answered: bool,
+    is_complete: bool,
 }
 
 impl InFlight {
     pub(super) fn done(mut self, result: &io::Result<()>) {
-        self.is_answered = true;
+        self.is_complete = true;
         let failed = result.as_ref().err().map(|e| (e.kind(), e.to_string()));
-        self.syncs.answered(self.number, failed);
+        self.syncs.complete(self.number, failed);
     }
 }
 
 impl Drop for InFlight {
     fn drop(&mut self) {
-        if !self.is_answered {
+        if !self.is_complete {
             let why = "the Raft log writer stopped".to_owned();
             self.syncs
-                .answered(self.number, Some((io::ErrorKind::Other, why)));
+                .complete(self.number, Some((io::ErrorKind::Other, why)));
         }
     }
 }
@@ -144,67 +144,67 @@ mod tests {
     use super::*;
     use tokio::time::timeout;
 
-    const SOON: Duration = Duration::from_millis(20);
+    const SHORT_WAIT: Duration = Duration::from_millis(20);
 
     #[tokio::test]
-    async fn an_index_is_reached_when_all_up_to_it_is_on_the_disk() {
+    async fn an_index_is_reached_once_all_earlier_entries_are_durable() {
         let syncs = Syncs::default();
         let (first, second) = (syncs.begin(5, Some(6)), syncs.begin(7, Some(7)));
         syncs.reached(4).await.unwrap();
-        assert!(timeout(SOON, syncs.reached(5)).await.is_err());
+        assert!(timeout(SHORT_WAIT, syncs.reached(5)).await.is_err());
         first.done(&Ok(()));
         syncs.reached(6).await.unwrap();
-        assert!(timeout(SOON, syncs.reached(7)).await.is_err());
+        assert!(timeout(SHORT_WAIT, syncs.reached(7)).await.is_err());
         second.done(&Ok(()));
         syncs.reached(u64::MAX).await.unwrap();
         assert_eq!(syncs.oldest(), None);
     }
 
     #[tokio::test]
-    async fn an_end_that_is_written_again_is_waited_for_again() {
+    async fn a_rewritten_tail_needs_another_sync() {
         let syncs = Syncs::default();
         syncs.begin(5, Some(5)).done(&Ok(()));
         let again = syncs.begin(5, Some(5));
-        assert!(timeout(SOON, syncs.reached(5)).await.is_err());
+        assert!(timeout(SHORT_WAIT, syncs.reached(5)).await.is_err());
         again.done(&Ok(()));
         syncs.reached(5).await.unwrap();
     }
 
     #[tokio::test]
-    async fn what_is_written_is_noticed_at_once_and_not_waited_for_any_longer() {
+    async fn written_beyond_tracks_the_newest_entry() {
         let syncs = Syncs::default();
         let _kept = syncs.begin(4, Some(5));
         assert!(syncs.written_beyond(4, Duration::ZERO).await);
-        assert!(!syncs.written_beyond(5, SOON).await);
-        let waits = tokio::spawn({
+        assert!(!syncs.written_beyond(5, SHORT_WAIT).await);
+        let waiter = tokio::spawn({
             let syncs = syncs.clone();
             async move { syncs.written_beyond(5, Duration::from_secs(60)).await }
         });
         let _more = syncs.begin(6, Some(6));
-        assert!(waits.await.unwrap());
-        // An end that was cut off and written again is no longer than what is there now.
+        assert!(waiter.await.unwrap());
+        // Truncating and rewriting the tail lowers the newest index.
         let _again = syncs.begin(3, Some(3));
-        assert!(!syncs.written_beyond(5, SOON).await);
+        assert!(!syncs.written_beyond(5, SHORT_WAIT).await);
     }
 
     #[tokio::test]
-    async fn after_a_failure_nothing_is_reached_any_more() {
+    async fn a_failure_is_permanent() {
         let syncs = Syncs::default();
         let (lost, kept) = (syncs.begin(5, Some(5)), syncs.begin(6, Some(6)));
-        let waits = tokio::spawn({
+        let waiter = tokio::spawn({
             let syncs = syncs.clone();
             async move { syncs.reached(6).await }
         });
         lost.done(&Err(io::ErrorKind::StorageFull.into()));
         kept.done(&Ok(()));
-        let why = waits.await.unwrap().unwrap_err();
+        let why = waiter.await.unwrap().unwrap_err();
         assert_eq!(why.kind(), io::ErrorKind::StorageFull);
         assert!(syncs.reached(1).await.is_err());
         assert!(!syncs.failed().await.is_empty());
     }
 
     #[tokio::test]
-    async fn an_answer_that_never_comes_is_a_failure() {
+    async fn a_dropped_sync_is_a_failure() {
         let syncs = Syncs::default();
         drop(syncs.begin(1, Some(1)));
         assert!(syncs.reached(1).await.is_err());

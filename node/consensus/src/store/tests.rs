@@ -2,7 +2,7 @@
 
 use super::StoreError;
 use super::log::LogStore;
-use super::machine::{LiveLedger, Machine, Teller};
+use super::machine::{EventBus, LiveLedger, Machine};
 use super::wal::Wal;
 use super::wal_types::WalId;
 use crate::chain_store::tests::InMemory;
@@ -23,7 +23,7 @@ impl StoreBuilder<Types, LogStore, Machine, TempDir> for Fresh {
             dir.path(),
             LiveLedger::default(),
             chain,
-            Arc::new(Teller::new(16)),
+            Arc::new(EventBus::new(16)),
         )
         .unwrap();
         Ok((dir, log, machine))

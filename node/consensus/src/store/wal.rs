@@ -1,11 +1,9 @@
-//! A write-ahead log for Raft: entries by index, a vote, how far was committed and purged.
+//! A write-ahead log for Raft entries, the vote, and the committed and purged positions.
 //!
-//! It is a row of segment files (`frame` has their bytes). A segment's room is taken from the file
-//! system when it is made, so that a sync has data to write and no new length of a file: where
-//! that takes a commit of the file system's journal, it is most of a small write's time. What is
-//! written while the disk works goes together with one sync, as one frame (`writer`). All that a
-//! reader needs to find an entry is in memory, and the newest entries themselves; a segment that
-//! holds nothing but what was purged is deleted.
+//! The log is a sequence of segment files, whose format `frame` defines. Segments are preallocated,
+//! because growing a file needs a file system journal commit, which would dominate a small write.
+//! Records added during a sync form the next frame and share one sync (`writer`). The index and the
+//! newest entries stay in memory. Fully purged segments are deleted.
 
 mod frame;
 mod index;
@@ -27,69 +25,68 @@ use std::thread::JoinHandle;
 
 pub(super) use self::open::OpenError;
 
-/// Room for this many bytes is taken at once; a frame may go beyond.
+/// The preallocated size of a segment. Its last frame may extend it.
 const SEGMENT_BYTES: u64 = 2 << 20;
-/// Of so many syncs the times are kept, for the percentiles.
-const TIMES_KEPT: usize = 1024;
+/// The number of sync durations retained for percentiles.
+const MAX_LATENCY_SAMPLES: usize = 1024;
 
-/// Who is told when the disk has what was written, or that it failed.
+/// Receives the result of a sync.
 pub(super) type Callback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// How long the disk took, so far.
+/// Cumulative sync statistics.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Times {
+pub(super) struct SyncStats {
     pub(super) count: u64,
     pub(super) total_us: u64,
     pub(super) max_us: u64,
     pub(super) written_bytes: u64,
-    /// The newest, in microseconds.
+    /// The latest durations, in microseconds.
     pub(super) newest: VecDeque<u64>,
 }
 
-/// What the log's users and its writer share.
+/// The state shared with the writer thread.
 struct Shared {
     dir: PathBuf,
     state: Mutex<State>,
-    /// The writer has something to do.
+    /// Wakes the writer.
     work: Condvar,
 }
 
 struct State {
     index: Index,
     /// The frame that is written next.
-    next: Next,
-    times: Times,
-    /// The log is let go of.
+    next: PendingFrame,
+    times: SyncStats,
+    /// Whether the log is being closed.
     is_closing: bool,
-    /// Once a write or a sync failed nobody knows what is on the disk.
+    /// The first failed write or sync, after which the disk's contents are unknown.
     failed: Option<(io::ErrorKind, String)>,
     /// The segment that was read last.
     reading: Option<(u64, File)>,
 }
 
-struct Next {
+struct PendingFrame {
     segment: u64,
-    /// Where in the segment the frame will begin.
-    at: u64,
+    /// The frame's offset in the segment.
+    offset: u64,
     number: u64,
-    /// Room for the frame's head, then the body.
+    /// Space for the frame's header, followed by the body.
     bytes: Vec<u8>,
-    /// How long that is if nothing was said yet.
-    idle: usize,
-    waiting: Vec<Callback>,
-    /// Somebody wants it on the disk.
-    is_wanted: bool,
+    /// The length of `bytes` while the frame has no new records.
+    empty_len: usize,
+    callbacks: Vec<Callback>,
+    is_sync_requested: bool,
 }
 
-impl Next {
-    fn says_something(&self) -> bool {
-        self.bytes.len() > self.idle
+impl PendingFrame {
+    fn has_records(&self) -> bool {
+        self.bytes.len() > self.empty_len
     }
 
-    /// Puts a record into it, and says where in the segment the record ends.
+    /// Adds a record and returns the segment offset of its end.
     fn put(&mut self, record: &Record<'_>) -> u64 {
         frame::put(&mut self.bytes, record);
-        self.at + self.bytes.len() as u64
+        self.offset + self.bytes.len() as u64
     }
 }
 
@@ -106,7 +103,7 @@ pub(super) struct Wal {
 }
 
 impl Wal {
-    /// Opens the log in a directory that exists, or makes an empty one.
+    /// Opens or creates the log in an existing directory.
     pub(super) fn open(dir: &Path) -> Result<Self, OpenError> {
         let (shared, lock) = open::open(dir)?;
         let shared = Arc::new(shared);
@@ -128,50 +125,50 @@ impl Wal {
     }
 
     pub(super) fn vote(&self) -> Option<WalVote> {
-        locked(&self.shared.state).index.said.vote
+        locked(&self.shared.state).index.metadata.vote
     }
 
     pub(super) fn committed(&self) -> Option<WalId> {
-        locked(&self.shared.state).index.said.committed
+        locked(&self.shared.state).index.metadata.committed
     }
 
     pub(super) fn purged(&self) -> Option<WalId> {
-        locked(&self.shared.state).index.said.purged
+        locked(&self.shared.state).index.metadata.purged
     }
 
-    /// The newest entry, or what was purged if there is none.
+    /// Returns the ID of the newest entry, or of the last purged one if the log is empty.
     pub(super) fn last(&self) -> Option<WalId> {
         locked(&self.shared.state).index.last()
     }
 
-    pub(super) fn times(&self) -> Times {
+    pub(super) fn times(&self) -> SyncStats {
         locked(&self.shared.state).times.clone()
     }
 
-    /// What the segments take, without what is reserved ahead.
+    /// Returns the size of the segments, excluding preallocated space.
     pub(super) fn bytes(&self) -> u64 {
         let state = locked(&self.shared.state);
-        state.index.closed_bytes() + state.next.at
+        state.index.closed_bytes() + state.next.offset
     }
 
-    /// Adds entries to the end; each follows the one before.
+    /// Appends consecutive entries.
     ///
     /// # Errors
-    /// If one does not follow, or the disk failed before.
+    /// Fails if an entry is out of sequence or the disk has failed.
     pub(super) fn append(&self, entries: Vec<(WalId, Vec<u8>)>) -> io::Result<()> {
         self.change(|state| {
             for (id, payload) in entries {
                 state.index.follows(&id).map_err(io::Error::other)?;
                 let record = Record::Entry(id, &payload);
                 let ends = state.next.put(&record);
-                let at = ends - payload.len() as u64;
-                state.index.push(id, state.next.segment, at, payload);
+                let offset = ends - payload.len() as u64;
+                state.index.push(id, state.next.segment, offset, payload);
             }
             Ok(())
         })
     }
 
-    /// Drops the entries from an index on.
+    /// Removes the entries at and after an index.
     pub(super) fn truncate(&self, index: u64) -> io::Result<()> {
         self.change(|state| {
             if state.index.truncate(index) {
@@ -181,7 +178,7 @@ impl Wal {
         })
     }
 
-    /// Drops the entries up to one, which may lie beyond the last.
+    /// Removes the entries up to and including `upto`, which may be beyond the last one.
     pub(super) fn purge(&self, upto: WalId) -> io::Result<()> {
         self.change(|state| {
             if state.index.purge(upto) {
@@ -193,7 +190,7 @@ impl Wal {
 
     pub(super) fn save_vote(&self, vote: WalVote) -> io::Result<()> {
         self.change(|state| {
-            state.index.said.vote = Some(vote);
+            state.index.metadata.vote = Some(vote);
             state.next.put(&Record::Vote(vote));
             Ok(())
         })
@@ -201,30 +198,30 @@ impl Wal {
 
     pub(super) fn commit(&self, id: WalId) -> io::Result<()> {
         self.change(|state| {
-            state.index.said.committed = Some(id);
+            state.index.metadata.committed = Some(id);
             state.next.put(&Record::Committed(id));
             Ok(())
         })
     }
 
-    /// Has all of it written and synced; who waits is told.
+    /// Requests a sync of all records, and calls `callback` with its result.
     ///
     /// # Errors
-    /// If the disk failed before; who waits is not told then.
-    pub(super) fn sync(&self, waits: Option<Callback>) -> io::Result<()> {
+    /// Fails if the disk has already failed. The callback is then not called.
+    pub(super) fn sync(&self, callback: Option<Callback>) -> io::Result<()> {
         self.change(|state| {
-            state.next.waiting.extend(waits);
-            state.next.is_wanted = true;
+            state.next.callbacks.extend(callback);
+            state.next.is_sync_requested = true;
             Ok(())
         })?;
         self.shared.work.notify_one();
         Ok(())
     }
 
-    /// As [`Wal::sync`], and this thread waits.
+    /// Like [`Wal::sync`], but blocks until the sync completes.
     ///
     /// # Errors
-    /// If the disk failed, now or before.
+    /// Fails if this or an earlier sync failed.
     pub(super) fn sync_and_wait(&self) -> io::Result<()> {
         let (done, wait) = mpsc::channel();
         self.sync(Some(Box::new(move |result| drop(done.send(result)))))?;
@@ -232,11 +229,10 @@ impl Wal {
         wait.recv().map_err(stopped)?
     }
 
-    /// Entries with an index from one up to another, exclusive: at least the first, and as many
-    /// more as make so many bytes.
+    /// Reads the entries in `from..to`, up to `max_bytes` but always including the first.
     ///
     /// # Errors
-    /// If a file can't be read, or holds something else than what was written.
+    /// Fails if a segment is unreadable or corrupt.
     pub(super) fn read(
         &self,
         from: u64,
@@ -262,12 +258,12 @@ impl Wal {
 }
 
 impl Wal {
-    /// Writes what waits and lets go of the files. Nothing can be written afterwards.
+    /// Writes the pending records and closes the files. Later writes fail.
     pub(super) fn close(&self) {
         locked(&self.shared.state).is_closing = true;
         self.shared.work.notify_one();
         if let Some(writer) = locked(&self.writer).take() {
-            // What it could not write it has told who waits.
+            // The writer has already reported any error to the callbacks.
             let _ = writer.join();
         }
         drop(locked(&self.lock).take());

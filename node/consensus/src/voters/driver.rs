@@ -2,8 +2,8 @@
 //! applies the planned membership changes through openraft, one at a time.
 
 use crate::checkpoints::plan;
+use crate::context::{Context, Running};
 use crate::network::Alive;
-use crate::shell::{Running, Shell};
 use crate::store::locked;
 use crate::types::Peer;
 use crate::voters::planner::{self, Candidate, Change};
@@ -23,33 +23,33 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_LAG_ENTRIES: u64 = 200;
 
 /// Runs until the node stops.
-pub(crate) async fn run(shell: Arc<Shell>) {
+pub(crate) async fn run(ctx: Arc<Context>) {
     let (mut leads_since, mut behind_since) = (None, None);
-    while !shell.is_stopping() {
+    while !ctx.is_stopping() {
         // One more pass after losing the lead resets the state.
-        let is_needed = |shell: &Shell| match shell.leads() {
-            true => shell.leads_others() || shell.ledger.read().roster().nth(1).is_some(),
+        let is_needed = |ctx: &Context| match ctx.leads() {
+            true => ctx.leads_others() || ctx.ledger.read().roster().nth(1).is_some(),
             false => leads_since.is_some(),
         };
-        shell.pause(PLAN_INTERVAL, is_needed).await;
-        let Ok(running) = shell.running() else {
+        ctx.pause(PLAN_INTERVAL, is_needed).await;
+        let Ok(running) = ctx.running() else {
             leads_since = None;
             continue;
         };
-        if !shell.leads() {
+        if !ctx.leads() {
             leads_since = None;
-            *locked(&shell.role.plan) = None;
+            *locked(&ctx.role.plan) = None;
             continue;
         }
         let since: Instant = *leads_since.get_or_insert_with(Instant::now);
-        let Some(alive) = shell.asker.transport.alive() else {
+        let Some(alive) = ctx.client.transport.alive() else {
             return;
         };
         let alive: BTreeMap<NodeId, Alive> = alive.into_iter().map(|a| (a.peer.node, a)).collect();
-        let next = next(&shell, &running, &alive, since.elapsed());
-        *locked(&shell.role.plan) = next.as_ref().map(ToString::to_string);
+        let next = next(&ctx, &running, &alive, since.elapsed());
+        *locked(&ctx.role.plan) = next.as_ref().map(ToString::to_string);
         let voters = running.settled_voters();
-        let is_behind = voters.is_some_and(|voters| plan::is_behind(&shell.ledger.read(), &voters));
+        let is_behind = voters.is_some_and(|voters| plan::is_behind(&ctx.ledger.read(), &voters));
         behind_since = is_behind.then(|| behind_since.unwrap_or_else(Instant::now));
         let Some(change) = next else { continue };
         if matches!(change, Change::SetVoters(_))
@@ -71,7 +71,7 @@ pub(crate) async fn run(shell: Arc<Shell>) {
 }
 
 fn next(
-    shell: &Shell,
+    ctx: &Context,
     running: &Running,
     alive: &BTreeMap<NodeId, Alive>,
     leading_for: Duration,
@@ -98,13 +98,13 @@ fn next(
         .filter_map(|(id, log)| Some((node_of(id)?, log.map_or(0, |l| l.index))))
         .collect();
     let last = metrics.last_log_index.unwrap_or(0);
-    let acks = locked(&shell.asker.acks).clone();
+    let acks = locked(&ctx.client.acks).clone();
     let members: BTreeSet<NodeId> = group.members().map(|p| p.node).collect();
     let candidate = |node: NodeId| {
-        if node == shell.me.node {
+        if node == ctx.me.node {
             return Candidate {
                 node,
-                zone: shell.config.zone.clone(),
+                zone: ctx.config.zone.clone(),
                 alive_for: Some(Duration::MAX),
                 silent_for: Some(Duration::ZERO),
                 caught_up: true,
@@ -128,17 +128,17 @@ fn next(
         }
     };
     let roster: Vec<Candidate> = {
-        let ledger = shell.ledger.read();
+        let ledger = ctx.ledger.read();
         ledger.roster().map(|(node, _)| candidate(*node)).collect()
     };
     let group = planner::Group {
         voters: group.voters.iter().map(|p| p.node).collect(),
         learners: group.learners.iter().map(|p| p.node).collect(),
-        leader: shell.me.node,
+        leader: ctx.me.node,
         is_joint: joint.len() > 1,
         joint_target: newer,
     };
-    planner::plan(&group, &roster, &shell.config.seats)
+    planner::plan(&group, &roster, &ctx.config.seats)
 }
 
 async fn apply(

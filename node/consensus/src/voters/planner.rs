@@ -261,9 +261,13 @@ impl View<'_> {
                 let zone_count = self.zone_count(&voters, node);
                 (self.has_left(node), !leads, is_down, zone_count, node)
             };
-            let may_go = |v: &NodeId| *v != self.group.leader || self.has_left(*v);
-            let gone = voters.iter().copied().filter(may_go).max_by_key(rank)?;
-            voters.remove(&gone);
+            let is_removable = |v: &NodeId| *v != self.group.leader || self.has_left(*v);
+            let removed = voters
+                .iter()
+                .copied()
+                .filter(is_removable)
+                .max_by_key(rank)?;
+            voters.remove(&removed);
         }
         self.set_voters(voters)
     }
@@ -352,8 +356,8 @@ impl View<'_> {
         let voters = &self.group.voters;
         let is_open = |v: &&NodeId| self.has_left(**v) || self.has_failed(**v);
         let open = voters.iter().filter(is_open).count();
-        let to_come = self.target().saturating_sub(voters.len());
-        to_come + open.max(self.policy.learners)
+        let missing = self.target().saturating_sub(voters.len());
+        missing + open.max(self.policy.learners)
     }
 
     /// Returns the members that have not failed.
@@ -367,8 +371,8 @@ impl View<'_> {
     fn remove_learner(&self) -> Option<Change> {
         let learners = || self.group.learners.iter().copied();
         let is_gone = |l: &NodeId| self.has_left(*l) || self.has_failed(*l);
-        if let Some(gone) = learners().find(is_gone) {
-            return Some(Change::RemoveLearner(gone));
+        if let Some(removed) = learners().find(is_gone) {
+            return Some(Change::RemoveLearner(removed));
         }
         if self.group.learners.len() <= self.wanted_learners() {
             return None;
@@ -393,19 +397,23 @@ impl View<'_> {
         let healthy_members = self.healthy_members();
         let learners = &self.group.learners;
         let useful = learners.iter().filter(|l| self.is_fit(**l)).count();
-        let has_room = useful < self.wanted_learners();
+        let has_capacity = useful < self.wanted_learners();
         let can_spare = learners
             .iter()
             .any(|l| self.zone_count(&healthy_members, *l) > 1);
         let may_join = |node: &NodeId| {
             let opens_a_zone = self.zone_count(&healthy_members, *node) == 0;
-            let is_worth_it =
+            let improves_spread =
                 opens_a_zone && can_spare && self.is_alive_for(*node, MIN_REBALANCE_UPTIME);
             let is_stable = self.is_alive_for(*node, self.policy.stable_for);
-            !self.is_member(*node) && self.is_fit(*node) && is_stable && (has_room || is_worth_it)
+            !self.is_member(*node)
+                && self.is_fit(*node)
+                && is_stable
+                && (has_capacity || improves_spread)
         };
-        let able = self.nodes.keys().copied().filter(may_join);
-        able.min_by_key(|node| (self.zone_count(&healthy_members, *node), *node))
+        let eligible = self.nodes.keys().copied().filter(may_join);
+        eligible
+            .min_by_key(|node| (self.zone_count(&healthy_members, *node), *node))
             .map(Change::AddLearner)
     }
 }

@@ -1,4 +1,4 @@
-//! Three nodes in one process, over a transport of channels: elected, killed, cut off, caught up.
+//! Elections, failures, partitions and catch-up in an in-process cluster.
 
 use crate::support::cluster::Cluster;
 use crate::support::*;
@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn killing_the_leader_loses_nothing_and_another_leads() {
+async fn failover_loses_no_acknowledged_write() {
     let mut cluster = Cluster::of(3, 5_000).await;
     let mut records = vec![];
     for round in 0..3 {
         let leader = cluster.leader().await;
-        // Any node takes a command, and any node reads it.
+        // Every node accepts writes and serves reads.
         for n in 0..3 {
             let what = format!("record {round} {n}");
             records.push(written(&cluster.node(n), append(n as u8, &what)).await);
@@ -41,13 +41,13 @@ async fn killing_the_leader_loses_nothing_and_another_leads() {
         );
         cluster.start(leader).await;
     }
-    cluster.level().await;
+    cluster.converge().await;
     let chain = cluster.node(0).entries(0..u64::MAX).unwrap();
     for record in &records {
         assert_eq!(
             chain[record.index as usize].hash(),
             record.hash,
-            "acknowledged and there"
+            "an acknowledged entry is intact"
         );
     }
     for n in 0..3 {
@@ -57,7 +57,7 @@ async fn killing_the_leader_loses_nothing_and_another_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_far_behind_gets_a_snapshot_and_the_chain() {
+async fn a_lagging_node_receives_a_snapshot_and_the_audit_log() {
     let mut cluster = Cluster::of(3, 20).await;
     let behind = (cluster.leader().await + 1) % 3;
     cluster.kill(behind).await;
@@ -69,21 +69,21 @@ async fn a_node_far_behind_gets_a_snapshot_and_the_chain() {
         )
         .await;
     }
-    let leads = cluster.node(cluster.leader().await);
-    until("the log is purged", || leads.metrics().purged > 60).await;
-    drop(leads);
+    let leader_node = cluster.node(cluster.leader().await);
+    until("the log is purged", || leader_node.metrics().purged > 60).await;
+    drop(leader_node);
     cluster.start(behind).await;
-    cluster.level().await;
-    let there = cluster.node(behind);
-    until("it came by snapshot", || there.metrics().snapshot > 60).await;
-    drop(there);
+    cluster.converge().await;
+    let restarted = cluster.node(behind);
+    until("it came by snapshot", || restarted.metrics().snapshot > 60).await;
+    drop(restarted);
     written(&cluster.node(behind), append(behind as u8, "after")).await;
-    cluster.level().await;
+    cluster.converge().await;
     cluster.kill(behind).await;
     assert_eq!(verified(&cluster.chain(behind)).len(), 3 + 150 + 1);
 }
 
-fn long(by: u8, run: &str) -> Acquire {
+fn long_lease(by: u8, run: &str) -> Acquire {
     Acquire {
         ttl_ms: 600_000,
         ..acquire(by, "s", run)
@@ -91,20 +91,23 @@ fn long(by: u8, run: &str) -> Acquire {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_cut_off_grants_nothing_and_is_overruled() {
+async fn a_partitioned_leader_grants_no_lease() {
     let cluster = Cluster::of(3, 5_000).await;
     let old = cluster.leader().await;
     let cut = cluster.node(old);
     cluster.net.cut.lock().unwrap().insert(cut.node());
     let holder = old as u8;
-    let alone = tokio::spawn({
+    let pending = tokio::spawn({
         let cut = Arc::clone(&cut);
-        async move { cut.propose(Command::Acquire(long(holder, "exe_old"))).await }
+        async move {
+            cut.propose(Command::Acquire(long_lease(holder, "exe_old")))
+                .await
+        }
     });
     let new = cluster.leader().await;
     assert_ne!(new, old);
-    let ask = Command::Acquire(long(new as u8, "exe_new"));
-    let granted = cluster.node(new).propose(ask).await.unwrap();
+    let request = Command::Acquire(long_lease(new as u8, "exe_new"));
+    let granted = cluster.node(new).propose(request).await.unwrap();
     assert!(matches!(granted, Answer::Granted { .. }), "{granted:?}");
     let read = tokio::time::timeout(Duration::from_secs(1), cut.read(|l| l.tip())).await;
     assert!(
@@ -112,18 +115,17 @@ async fn a_leader_that_is_cut_off_grants_nothing_and_is_overruled() {
         "no linearizable read on the minority side"
     );
     cluster.net.cut.lock().unwrap().clear();
-    let refused = alone.await.unwrap();
-    // It may have been sent on to the new leader after the cut healed; it was never granted
-    // beside the other.
+    let refused = pending.await.unwrap();
+    // The request may reach the new leader after the partition heals, but is never granted.
     let held = matches!(
         refused,
         Ok(Answer::Refused(_)) | Err(LedgerError::NoLeader(_))
     );
     assert!(held, "{refused:?}");
-    cluster.level().await;
+    cluster.converge().await;
 }
 
-/// A budget that a node sets.
+/// Returns a command that sets a budget.
 fn budget(by: u8, at_most: u32) -> Command {
     let budget = Budget {
         name: "all".into(),
@@ -136,63 +138,75 @@ fn budget(by: u8, at_most: u32) -> Command {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_value_whose_answer_is_lost_is_not_set_again_over_a_later_one() {
+async fn only_idempotent_commands_are_retried_after_a_lost_response() {
     let cluster = Cluster::of(3, 5_000).await;
     let leader = cluster.leader().await;
-    let (leads, follows) = (cluster.node(leader), cluster.node((leader + 1) % 3));
-    cluster.net.unheard.lock().unwrap().insert(leads.node());
-    let asked = tokio::spawn({
-        let (follows, by) = (Arc::clone(&follows), ((leader + 1) % 3) as u8);
-        async move { follows.propose(budget(by, 1)).await }
+    let (leader_node, follower) = (cluster.node(leader), cluster.node((leader + 1) % 3));
+    cluster
+        .net
+        .drops_responses
+        .lock()
+        .unwrap()
+        .insert(leader_node.node());
+    let pending = tokio::spawn({
+        let (follower, by) = (Arc::clone(&follower), ((leader + 1) % 3) as u8);
+        async move { follower.propose(budget(by, 1)).await }
     });
-    let is = |node: &Consensus, at_most| {
+    let has_limit = |node: &Consensus, at_most| {
         let limit = Some(BudgetLimit::AtMost(at_most));
         node.read_stale(|l| l.budget("all").map(|b| b.limit) == limit)
     };
-    until("the first value is set", || is(&leads, 1)).await;
-    leads.propose(budget(leader as u8, 2)).await.unwrap();
-    cluster.net.unheard.lock().unwrap().clear();
-    let told = asked.await.unwrap();
-    assert!(matches!(told, Err(LedgerError::NoLeader(_))), "{told:?}");
-    cluster.level().await;
-    assert!(is(&leads, 2) && is(&follows, 2));
-    // What may be asked for again still is.
-    let entries = leads.read_stale(|l| l.tip().entries);
-    cluster.net.unheard.lock().unwrap().insert(leads.node());
-    let asked = tokio::spawn({
-        let (follows, by) = (Arc::clone(&follows), ((leader + 1) % 3) as u8);
-        async move { follows.propose(append(by, "told twice")).await }
+    until("the first value is set", || has_limit(&leader_node, 1)).await;
+    leader_node.propose(budget(leader as u8, 2)).await.unwrap();
+    cluster.net.drops_responses.lock().unwrap().clear();
+    let result = pending.await.unwrap();
+    assert!(
+        matches!(result, Err(LedgerError::NoLeader(_))),
+        "{result:?}"
+    );
+    cluster.converge().await;
+    assert!(has_limit(&leader_node, 2) && has_limit(&follower, 2));
+    // An idempotent command is still retried.
+    let entries = leader_node.read_stale(|l| l.tip().entries);
+    cluster
+        .net
+        .drops_responses
+        .lock()
+        .unwrap()
+        .insert(leader_node.node());
+    let pending = tokio::spawn({
+        let (follower, by) = (Arc::clone(&follower), ((leader + 1) % 3) as u8);
+        async move { follower.propose(append(by, "sent twice")).await }
     });
     until("it is written", || {
-        leads.read_stale(|l| l.tip().entries) > entries
+        leader_node.read_stale(|l| l.tip().entries) > entries
     })
     .await;
-    cluster.net.unheard.lock().unwrap().clear();
-    let told = asked.await.unwrap();
-    assert!(matches!(told, Ok(Answer::Done { .. })), "{told:?}");
-    assert_eq!(leads.read_stale(|l| l.tip().entries), entries + 1);
+    cluster.net.drops_responses.lock().unwrap().clear();
+    let result = pending.await.unwrap();
+    assert!(matches!(result, Ok(Answer::Done { .. })), "{result:?}");
+    assert_eq!(leader_node.read_stale(|l| l.tip().entries), entries + 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bytes_from_anywhere_are_answered_and_change_nothing() {
+async fn malformed_frames_get_a_response_and_change_nothing() {
     let cluster = Cluster::of(1, 5_000).await;
     let node = cluster.node(0);
     let before = node.metrics().term;
-    let stranger = key(9).node_id();
+    let outsider = key(9).node_id();
     let mut frame = hale_model::wire::frame(0x10, 7, &[0xff; 40]).unwrap();
     for cut in [0, 3, 17, 18, 30, frame.len()] {
-        assert!(!node.serve(stranger, &frame[..cut]).await.is_empty());
+        assert!(!node.serve(outsider, &frame[..cut]).await.is_empty());
     }
     for at in 0..frame.len() {
         frame[at] ^= 0x41;
-        assert!(!node.serve(stranger, &frame).await.is_empty());
+        assert!(!node.serve(outsider, &frame).await.is_empty());
     }
     assert_eq!(node.metrics().term, before);
     written(&node, append(0, "still here")).await;
     assert_eq!(node.metrics().entries, 2);
 }
 
-/// A node's number in the group.
 fn raft_id(n: u8) -> u64 {
     key(n).node_id().raft_id()
 }
@@ -200,9 +214,9 @@ fn raft_id(n: u8) -> u64 {
 type Vote = ((u64, u64), bool);
 type LogId = ((u64, u64), u64);
 
-/// Requests of Raft's, as bytes that anybody could write: the shapes of the first four kinds.
+/// Mirrors the wire format of the private request type, for forging requests.
 #[derive(serde::Serialize)]
-#[allow(dead_code, reason = "the kinds in between hold the others' places")]
+#[allow(dead_code, reason = "unused variants preserve the wire indexes")]
 enum Forged {
     Append(Vote, Option<LogId>, Vec<(LogId, Blank)>, Option<LogId>),
     Vote(Vote, Option<LogId>),
@@ -226,8 +240,8 @@ fn frame(forged: &Forged) -> Vec<u8> {
     hale_model::wire::frame(hale_consensus::REQUEST, 7, &bytes).unwrap()
 }
 
-/// What a member without a vote might say to lead, or to have no other lead.
-fn usurpations(by: u8, term: u64) -> Vec<Forged> {
+/// Returns requests with which a non-voter could try to take over or depose the leader.
+fn takeover_attempts(by: u8, term: u64) -> Vec<Forged> {
     let (me, end) = ((term, raft_id(by)), Some(((term, raft_id(by)), 1 << 40)));
     let entry = ((me, 0), Blank::Blank);
     vec![
@@ -240,22 +254,22 @@ fn usurpations(by: u8, term: u64) -> Vec<Forged> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_without_a_vote_deposes_nobody_and_leads_nobody() {
+async fn a_non_voter_can_neither_lead_nor_depose_the_leader() {
     let cluster = Cluster::of(3, 5_000).await;
     let leader = cluster.leader().await;
-    cluster.level().await;
-    // Who does not know the group yet hears everyone.
-    until("all know who votes", || {
+    cluster.converge().await;
+    // A node that knows no group accepts any sender.
+    until("all nodes know the voters", || {
         (0..3).all(|n| cluster.node(n).group().voters.len() == 3)
     })
     .await;
     let (before, member) = (cluster.node(leader).metrics(), key(9).node_id());
-    // With a leader and without: its silence is the moment to usurp its place.
+    // Round 0 has a leader, and round 1 has lost it.
     for round in 0..2 {
         let refused = |n: usize| cluster.node(n).metrics().refused;
         let counted: Vec<u64> = (0..3).map(refused).collect();
         for term in [before.term + 1, before.term + 1000, u64::MAX] {
-            for forged in usurpations(9, term) {
+            for forged in takeover_attempts(9, term) {
                 for n in 0..3 {
                     cluster.node(n).serve(member, &frame(&forged)).await;
                 }
@@ -281,29 +295,29 @@ async fn a_member_without_a_vote_deposes_nobody_and_leads_nobody() {
     );
     cluster.net.cut.lock().unwrap().clear();
     written(&cluster.node(next), append(next as u8, "after all this")).await;
-    cluster.level().await;
+    cluster.converge().await;
     assert_eq!(cluster.node(0).metrics().entries, 4);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voter_that_claims_a_term_no_election_reaches_stops_nobody() {
+async fn an_implausible_term_is_ignored() {
     let cluster = Cluster::of(3, 5_000).await;
     let leader = cluster.leader().await;
     let liar = (leader + 1) % 3;
     let (before, from) = (cluster.node(leader).metrics(), cluster.node(liar).node());
-    for forged in usurpations(liar as u8, u64::MAX) {
+    for forged in takeover_attempts(liar as u8, u64::MAX) {
         for n in (0..3).filter(|n| *n != liar) {
             cluster.node(n).serve(from, &frame(&forged)).await;
         }
     }
     written(&cluster.node(leader), append(leader as u8, "still here")).await;
     assert!(cluster.node(leader).metrics().term < before.term + 100);
-    cluster.level().await;
+    cluster.converge().await;
 }
 
-/// The one case in which a legitimate leader is no voter as far as a voter knows.
+/// Covers the only case in which a voter does not know the legitimate leader as a voter.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voter_that_missed_a_change_of_voters_follows_the_leader_it_brought() {
+async fn a_voter_that_missed_a_membership_change_follows_the_new_leader() {
     let mut cluster = Cluster::of(4, 5_000).await;
     let peer = |n: u8| Peer {
         node: key(n).node_id(),
@@ -312,19 +326,24 @@ async fn a_voter_that_missed_a_change_of_voters_follows_the_leader_it_brought() 
     let id = |n: u8| key(n).node_id();
     let first = cluster.node(cluster.leader().await);
     first.set_voters(&[id(0), id(1), id(2)]).await.unwrap();
-    cluster.level().await;
-    until("node 2 knows who votes", || {
+    cluster.converge().await;
+    until("node 2 knows the voters", || {
         cluster.node(2).group().voters.len() == 3
     })
     .await;
     cluster.net.cut.lock().unwrap().insert(id(2));
-    let leads = cluster.leader().await;
-    assert!(leads < 2);
-    let leads = cluster.node(leads);
-    leads.add_learner(peer(3)).await.unwrap();
-    leads.set_voters(&[id(0), id(2), id(3)]).await.unwrap();
+    let leader_node = cluster.leader().await;
+    assert!(leader_node < 2);
+    let leader_node = cluster.node(leader_node);
+    leader_node.add_learner(peer(3)).await.unwrap();
+    leader_node
+        .set_voters(&[id(0), id(2), id(3)])
+        .await
+        .unwrap();
     until("node 3 leads", || {
-        let leading = [&first, &leads].into_iter().find(|n| n.metrics().leads);
+        let leading = [&first, &leader_node]
+            .into_iter()
+            .find(|n| n.metrics().leads);
         let Some(leading) = leading.cloned() else {
             return cluster.node(3).metrics().leads;
         };
@@ -335,14 +354,17 @@ async fn a_voter_that_missed_a_change_of_voters_follows_the_leader_it_brought() 
         cluster.node(3).metrics().leads
     })
     .await;
-    drop((first, leads));
-    assert!(!cluster.node(2).group().votes(&id(3)), "it has not heard");
-    // With node 0 gone nothing is written without node 2.
+    drop((first, leader_node));
+    assert!(
+        !cluster.node(2).group().votes(&id(3)),
+        "it missed the change"
+    );
+    // Without node 0, the quorum needs node 2.
     cluster.kill(0).await;
     cluster.net.cut.lock().unwrap().clear();
-    let began = std::time::Instant::now();
+    let started = std::time::Instant::now();
     written(&cluster.node(3), append(3, "with the two of them")).await;
-    eprintln!("followed after {:?}", began.elapsed());
+    eprintln!("followed after {:?}", started.elapsed());
     until("node 2 knows the change", || {
         cluster.node(2).group().votes(&id(3))
     })
@@ -350,26 +372,26 @@ async fn a_voter_that_missed_a_change_of_voters_follows_the_leader_it_brought() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_has_few_questions_for_news_waiting_at_a_time() {
+async fn concurrent_polls_are_limited_per_peer() {
     let cluster = Cluster::of(1, 5_000).await;
     let node = cluster.node(0);
-    // A new leader writes them by itself; what is news ends the wait for news.
+    // A new leader upgrades the rules, and that change would end the polls early.
     until("the rules", || {
         node.read_stale(|l| l.rules() == hale_consensus::ledger::RULES)
     })
     .await;
     let (member, after) = (key(9).node_id(), node.metrics().applied);
-    let ask = |of: NodeId| {
+    let request = |of: NodeId| {
         let (node, frame) = (cluster.node(0), frame(&Forged::Follow(after, 2_000)));
         tokio::spawn(async move { node.serve(of, &frame).await.len() })
     };
-    let asked: Vec<_> = (0..10).map(|_| ask(member)).collect();
+    let pending: Vec<_> = (0..10).map(|_| request(member)).collect();
     until("some are refused", || node.metrics().refused == 6).await;
-    // Others are not in its way, and it may ask again once it was answered.
-    assert!(ask(key(8).node_id()).await.unwrap() > 0);
-    for one in asked {
+    // The limit is per peer, and completed polls release it.
+    assert!(request(key(8).node_id()).await.unwrap() > 0);
+    for one in pending {
         assert!(one.await.unwrap() > 0);
     }
-    assert!(ask(member).await.unwrap() > 0);
+    assert!(request(member).await.unwrap() > 0);
     assert_eq!(node.metrics().refused, 6);
 }

@@ -1,4 +1,4 @@
-//! A disk that fills up under a node, and gets room again. Needs root, for a small tmpfs.
+//! Recovery from a full disk. These tests need root to mount a small tmpfs.
 
 use crate::support::*;
 use hale_consensus::{Consensus, NoPeers};
@@ -33,7 +33,7 @@ impl SmallDisk {
         while file.write_all(&[1; 4096]).is_ok() {}
     }
 
-    fn make_room(&self) {
+    fn free_space(&self) {
         std::fs::remove_file(self.path().join("filler")).unwrap();
     }
 }
@@ -54,8 +54,8 @@ async fn start(disk: &SmallDisk, reserve_bytes: u64) -> Consensus {
         .unwrap()
 }
 
-/// Writes until it is taken, at most 20 s.
-async fn written_again(node: &Consensus, what: &str) {
+/// Retries a write until it succeeds, for about 20 s.
+async fn write_with_retries(node: &Consensus, what: &str) {
     for _ in 0..400 {
         if node.propose(append(0, what)).await.is_ok() {
             return;
@@ -88,31 +88,31 @@ async fn fills_and_recovers(reserve_bytes: u64) {
             }
         }
     }
-    let refused = refused.expect("a full disk takes no writes");
+    let refused = refused.expect("a full disk rejects writes");
     assert!(matches!(refused, LedgerError::Storage(_)), "{refused}");
-    disk.make_room();
-    written_again(&node, "room again").await;
+    disk.free_space();
+    write_with_retries(&node, "room again").await;
     let entries = node.entries(0..u64::MAX).unwrap();
     for entry in &acknowledged {
         assert_eq!(
             entries[entry.index as usize].hash(),
             entry.hash,
-            "acknowledged and there"
+            "an acknowledged entry is intact"
         );
     }
     node.stop().await;
     let node = start(&disk, reserve_bytes).await;
-    written_again(&node, "after a restart").await;
+    write_with_retries(&node, "after a restart").await;
     node.stop().await;
     assert!(verified(&chain(disk.path())).len() >= acknowledged.len() + 3);
 }
 
 #[tokio::test]
-async fn writes_stop_before_the_disk_is_full_and_go_on_when_there_is_room() {
+async fn writes_stop_at_the_reserve_and_resume_when_space_is_freed() {
     fills_and_recovers(4 << 20).await;
 }
 
 #[tokio::test]
-async fn a_disk_that_does_fill_up_stops_the_ledger_until_there_is_room() {
+async fn raft_restarts_when_a_full_disk_has_space_again() {
     fills_and_recovers(0).await;
 }

@@ -1,5 +1,5 @@
-//! A node that is killed with SIGKILL, again and again, while it writes: nothing that it
-//! acknowledged may be gone, and the chain must verify.
+//! Repeatedly kills a writing node with SIGKILL. Every acknowledged write must survive, and the
+//! audit log must verify.
 
 use crate::support::*;
 use hale_model::Fence;
@@ -14,7 +14,7 @@ use std::time::Duration;
 const CHILD: &str = "HALE_KILL_TEST_DIR";
 const KILLS: usize = 12;
 
-/// The child: not a test of its own, it runs only when the parent gave it a directory.
+/// The child process's entry point. It does nothing unless the parent passes a directory.
 #[tokio::test]
 async fn child_writes_until_it_is_killed() {
     let Ok(dir) = std::env::var(CHILD) else {
@@ -51,43 +51,40 @@ fn spawn(dir: &Path) -> Child {
         .unwrap()
 }
 
-/// What a child acknowledged until it was killed after `lines` of it.
+/// Kills the child after `lines` acknowledgements, and collects all that it printed.
 fn kill_after(child: &mut Child, lines: usize, acknowledged: &mut Vec<String>) {
     let out = BufReader::new(child.stdout.take().unwrap());
-    let mut heard = 0;
+    let mut count = 0;
     for line in out.lines().map_while(Result::ok) {
         if line.starts_with("granted") || line.starts_with("closed") {
             acknowledged.push(line);
-            heard += 1;
-            if heard == lines {
+            count += 1;
+            if count == lines {
                 child.kill().unwrap();
             }
         }
     }
     child.wait().unwrap();
-    assert!(
-        heard >= lines,
-        "the child ended by itself after {heard} lines"
-    );
+    assert!(count >= lines, "the child exited after {count} lines");
 }
 
-/// Checks that what was acknowledged is there, as it was acknowledged; gives the grants.
-fn is_there(acknowledged: &[String], chain: &[Entry]) -> usize {
-    let on_chain: BTreeMap<(u64, &str), _> = chain
+/// Checks that every acknowledged write is in the audit log, and returns the number of grants.
+fn assert_durable(acknowledged: &[String], chain: &[Entry]) -> usize {
+    let logged: BTreeMap<(u64, &str), _> = chain
         .iter()
         .map(|e| ((e.fence.0, e.kind.as_str()), e.hash()))
         .collect();
     let (mut last, mut granted) = (Fence(0), 0);
     for line in acknowledged {
-        let words: Vec<_> = line.split(' ').collect();
-        let fence: u64 = words[1].parse().unwrap();
-        if words[0] == "granted" {
+        let fields: Vec<_> = line.split(' ').collect();
+        let fence: u64 = fields[1].parse().unwrap();
+        if fields[0] == "granted" {
             assert!(Fence(fence) > last, "fences rise: {line}");
-            assert!(on_chain.contains_key(&(fence, "intent")), "lost: {line}");
+            assert!(logged.contains_key(&(fence, "intent")), "lost: {line}");
             (last, granted) = (Fence(fence), granted + 1);
         } else {
-            let hash = on_chain[&(fence, "record")].to_string();
-            assert_eq!(hash, words[2], "lost: {line}");
+            let hash = logged[&(fence, "record")].to_string();
+            assert_eq!(hash, fields[2], "lost: {line}");
         }
     }
     granted
@@ -122,12 +119,12 @@ async fn nothing_is_acknowledged_when_the_disk_fails_to_sync() {
             hale_hostile::skipped("strace is not installed; it makes the disk fail");
             return;
         };
-        assert!(!child.status.success(), "the failed write is told");
+        assert!(!child.status.success(), "the failed write is reported");
         let out = String::from_utf8(child.stdout).unwrap();
         let is_line = |l: &&str| l.starts_with("granted") || l.starts_with("closed");
         let acknowledged: Vec<_> = out.lines().filter(is_line).map(str::to_owned).collect();
         let node = node(dir.path()).await;
-        let granted = is_there(&acknowledged, &node.entries(0..u64::MAX).unwrap());
+        let granted = assert_durable(&acknowledged, &node.entries(0..u64::MAX).unwrap());
         assert!(granted > 5, "{granted}");
         node.stop().await;
     }
@@ -143,7 +140,7 @@ async fn nothing_acknowledged_is_lost_by_sigkill() {
     }
     let node = node(dir.path()).await;
     let entries = node.entries(0..u64::MAX).unwrap();
-    let granted = is_there(&acknowledged, &entries);
+    let granted = assert_durable(&acknowledged, &entries);
     let open = node.read(|l| l.leases().count()).await.unwrap();
     assert!(
         open <= KILLS && granted > 300,

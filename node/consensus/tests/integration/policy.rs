@@ -1,4 +1,4 @@
-//! What the leader's clock ends: tokens, places in the line, grants of nodes that were removed.
+//! Expiry of tokens, queue positions and orphaned grants on the leader's clock.
 
 use crate::support::{acquire, key, node, signed, until, written};
 use hale_audit::{enrolment, removal};
@@ -26,7 +26,7 @@ fn token(ttl_ms: u64) -> (TokenId, Command) {
     (id, command)
 }
 
-async fn with_a_second(node: &Consensus) {
+async fn admit_second_node(node: &Consensus) {
     let (id, create) = token(60_000);
     written(node, create).await;
     let second = key(1).node_id();
@@ -40,7 +40,7 @@ async fn with_a_second(node: &Consensus) {
 }
 
 #[tokio::test]
-async fn a_leader_tells_the_ledger_the_rules_it_knows() {
+async fn a_leader_upgrades_the_rules() {
     let dir = tempdir().unwrap();
     let node = node(dir.path()).await;
     until("the rules", || {
@@ -51,22 +51,22 @@ async fn a_leader_tells_the_ledger_the_rules_it_knows() {
 }
 
 #[tokio::test]
-async fn a_token_runs_out_by_the_leaders_clock() {
+async fn a_token_expires_after_its_ttl() {
     let dir = tempdir().unwrap();
     let node = node(dir.path()).await;
     let (id, create) = token(1_000);
-    let made = Instant::now();
+    let created_at = Instant::now();
     written(&node, create).await;
     until("the token's end", || {
         node.read_stale(|l| l.token(&id).is_some_and(|t| !t.live))
     })
     .await;
-    assert!(made.elapsed() >= Duration::from_secs(1));
+    assert!(created_at.elapsed() >= Duration::from_secs(1));
     node.stop().await;
 }
 
 #[tokio::test]
-async fn who_stops_asking_loses_its_place() {
+async fn a_queue_position_expires_without_retries() {
     let dir = tempdir().unwrap();
     let node = node(dir.path()).await;
     until("the rules", || {
@@ -74,24 +74,24 @@ async fn who_stops_asking_loses_its_place() {
     })
     .await;
     for run in ["exe_1", "exe_2"] {
-        let asked = Command::Acquire(acquire(0, "s", run));
-        node.propose(asked).await.unwrap();
+        let request = Command::Acquire(acquire(0, "s", run));
+        node.propose(request).await.unwrap();
     }
-    let asked = Instant::now();
+    let queued_at = Instant::now();
     assert_eq!(node.read_stale(|l| l.waiting().count()), 1);
-    until("an empty line", || {
+    until("an empty queue", || {
         node.read_stale(|l| l.waiting().next().is_none())
     })
     .await;
-    assert!(asked.elapsed() >= ledger::limits::WAIT_TTL - Duration::from_millis(100));
+    assert!(queued_at.elapsed() >= ledger::limits::WAIT_TTL - Duration::from_millis(100));
     node.stop().await;
 }
 
 #[tokio::test]
-async fn the_leader_closes_what_a_removed_node_left_open_once_it_can_not_act() {
+async fn the_leader_closes_an_orphaned_grant_after_its_ttl() {
     let dir = tempdir().unwrap();
     let node = node(dir.path()).await;
-    with_a_second(&node).await;
+    admit_second_node(&node).await;
     let second = key(1).node_id();
     let granted = node
         .propose(Command::Acquire(acquire(1, "s", "exe_1")))
@@ -99,7 +99,7 @@ async fn the_leader_closes_what_a_removed_node_left_open_once_it_can_not_act() {
     let Ok(Answer::Granted { fence, .. }) = granted else {
         panic!("{granted:?}")
     };
-    let mut news = node.subscribe();
+    let mut events = node.subscribe();
     let at = Timestamp::from_millis(0);
     let removed = Instant::now();
     written(
@@ -116,7 +116,7 @@ async fn the_leader_closes_what_a_removed_node_left_open_once_it_can_not_act() {
     let held = node.propose(next).await.unwrap();
     assert!(matches!(held, Answer::Refused(Refusal::Held { .. })));
     loop {
-        if let LedgerEvent::Closed { lease, .. } = news.recv().await.unwrap() {
+        if let LedgerEvent::Closed { lease, .. } = events.recv().await.unwrap() {
             assert_eq!(lease.fence, fence);
             break;
         }

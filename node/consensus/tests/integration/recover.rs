@@ -1,4 +1,4 @@
-//! A group that lost its quorum for good, and one that lost all of its nodes.
+//! Recovery after the permanent loss of a quorum or of all nodes.
 
 use crate::support::cluster::Cluster;
 use crate::support::*;
@@ -38,7 +38,7 @@ fn kind_of_last(chain: &dyn ChainStore) -> EntryKind {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_survivor_goes_on_alone_with_all_it_had_and_others_join_it() {
+async fn a_recovered_node_keeps_its_data_and_accepts_new_voters() {
     let mut cluster = Cluster::of(3, 5_000).await;
     let leader = cluster.leader().await;
     for n in 0..20 {
@@ -48,20 +48,20 @@ async fn a_survivor_goes_on_alone_with_all_it_had_and_others_join_it() {
         )
         .await;
     }
-    cluster.level().await;
+    cluster.converge().await;
     for n in [1, 2, 0] {
         cluster.kill(n).await;
     }
     let dir = cluster.dirs[0].path().to_owned();
     let before = verified(&cluster.chain(0));
-    let seen = survey(&dir, 0).unwrap();
-    assert_eq!((seen.voters.len(), seen.roster.len()), (3, 3));
-    assert_eq!(seen.leads_to.entries, before.len() as u64);
-    assert_eq!(survey(&dir, 0).unwrap(), seen, "looking changes nothing");
+    let report = survey(&dir, 0).unwrap();
+    assert_eq!((report.voters.len(), report.roster.len()), (3, 3));
+    assert_eq!(report.leads_to.entries, before.len() as u64);
+    assert_eq!(survey(&dir, 0).unwrap(), report, "a survey changes nothing");
 
     let done = recover(&dir, 0).unwrap();
     assert_eq!(done.told.lost.len(), 2);
-    assert!(done.at.term > seen.highest_term && done.at.index == seen.last.index + 1);
+    assert!(done.at.term > report.highest_term && done.at.index == report.last.index + 1);
     assert!(matches!(recover(&dir, 0), Err(RecoveryError::Alone)));
 
     cluster.start(0).await;
@@ -72,7 +72,7 @@ async fn a_survivor_goes_on_alone_with_all_it_had_and_others_join_it() {
     assert_eq!(metrics.entries, before.len() as u64 + 1);
     assert!(!ledger(&dir).join("recovered.json").exists());
 
-    // Who was lost comes back with its old directory: it has no say any more.
+    // A lost node that returns with its old directory is refused.
     cluster.start(1).await;
     let back = cluster.node(0).propose(append(1, "back")).await.unwrap();
     assert!(matches!(back, Answer::Refused(Refusal::UnknownNode(_))));
@@ -80,7 +80,7 @@ async fn a_survivor_goes_on_alone_with_all_it_had_and_others_join_it() {
     assert!(matches!(same_key, Answer::Refused(Refusal::WasRemoved(_))));
     cluster.kill(1).await;
 
-    // A node with a new key stands by, and then votes.
+    // A node with a new key becomes a learner and then a voter.
     let new = cluster.add().await as u8;
     written(&node, enrol(new, 0)).await;
     let peer = Peer {
@@ -92,57 +92,57 @@ async fn a_survivor_goes_on_alone_with_all_it_had_and_others_join_it() {
         .await
         .unwrap();
     written(&node, append(new, "goes on")).await;
-    cluster.level().await;
+    cluster.converge().await;
     drop(node);
     cluster.kill(0).await;
     cluster.kill(usize::from(new)).await;
     let whole = verified(&cluster.chain(0));
     assert_eq!(whole[..before.len()], before, "nothing it had is lost");
     assert_eq!(verified(&cluster.chain(usize::from(new))), whole);
-    // What the chain tells is told once, whatever starts again.
+    // A restart does not log the recovery again.
     cluster.start(0).await;
     cluster.kill(0).await;
     assert_eq!(verified(&cluster.chain(0)), whole);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_not_known_to_be_committed_becomes_final_and_is_counted() {
+async fn recovery_commits_and_counts_unconfirmed_entries() {
     let mut cluster = Cluster::of(3, 5_000).await;
     let leader = cluster.leader().await;
-    cluster.level().await;
+    cluster.converge().await;
     let before = cluster.node(leader).metrics().entries;
     let node = cluster.node(leader);
     for n in (0..3).filter(|n| *n != leader) {
         cluster.kill(n).await;
     }
-    let asked = node.propose(append(leader as u8, "acknowledged by nobody"));
-    let asked = tokio::time::timeout(Duration::from_millis(800), asked).await;
-    assert!(asked.is_err(), "a minority acknowledges nothing");
+    let proposal = node.propose(append(leader as u8, "never acknowledged"));
+    let proposal = tokio::time::timeout(Duration::from_millis(800), proposal).await;
+    assert!(proposal.is_err(), "a minority acknowledges nothing");
     drop(node);
     cluster.kill(leader).await;
     let dir = cluster.dirs[leader].path().to_owned();
-    let seen = survey(&dir, leader as u8).unwrap();
-    assert!(seen.unconfirmed >= 1, "{seen:?}");
-    assert_eq!(seen.chain.entries, before);
-    assert_eq!(seen.leads_to.entries, before + 1);
+    let report = survey(&dir, leader as u8).unwrap();
+    assert!(report.unconfirmed >= 1, "{report:?}");
+    assert_eq!(report.chain.entries, before);
+    assert_eq!(report.leads_to.entries, before + 1);
     let done = recover(&dir, leader as u8).unwrap();
-    assert_eq!(done.told.unconfirmed, seen.unconfirmed);
+    assert_eq!(done.told.unconfirmed, report.unconfirmed);
     cluster.start(leader).await;
     assert_eq!(cluster.node(leader).metrics().entries, before + 2);
     cluster.kill(leader).await;
     let chain = cluster.chain(leader);
     assert_eq!(kind_of_last(&chain), EntryKind::Recovery);
-    assert!(verified(&chain)[before as usize].contains("acknowledged by nobody"));
+    assert!(verified(&chain)[before as usize].contains("never acknowledged"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_directory_that_can_not_be_recovered_is_told_why() {
+async fn an_unrecoverable_directory_reports_the_cause() {
     let dir = tempfile::tempdir().unwrap();
     let nothing = survey(dir.path(), 0);
     assert!(matches!(nothing, Err(RecoveryError::Outside(_))));
-    assert!(!ledger(dir.path()).exists(), "and nothing is made");
+    assert!(!ledger(dir.path()).exists(), "no directory is created");
 
-    // One that only ever followed has a log without an entry.
+    // A node that was never in the Raft group has an empty log.
     let idle = Consensus::start(
         config(dir.path(), 0),
         Arc::new(chain(dir.path())),
@@ -169,13 +169,17 @@ async fn a_directory_that_can_not_be_recovered_is_told_why() {
         foreign,
         Err(RecoveryError::Store(StoreError::Foreign { .. }))
     ));
-    // A recovery that was begun and not done is none.
+    // A marker without its membership entry is discarded.
     let marker = ledger(&dir).join("recovered.json");
     recover(&dir, 0).unwrap();
-    let begun = std::fs::read(&marker).unwrap();
+    let marker_bytes = std::fs::read(&marker).unwrap();
     cluster.start(0).await;
     cluster.kill(0).await;
-    std::fs::write(ledger(cluster.dirs[1].path()).join("recovered.json"), begun).unwrap();
+    std::fs::write(
+        ledger(cluster.dirs[1].path()).join("recovered.json"),
+        marker_bytes,
+    )
+    .unwrap();
     cluster.kill(1).await;
     cluster.start(1).await;
     assert!(
@@ -186,7 +190,7 @@ async fn a_directory_that_can_not_be_recovered_is_told_why() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_becomes_a_new_node_that_takes_the_place_of_all() {
+async fn a_restore_with_a_new_key_replaces_all_members() {
     let mut cluster = Cluster::of(3, 5_000).await;
     let leader = cluster.leader().await;
     let node = cluster.node(leader);
@@ -226,11 +230,14 @@ async fn a_backup_becomes_a_new_node_that_takes_the_place_of_all() {
         let chain = chain(dir.path());
         chain.append(&entries[..5]).unwrap();
         let short = restored(&chain, &copy);
-        let cut = matches!(
+        let is_mismatch = matches!(
             short,
             Err(RecoveryError::Store(StoreError::ChainMismatch { .. }))
         );
-        assert!(cut, "a chain that does not fit the state is refused");
+        assert!(
+            is_mismatch,
+            "a chain that does not fit the state is refused"
+        );
         std::fs::remove_dir_all(ledger(dir.path())).unwrap();
         chain.append(&entries[5..]).unwrap();
         chain.sync().unwrap();
@@ -250,7 +257,7 @@ async fn a_backup_becomes_a_new_node_that_takes_the_place_of_all() {
     assert!(alone.metrics().leads);
     let roster = alone.read(|l| l.roster().map(|(n, _)| *n).collect::<Vec<_>>());
     assert_eq!(roster.await.unwrap(), [key(new).node_id()]);
-    // The grant of a node that is gone is closed as abandoned, by the one that is left.
+    // The restored node closes the lost node's grant as abandoned.
     until("the old grant is closed", || {
         alone.metrics().open_grants == 0
     })
@@ -270,9 +277,9 @@ async fn a_backup_becomes_a_new_node_that_takes_the_place_of_all() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disk_that_does_not_take_the_entry_keeps_the_node_from_starting() {
+async fn startup_fails_if_the_recovery_cannot_be_logged() {
     let mut cluster = Cluster::of(3, 5_000).await;
-    cluster.level().await;
+    cluster.converge().await;
     for n in [1, 2, 0] {
         cluster.kill(n).await;
     }

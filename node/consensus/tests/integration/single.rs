@@ -1,4 +1,4 @@
-//! A group of one: founded, written to, read, restarted, damaged.
+//! Writes, restarts and damaged files on a single-node cluster.
 
 use crate::support::*;
 use hale_consensus::{ChainStore, Consensus, ConsensusError, LedgerEvent, NoPeers, StoreError};
@@ -21,7 +21,7 @@ async fn start_error(dir: &Path) -> String {
 }
 
 #[tokio::test]
-async fn what_was_acknowledged_is_there_after_a_restart() {
+async fn acknowledged_writes_survive_a_restart() {
     let dir = tempdir().unwrap();
     let first = node(dir.path()).await;
     let granted = first
@@ -57,7 +57,7 @@ async fn what_was_acknowledged_is_there_after_a_restart() {
 #[tokio::test]
 async fn snapshots_purge_the_log_and_lose_nothing() {
     let dir = tempdir().unwrap();
-    // What was dropped without a stop lets go of its files a little later.
+    // A node that is dropped without `stop` releases its files asynchronously.
     let start = || async {
         for _ in 0..200 {
             let chain = Arc::new(chain(dir.path()));
@@ -88,11 +88,11 @@ async fn snapshots_purge_the_log_and_lose_nothing() {
 }
 
 #[tokio::test]
-async fn a_lease_runs_out_by_the_leaders_clock_and_its_grant_waits() {
+async fn an_expired_lease_stays_open_until_it_is_closed() {
     let dir = tempdir().unwrap();
     let node = node(dir.path()).await;
-    let mut news = node.subscribe();
-    let asked = std::time::Instant::now();
+    let mut events = node.subscribe();
+    let requested_at = std::time::Instant::now();
     let granted = node
         .propose(Command::Acquire(acquire(0, "s", "exe_1")))
         .await
@@ -101,13 +101,13 @@ async fn a_lease_runs_out_by_the_leaders_clock_and_its_grant_waits() {
         panic!("{granted:?}")
     };
     loop {
-        if let LedgerEvent::Expired(lease) = news.recv().await.unwrap() {
+        if let LedgerEvent::Expired(lease) = events.recv().await.unwrap() {
             assert_eq!(lease.fence, fence);
             break;
         }
     }
     assert!(
-        asked.elapsed().as_millis() as u64 >= ttl_ms,
+        requested_at.elapsed().as_millis() as u64 >= ttl_ms,
         "not before its ttl"
     );
     let live = node.read(|l| l.lease(fence).map(|l| l.live)).await.unwrap();
@@ -117,12 +117,12 @@ async fn a_lease_runs_out_by_the_leaders_clock_and_its_grant_waits() {
 }
 
 #[tokio::test]
-async fn a_question_nobody_answers_runs_out_and_is_on_the_chain() {
+async fn an_undecided_approval_expires_and_is_logged() {
     let dir = tempdir().unwrap();
     let node = node(dir.path()).await;
-    let mut news = node.subscribe();
+    let mut events = node.subscribe();
     let id = ApprovalId::new("apr_1").unwrap();
-    let question = Approval {
+    let approval_request = Approval {
         id: id.clone(),
         incident: IncidentId::new("inc_1").unwrap(),
         host: HostName::new("host-0").unwrap(),
@@ -139,12 +139,12 @@ async fn a_question_nobody_answers_runs_out_and_is_on_the_chain() {
         answered_by: None,
         entry: signed(EntryKind::Approval, 0, "ask"),
     };
-    written(&node, Command::AskApproval(question)).await;
+    written(&node, Command::AskApproval(approval_request)).await;
     loop {
         if let LedgerEvent::Approval {
             state: ApprovalState::Expired,
             ..
-        } = news.recv().await.unwrap()
+        } = events.recv().await.unwrap()
         {
             break;
         }
@@ -159,7 +159,7 @@ async fn a_question_nobody_answers_runs_out_and_is_on_the_chain() {
 }
 
 #[tokio::test]
-async fn a_node_without_a_cluster_says_so() {
+async fn a_node_without_a_cluster_reports_no_leader() {
     let dir = tempdir().unwrap();
     let chain = Arc::new(chain(dir.path()));
     let mut config = config(dir.path(), 0);
@@ -201,7 +201,7 @@ async fn a_directory_in_use_or_of_another_node_is_refused() {
     );
 }
 
-/// A node with some history, stopped.
+/// Returns the directory of a stopped node with 30 records.
 async fn with_history() -> tempfile::TempDir {
     let dir = tempdir().unwrap();
     let node = node(dir.path()).await;
@@ -246,7 +246,7 @@ async fn a_damaged_log_is_refused_wherever_the_damage_is() {
 }
 
 #[tokio::test]
-async fn a_log_cut_short_is_refused_because_the_chain_knows_more() {
+async fn a_truncated_raft_log_is_refused() {
     let dir = with_history().await;
     let path = wal(dir.path());
     let bytes = std::fs::read(&path).unwrap();
@@ -256,7 +256,7 @@ async fn a_log_cut_short_is_refused_because_the_chain_knows_more() {
         error.contains("ledger/log") && error.contains("backup"),
         "{error}"
     );
-    // Also if the state beside it is lost: then the chain alone knows.
+    // The audit log reveals the truncation even without the applied state.
     std::fs::remove_dir_all(dir.path().join("ledger/state")).unwrap();
     let error = start_error(dir.path()).await;
     assert!(
@@ -277,7 +277,7 @@ async fn a_lost_log_is_refused() {
 }
 
 #[tokio::test]
-async fn a_damaged_or_lost_state_is_refused_or_made_anew() {
+async fn a_damaged_state_is_refused_or_rebuilt() {
     let dir = with_history().await;
     let db = dir.path().join("ledger/state/db");
     let whole = std::fs::read(&db).unwrap();
@@ -285,8 +285,8 @@ async fn a_damaged_or_lost_state_is_refused_or_made_anew() {
         std::fs::write(&db, &whole).unwrap();
         flip(&db, f64::from(n) / 20.0, 1);
         match start(dir.path(), 0).await {
-            // Free space in the file, or sled went back to an older state that the log leads on
-            // from: nothing is lost then.
+            // The damage hit free space, or sled fell back to an older state and the log was
+            // replayed.
             Ok(node) => {
                 assert_eq!(
                     node.read(|l| l.tip().entries).await.unwrap(),
@@ -307,7 +307,7 @@ async fn a_damaged_or_lost_state_is_refused_or_made_anew() {
 }
 
 #[tokio::test]
-async fn a_chain_cut_short_is_refused() {
+async fn a_truncated_audit_log_is_refused() {
     let dir = with_history().await;
     let first_ten = chain(dir.path()).read(0..10).unwrap();
     std::fs::remove_dir_all(dir.path().join("chain")).unwrap();

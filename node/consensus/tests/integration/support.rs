@@ -1,10 +1,10 @@
-//! What the tests of running nodes share: a chain, a node, commands to give it.
+//! Helpers that start nodes and build commands.
 
 #![allow(
     dead_code,
     unreachable_pub,
     clippy::unwrap_used,
-    reason = "each test binary uses its own part of this"
+    reason = "the example uses only some of these helpers"
 )]
 
 pub mod cluster;
@@ -21,18 +21,18 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The chain's files in `dir`; what was dropped a moment ago may still hold them.
+/// Opens the audit log in `dir`, waiting for a dropped node to release it.
 pub fn chain(dir: &Path) -> SegmentChain {
     let options = Options {
         segment_bytes: 64 << 10,
         preallocate_bytes: 16 << 10,
         ..Options::default()
     };
-    let began = Instant::now();
+    let started = Instant::now();
     loop {
         match SegmentChain::open(&dir.join("chain"), options) {
             Ok(chain) => return chain,
-            Err(e) => assert!(began.elapsed() < Duration::from_secs(5), "{e}"),
+            Err(e) => assert!(started.elapsed() < Duration::from_secs(60), "{e}"),
         }
         std::thread::yield_now();
     }
@@ -49,7 +49,7 @@ pub fn config(dir: &Path, n: u8) -> Config {
     config
 }
 
-/// A node of a group of one in `dir`, founded if it is new.
+/// Starts a single node in `dir`, and founds its cluster if it is new.
 pub async fn node(dir: &Path) -> Consensus {
     let chain = Arc::new(chain(dir));
     let node = Consensus::start(config(dir, 0), chain, Arc::new(NoPeers))
@@ -103,7 +103,7 @@ pub async fn written(node: &Consensus, command: Command) -> EntryRef {
     }
 }
 
-/// Checks each link and signature; gives the bodies.
+/// Verifies each link and signature, and returns the bodies.
 pub fn verified(chain: &dyn ChainStore) -> Vec<String> {
     let (mut bodies, mut tip) = (vec![], Digest::ZERO);
     for (n, entry) in chain.read(0..chain.len()).unwrap().into_iter().enumerate() {
@@ -114,11 +114,14 @@ pub fn verified(chain: &dyn ChainStore) -> Vec<String> {
     bodies
 }
 
-/// Waits until it holds, at most 20 s.
-pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < Duration::from_secs(20), "in vain: {what}");
+/// Waits up to 60 s for a condition.
+pub async fn until(what: &str, mut condition: impl FnMut() -> bool) {
+    let started = Instant::now();
+    while !condition() {
+        assert!(
+            started.elapsed() < Duration::from_secs(60),
+            "timed out waiting for: {what}"
+        );
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

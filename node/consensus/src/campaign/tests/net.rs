@@ -1,20 +1,20 @@
-//! Campaigns that talk over a network in virtual time.
+//! Simulates elections over a network in virtual time.
 
 use super::{group, ms, node};
 use crate::campaign::{Campaign, Effect, Event, Settings, SplitMix};
 use std::collections::BTreeMap;
 
-const HEARTBEAT: u64 = 60;
+const HEARTBEAT_INTERVAL_MS: u64 = 60;
 
 #[derive(Debug, Clone)]
 enum Message {
     Heartbeat { term: u64 },
-    Ask { round: u64 },
-    Answer { round: u64, granted: bool },
+    PreVote { round: u64 },
+    PreVoteResponse { round: u64, granted: bool },
 }
 
-/// Nodes on a network that delays, loses and cuts, in steps of a millisecond. Elections are decided
-/// at once, as openraft's followers would.
+/// A network with delay, loss and partitions that advances in steps of 1 ms. Elections are decided
+/// instantly, by the rules of openraft's followers.
 pub(super) struct Net {
     settings: Settings,
     pub(super) now: u64,
@@ -23,14 +23,14 @@ pub(super) struct Net {
     pub(super) cut: Vec<bool>,
     pub(super) leads_since: Vec<Option<u64>>,
     pub(super) terms: Vec<u64>,
-    /// Since when each heard a leader without a gap, and when last.
-    hears: Vec<(u64, u64)>,
-    asked_at: Vec<u64>,
+    /// The start and end of each node's latest period of uninterrupted leader contact.
+    contact: Vec<(u64, u64)>,
+    pre_vote_at: Vec<u64>,
     queue: BTreeMap<(u64, u64), (usize, usize, Message)>,
     pub(super) sent: u64,
     loss_permille: u64,
     rng: SplitMix,
-    /// When, who.
+    /// The time and candidate of each election.
     pub(super) elections: Vec<(u64, usize)>,
 }
 
@@ -50,8 +50,8 @@ impl Net {
             cut: vec![false; n],
             leads_since: vec![None; n],
             terms: vec![0; n],
-            hears: vec![(0, 0); n],
-            asked_at: vec![0; n],
+            contact: vec![(0, 0); n],
+            pre_vote_at: vec![0; n],
             queue: BTreeMap::new(),
             sent: 0,
             loss_permille,
@@ -99,8 +99,8 @@ impl Net {
             match effect {
                 Effect::AskPreVotes { round, of } => {
                     assert_eq!(of.len(), self.nodes.len() - 1);
-                    self.asked_at[i] = self.now;
-                    self.send_all(i, &Message::Ask { round });
+                    self.pre_vote_at[i] = self.now;
+                    self.send_all(i, &Message::PreVote { round });
                 }
                 Effect::Elect => self.elect(i),
             }
@@ -109,14 +109,14 @@ impl Net {
 
     fn elect(&mut self, i: usize) {
         let n = self.nodes.len();
-        let hearing = (0..n).filter(|y| self.hears_since(*y, self.asked_at[i]));
-        assert!(hearing.count() <= n / 2, "a majority hears the leader");
+        let in_contact = (0..n).filter(|y| self.has_contact_since(*y, self.pre_vote_at[i]));
+        assert!(in_contact.count() <= n / 2, "a majority has leader contact");
         self.elections.push((self.now, i));
         self.terms[i] += 1;
         let reaches = |y: &usize| self.up[*y] && !self.cut[*y] && !self.cut[i];
-        let asked: Vec<_> = (0..n).filter(|y| *y != i && reaches(y)).collect();
+        let reachable: Vec<_> = (0..n).filter(|y| *y != i && reaches(y)).collect();
         let mut votes = 1;
-        for y in asked {
+        for y in reachable {
             if self.terms[y] < self.terms[i] && self.nodes[y].would_grant(ms(self.now)) {
                 self.terms[y] = self.terms[i];
                 votes += 1;
@@ -132,31 +132,31 @@ impl Net {
         }
     }
 
-    fn hears_since(&self, y: usize, since: u64) -> bool {
+    fn has_contact_since(&self, y: usize, since: u64) -> bool {
         let leads = self.leads_since[y].is_some_and(|at| at <= since);
-        let (from, last) = self.hears[y];
-        let hears = from <= since && ms(self.now - last) <= self.settings.lease;
-        self.up[y] && (leads || hears)
+        let (from, last) = self.contact[y];
+        let contact = from <= since && ms(self.now - last) <= self.settings.lease;
+        self.up[y] && (leads || contact)
     }
 
     fn deliver(&mut self, from: usize, to: usize, message: Message) {
         match message {
             Message::Heartbeat { term } if term >= self.terms[to] => {
                 self.terms[to] = term;
-                let (since, last) = self.hears[to];
+                let (since, last) = self.contact[to];
                 let gap = ms(self.now - last) > self.settings.lease;
-                self.hears[to] = (if gap { self.now } else { since }, self.now);
+                self.contact[to] = (if gap { self.now } else { since }, self.now);
                 if self.leads_since[to].take().is_some() {
                     self.on(to, Event::Following);
                 }
                 self.on(to, Event::HeardLeader);
             }
             Message::Heartbeat { .. } => {}
-            Message::Ask { round } => {
+            Message::PreVote { round } => {
                 let granted = self.nodes[to].would_grant(ms(self.now));
-                self.send(to, from, Message::Answer { round, granted });
+                self.send(to, from, Message::PreVoteResponse { round, granted });
             }
-            Message::Answer { round, granted } => {
+            Message::PreVoteResponse { round, granted } => {
                 let from = node(from);
                 self.on(
                     to,
@@ -192,7 +192,9 @@ impl Net {
                     self.on(i, Event::Tick);
                 }
                 let since = self.leads_since[i].filter(|_| self.up[i]);
-                if since.is_some_and(|since| (self.now - since).is_multiple_of(HEARTBEAT)) {
+                if since
+                    .is_some_and(|since| (self.now - since).is_multiple_of(HEARTBEAT_INTERVAL_MS))
+                {
                     let term = self.terms[i];
                     self.send_all(i, &Message::Heartbeat { term });
                 }

@@ -1,4 +1,4 @@
-//! Decides which alert a notice belongs to, and which receivers hear of it.
+//! Decides which alert a notice belongs to, and which receivers are notified.
 
 use super::{
     GROUP_WINDOW, MAX_ALERT_HOSTS, MAX_NAMED_HOSTS, MAX_SENT, MAX_WITHHELD, Outbox, OutboxRow,
@@ -10,11 +10,11 @@ use hale_model::notify::{
 use hale_model::{Digest, HostName, OutcomeStatus, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What one receiver gets for a notice.
+/// The effect of a notice on one receiver.
 enum Verdict {
     /// A message.
     Send,
-    /// Nothing new, because it heard the same of another host.
+    /// No new page, because the receiver got the same notice for another host.
     Group,
     /// Nothing.
     Skip,
@@ -43,7 +43,7 @@ impl Outbox {
             };
         }
         for receiver in &notice.receivers {
-            match judge(&alert, &notice, receiver) {
+            match verdict_for(&alert, &notice, receiver) {
                 Verdict::Send => self.send(&mut alert, &notice, receiver),
                 Verdict::Group => self.group(&alert, &notice, receiver),
                 Verdict::Skip => {}
@@ -65,9 +65,9 @@ impl Outbox {
         let Some(mut alert) = same.cloned() else {
             return self.put_alert(other);
         };
-        let room = MAX_ALERT_HOSTS.saturating_sub(alert.hosts.len());
+        let capacity = MAX_ALERT_HOSTS.saturating_sub(alert.hosts.len());
         let open = other.hosts.into_iter().filter(|(_, host)| host.is_open);
-        alert.hosts.extend(open.take(room));
+        alert.hosts.extend(open.take(capacity));
         for sent in other.sent {
             remember(&mut alert, sent);
         }
@@ -80,7 +80,7 @@ impl Outbox {
         self.put_alert(alert);
     }
 
-    /// Acknowledges an alert, and tells the receivers that were paged.
+    /// Acknowledges an alert, and notifies the receivers that were paged.
     pub(crate) fn acknowledge(&mut self, mut alert: Alert, by: Acknowledgment, text: String) {
         self.announce(&alert, NoticeKind::Acknowledged, text, by.at);
         alert.acknowledged = Some(by);
@@ -111,7 +111,7 @@ impl Outbox {
     fn find(&self, notice: &Notice) -> Option<&Alert> {
         let open = || self.alerts().filter(|alert| alert.is_open());
         // Informational notices, such as the same fix on many hosts, are grouped too.
-        let is_same_news = |alert: &&Alert| {
+        let is_same_notice = |alert: &&Alert| {
             !notice.kind.opens()
                 && alert.key == notice.key
                 && alert.paged().is_empty()
@@ -123,10 +123,10 @@ impl Outbox {
             .find(|alert| has_incident(alert, notice))
             .or_else(|| open().find(|alert| alert.key == notice.key))
             .or_else(|| with_incident.max_by_key(|alert| alert.updated_at))
-            .or_else(|| self.alerts().find(is_same_news))
+            .or_else(|| self.alerts().find(is_same_notice))
     }
 
-    /// Keeps a page until its silence ends or its host recovers. Other news is only counted.
+    /// Keeps a page until its silence ends or its host recovers. Other notices are only counted.
     fn withhold(&mut self, notice: Notice) {
         self.count(|c| &mut c.silenced);
         let key = withheld_key(&notice);
@@ -166,7 +166,7 @@ impl Outbox {
         }
     }
 
-    /// Queues news about a whole alert for the receivers that were paged.
+    /// Queues an update about a whole alert for the receivers that were paged.
     fn announce(&mut self, alert: &Alert, kind: NoticeKind, text: String, at: Timestamp) {
         let Some((host, state)) = alert.hosts.first_key_value() else {
             return;
@@ -215,8 +215,8 @@ impl Outbox {
         remember(alert, sent);
     }
 
-    /// Adds a host to the undelivered message with the same news. If that is gone, only a thread
-    /// hears of the host.
+    /// Adds a host to the undelivered message with the same outcome. If there is none, only a
+    /// receiver with threads is notified.
     fn group(&mut self, alert: &Alert, notice: &Notice, receiver: &Receiver) {
         let same = self.messages.values_mut().rev().find(|m| {
             m.alert == alert.id
@@ -238,7 +238,7 @@ impl Outbox {
     }
 }
 
-fn judge(alert: &Alert, notice: &Notice, receiver: &Receiver) -> Verdict {
+fn verdict_for(alert: &Alert, notice: &Notice, receiver: &Receiver) -> Verdict {
     use OutcomeStatus::{Escalated, Expired, WouldHaveRun};
     let is_known = alert.hosts.get(&notice.host).is_some_and(|h| h.is_open)
         && notice.severity <= alert.severity

@@ -1,4 +1,5 @@
-//! What time does to the outbox. The time is an argument, so every node computes the same result.
+//! Time-based maintenance of the outbox. The time is an argument, so every node gets the same
+//! result.
 
 use super::{Outbox, OutboxRow, RETRY_PERIOD};
 use hale_model::Timestamp;
@@ -9,7 +10,7 @@ use std::time::Duration;
 const OVERDUE_DELAY: Duration = Duration::from_secs(60);
 /// How long a resolved alert keeps its thread for a fault that returns.
 const RESOLVED_RETENTION: Duration = Duration::from_secs(24 * 3600);
-/// How long an open alert is kept without any news.
+/// How long an open alert is kept without an update.
 const OPEN_RETENTION: Duration = Duration::from_secs(30 * 24 * 3600);
 
 fn is_due(message: &Message, now: Timestamp) -> bool {

@@ -19,7 +19,7 @@ pub struct Routed {
     pub signal: Signal,
     /// The member's host that it names, if any.
     pub host: Option<HostName>,
-    /// When it was last news, or for an alert when it was last repeated.
+    /// When it last changed, or for an alert when it was last repeated.
     pub seen_at: Timestamp,
     /// The log index of its last change.
     pub revision: u64,
@@ -42,7 +42,7 @@ pub struct Reader {
     pub dropped: u64,
 }
 
-/// What the ledger holds of one upstream.
+/// The stored state of one upstream.
 #[derive(Debug, Clone, Default)]
 pub struct Feed {
     /// The lease.

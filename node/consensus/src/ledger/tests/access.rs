@@ -128,7 +128,7 @@ fn request(ledger: &mut Ledger, requester: Option<&Sender>) {
         50,
         Command::AskApproval(Approval {
             plan,
-            ..question(1, 0)
+            ..approval_request(1, 0)
         }),
     );
 }

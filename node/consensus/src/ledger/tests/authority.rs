@@ -1,67 +1,67 @@
-//! What a peer may have the leader write.
+//! The commands that a peer may forward to the leader.
 
 use super::*;
 use hale_model::ledger::BudgetLimit;
 use hale_model::notify::{NotificationAction, OutboxChange};
 
-/// Who may forward it, for each command there is.
-enum May {
-    Nobody,
-    /// Its signer, its holder, the node it tells of.
-    Itself,
+/// The peer that may forward a command.
+enum Sender {
+    LeaderOnly,
+    /// The command's signer, holder or subject.
+    Owner,
 }
 
-fn may(command: &Command) -> (&'static str, May) {
+fn allowed_sender(command: &Command) -> (&'static str, Sender) {
     match command {
-        Command::As(_) => ("as", May::Itself),
-        Command::Access { .. } => ("access", May::Itself),
-        Command::Tags { .. } => ("tags", May::Itself),
-        Command::Enrol { .. } => ("enrol", May::Nobody),
-        Command::Acquire(_) => ("acquire", May::Itself),
-        Command::Renew { .. } => ("renew", May::Itself),
-        Command::Expire { .. } => ("expire", May::Nobody),
-        Command::Close { .. } => ("close", May::Itself),
-        Command::Append { .. } => ("append", May::Itself),
-        Command::AskApproval(_) => ("ask", May::Itself),
-        Command::Answer { .. } => ("answer", May::Itself),
-        Command::CloseApproval { .. } => ("close approval", May::Itself),
-        Command::Freeze { .. } => ("freeze", May::Itself),
-        Command::CreateToken { .. } => ("create token", May::Itself),
-        Command::RevokeToken { .. } => ("revoke token", May::Itself),
-        Command::ExpireToken { .. } => ("expire token", May::Nobody),
-        Command::Admit { .. } => ("admit", May::Itself),
-        Command::Remove { .. } => ("remove", May::Itself),
-        Command::ExpireWait { .. } => ("expire wait", May::Nobody),
-        Command::SetBudget { .. } => ("set budget", May::Itself),
-        Command::DropBudget { .. } => ("drop budget", May::Itself),
-        Command::Services { .. } => ("services", May::Itself),
-        Command::Refill { .. } => ("refill", May::Nobody),
-        Command::Rules { .. } => ("rules", May::Nobody),
-        Command::Recovered { .. } => ("recovered", May::Nobody),
-        Command::Editions { .. } => ("editions", May::Itself),
-        Command::Seen { .. } => ("seen", May::Itself),
-        Command::Look(_) => ("look", May::Itself),
-        Command::EndLook { .. } => ("end look", May::Itself),
-        Command::ExpireLook { .. } => ("expire look", May::Nobody),
-        Command::Environment { .. } => ("environment", May::Itself),
-        Command::SetLevel { .. } => ("set level", May::Itself),
-        Command::Note { .. } => ("note", May::Itself),
-        Command::Maintenance { .. } => ("maintenance", May::Itself),
-        Command::Outbox { .. } => ("outbox", May::Itself),
-        Command::Notification { .. } => ("notification", May::Itself),
-        Command::Publish { .. } => ("publish", May::Itself),
-        Command::FleetIncident(_) => ("fleet incident", May::Nobody),
-        Command::PlannedStop { .. } => ("planned stop", May::Itself),
-        Command::Signals { .. } => ("signals", May::Itself),
-        Command::Voters { .. } => ("voters", May::Nobody),
-        Command::Handover { .. } => ("handover", May::Nobody),
-        Command::Checkpoint { .. } => ("checkpoint", May::Nobody),
-        Command::Archived { .. } => ("archived", May::Itself),
+        Command::As(_) => ("as", Sender::Owner),
+        Command::Access { .. } => ("access", Sender::Owner),
+        Command::Tags { .. } => ("tags", Sender::Owner),
+        Command::Enrol { .. } => ("enrol", Sender::LeaderOnly),
+        Command::Acquire(_) => ("acquire", Sender::Owner),
+        Command::Renew { .. } => ("renew", Sender::Owner),
+        Command::Expire { .. } => ("expire", Sender::LeaderOnly),
+        Command::Close { .. } => ("close", Sender::Owner),
+        Command::Append { .. } => ("append", Sender::Owner),
+        Command::AskApproval(_) => ("ask", Sender::Owner),
+        Command::Answer { .. } => ("answer", Sender::Owner),
+        Command::CloseApproval { .. } => ("close approval", Sender::Owner),
+        Command::Freeze { .. } => ("freeze", Sender::Owner),
+        Command::CreateToken { .. } => ("create token", Sender::Owner),
+        Command::RevokeToken { .. } => ("revoke token", Sender::Owner),
+        Command::ExpireToken { .. } => ("expire token", Sender::LeaderOnly),
+        Command::Admit { .. } => ("admit", Sender::Owner),
+        Command::Remove { .. } => ("remove", Sender::Owner),
+        Command::ExpireWait { .. } => ("expire wait", Sender::LeaderOnly),
+        Command::SetBudget { .. } => ("set budget", Sender::Owner),
+        Command::DropBudget { .. } => ("drop budget", Sender::Owner),
+        Command::Services { .. } => ("services", Sender::Owner),
+        Command::Refill { .. } => ("refill", Sender::LeaderOnly),
+        Command::Rules { .. } => ("rules", Sender::LeaderOnly),
+        Command::Recovered { .. } => ("recovered", Sender::LeaderOnly),
+        Command::Editions { .. } => ("editions", Sender::Owner),
+        Command::Seen { .. } => ("seen", Sender::Owner),
+        Command::Look(_) => ("look", Sender::Owner),
+        Command::EndLook { .. } => ("end look", Sender::Owner),
+        Command::ExpireLook { .. } => ("expire look", Sender::LeaderOnly),
+        Command::Environment { .. } => ("environment", Sender::Owner),
+        Command::SetLevel { .. } => ("set level", Sender::Owner),
+        Command::Note { .. } => ("note", Sender::Owner),
+        Command::Maintenance { .. } => ("maintenance", Sender::Owner),
+        Command::Outbox { .. } => ("outbox", Sender::Owner),
+        Command::Notification { .. } => ("notification", Sender::Owner),
+        Command::Publish { .. } => ("publish", Sender::Owner),
+        Command::FleetIncident(_) => ("fleet incident", Sender::LeaderOnly),
+        Command::PlannedStop { .. } => ("planned stop", Sender::Owner),
+        Command::Signals { .. } => ("signals", Sender::Owner),
+        Command::Voters { .. } => ("voters", Sender::LeaderOnly),
+        Command::Handover { .. } => ("handover", Sender::LeaderOnly),
+        Command::Checkpoint { .. } => ("checkpoint", Sender::LeaderOnly),
+        Command::Archived { .. } => ("archived", Sender::Owner),
     }
 }
 const VARIANTS: usize = 44;
 
-/// One of each, by node 0.
+/// Returns one command of each kind, from node 0.
 fn all() -> Vec<Command> {
     let (id, by) = (TokenId::of([1; 5]), || "ada".to_owned());
     let token = || signed(EntryKind::Token, 0, "token");
@@ -149,17 +149,17 @@ fn all() -> Vec<Command> {
             service: None,
             what: Sighting::WentAway,
         },
-        Command::Look(shared_leases::at(0, 0, 1)),
+        Command::Look(shared_leases::request(0, 0, 1)),
         Command::EndLook {
             node: key(0).node_id(),
-            id: shared_leases::at(0, 0, 1).id,
+            id: shared_leases::request(0, 0, 1).id,
         },
         Command::ExpireLook { fence: Fence(1) },
         signals::claim(0, 0),
         levels::environment(0, "staging"),
         levels::set(0, &levels::promotion()),
         publications::publish(1, &["a"]),
-        notes::tell(0, &notes::open(0, 0)),
+        notes::command(0, &notes::open(0, 0)),
         maintenance::set(0, &maintenance::window(1)),
         notifications::change(0, OutboxChange::Receivers([].into())),
         notifications::entry(NotificationAction::Silence, "sil_1"),
@@ -168,12 +168,12 @@ fn all() -> Vec<Command> {
 }
 
 #[test]
-fn a_peer_speaks_for_itself_and_never_for_the_leaders_clock() {
+fn a_peer_may_forward_only_its_own_commands() {
     let mut seen = BTreeSet::new();
     for command in all() {
-        let (name, may) = may(&command);
+        let (name, allowed_sender) = allowed_sender(&command);
         seen.insert(name);
-        let own = matches!(may, May::Itself);
+        let own = matches!(allowed_sender, Sender::Owner);
         assert_eq!(may_forward(&key(0).node_id(), &command), own, "{name}");
         assert!(!may_forward(&key(1).node_id(), &command), "{name}");
     }
@@ -181,21 +181,21 @@ fn a_peer_speaks_for_itself_and_never_for_the_leaders_clock() {
 }
 
 #[test]
-fn a_grant_is_not_asked_for_in_anothers_name() {
-    let ask = Acquire {
+fn a_lease_cannot_be_requested_for_another_node() {
+    let request = Acquire {
         holder: key(1).node_id(),
-        ..ask_for(0, 0, 1, None)
+        ..lease_request(0, 0, 1, None)
     };
     for n in 0..2 {
         assert!(!may_forward(
             &key(n).node_id(),
-            &Command::Acquire(ask.clone())
+            &Command::Acquire(request.clone())
         ));
     }
 }
 
 #[test]
-fn a_member_reports_what_another_abandoned() {
+fn a_member_may_report_another_nodes_abandoned_grant() {
     let report = Command::Close {
         fence: Fence(1),
         holder: key(1).node_id(),

@@ -1,6 +1,6 @@
 //! The limit on the share of a service's hosts that are changed at once.
 
-use super::budgets::{ask, set, spent, tell};
+use super::budgets::{exhausted_budget, request, set, set_services};
 use super::record::with_rules;
 use super::*;
 use hale_model::ledger::{BudgetLimit, HOST_SHARE_BREAKER};
@@ -11,7 +11,7 @@ fn limited(by: u8, run: u8, percent: u8) -> Acquire {
     let body = canonical::to_bytes(&body).unwrap();
     Acquire {
         entry: Signed::new(EntryKind::Intent, body, &key(by)),
-        ..ask(by, run, Some("web"))
+        ..request(by, run, Some("web"))
     }
 }
 
@@ -19,15 +19,15 @@ fn limited(by: u8, run: u8, percent: u8) -> Acquire {
 fn one_of_three_busy(rules: u32) -> (Ledger, Fence) {
     let mut ledger = with_rules(rules);
     for n in 0..3 {
-        done(&mut ledger, 9, tell(n, &["web"]));
+        done(&mut ledger, 9, set_services(n, &["web"]));
     }
     let fence = granted(&mut ledger, 10, limited(0, 1, 20));
     (ledger, fence)
 }
 
 #[track_caller]
-fn assert_waits(ledger: &mut Ledger, index: u64, ask: Acquire) {
-    assert_eq!(spent(ledger, index, ask), HOST_SHARE_BREAKER);
+fn assert_waits(ledger: &mut Ledger, index: u64, request: Acquire) {
+    assert_eq!(exhausted_budget(ledger, index, request), HOST_SHARE_BREAKER);
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn the_limit_is_the_one_in_the_intent() {
 fn a_busy_host_and_an_intent_without_a_limit_do_not_wait() {
     let (mut ledger, _) = one_of_three_busy(RULES);
     granted(&mut ledger, 11, limited(0, 2, 20));
-    granted(&mut ledger, 12, ask(1, 3, Some("web")));
+    granted(&mut ledger, 12, request(1, 3, Some("web")));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Incidents about the cluster, and planned stops.
 
-use super::record::told;
+use super::record::with_latest_rules;
 use super::*;
 use hale_model::ledger::{FleetFault, FleetIncident};
 
@@ -33,7 +33,7 @@ fn record(ledger: &mut Ledger, incident: FleetIncident) -> Vec<FleetIncident> {
 
 #[test]
 fn a_fault_has_one_open_incident_and_a_late_retry_changes_nothing() {
-    let mut ledger = told();
+    let mut ledger = with_latest_rules();
     assert_eq!(record(&mut ledger, down(1)), [down(1)]);
     assert_eq!(record(&mut ledger, down(2)), [down(1)]);
     assert_eq!(record(&mut ledger, resolved(1)), [resolved(1)]);
@@ -43,7 +43,7 @@ fn a_fault_has_one_open_incident_and_a_late_retry_changes_nothing() {
 
 #[test]
 fn the_oldest_resolved_incidents_are_evicted() {
-    let mut ledger = told();
+    let mut ledger = with_latest_rules();
     for incident in (1..300).flat_map(|n| [down(n), resolved(n)]) {
         ledger.apply(9, Command::FleetIncident(incident));
     }
@@ -53,7 +53,7 @@ fn the_oldest_resolved_incidents_are_evicted() {
 
 #[test]
 fn a_planned_stop_lasts_until_the_node_starts_or_is_removed() {
-    let (mut ledger, node) = (told(), key(1).node_id());
+    let (mut ledger, node) = (with_latest_rules(), key(1).node_id());
     let mut is_stopped_after = |command| {
         ledger.apply(9, command);
         let restored = Ledger::decode(&ledger.encode().unwrap()).unwrap();

@@ -1,5 +1,4 @@
-//! Bytes that the first version wrote: to its log, its store and its snapshots. Every later one
-//! reads them.
+//! Golden bytes of the first release's log, store and snapshots, which every release must read.
 
 use super::*;
 use hale_model::wire;
@@ -22,8 +21,8 @@ fn unhex(text: &str) -> Vec<u8> {
     digits.map(byte).collect()
 }
 
-/// One line a value: each is read as what it was, and would be written so again.
-fn holds<T: Serialize + DeserializeOwned + PartialEq + Debug>(values: &[T], golden: &str) {
+/// Checks that each value encodes to, and decodes from, its line of the golden file.
+fn assert_golden<T: Serialize + DeserializeOwned + PartialEq + Debug>(values: &[T], golden: &str) {
     let now: Vec<_> = values
         .iter()
         .map(|v| hex(&wire::encode(v).unwrap()))
@@ -39,7 +38,7 @@ pub(super) fn commands() -> Vec<Command> {
         enrol(1, 0),
         Command::Acquire(Acquire {
             service: Some(ServiceName::new("a").unwrap()),
-            ..ask_for(0, 2, 1, Some(1))
+            ..lease_request(0, 2, 1, Some(1))
         }),
         Command::Renew {
             fence: Fence(300),
@@ -54,7 +53,7 @@ pub(super) fn commands() -> Vec<Command> {
         Command::Append {
             entry: signed(EntryKind::Record, 0, "append"),
         },
-        Command::AskApproval(question(1, 0)),
+        Command::AskApproval(approval_request(1, 0)),
         answer(1, true),
         Command::CloseApproval {
             approval: approval_id(1),
@@ -124,36 +123,36 @@ fn rows() -> Vec<Row> {
     ]
 }
 
-/// A state with a row of each kind.
+/// Returns a state with a row of each kind.
 fn state() -> Ledger {
     let mut ledger = founded();
-    let done = granted(&mut ledger, 10, ask_for(0, 0, 1, None));
+    let done = granted(&mut ledger, 10, lease_request(0, 0, 1, None));
     ledger.apply(11, close(done, 0, "done"));
-    granted(&mut ledger, 12, ask_for(1, 4, 2, None));
-    ledger.apply(13, Command::AskApproval(question(1, 0)));
-    ledger.apply(14, Command::AskApproval(question(2, 1)));
+    granted(&mut ledger, 12, lease_request(1, 4, 2, None));
+    ledger.apply(13, Command::AskApproval(approval_request(1, 0)));
+    ledger.apply(14, Command::AskApproval(approval_request(2, 1)));
     ledger.apply(15, answer(2, false));
     ledger.apply(16, freeze(true));
     ledger
 }
 
 #[test]
-fn commands_answers_and_row_names_of_the_first_version_are_read_as_what_they_were() {
-    holds(&commands(), COMMANDS);
-    holds(&answers(), ANSWERS);
-    holds(&rows(), ROWS);
+fn commands_responses_and_row_keys_match_the_golden_bytes() {
+    assert_golden(&commands(), COMMANDS);
+    assert_golden(&answers(), ANSWERS);
+    assert_golden(&rows(), ROWS);
 }
 
 #[test]
-fn a_snapshot_of_the_first_version_is_read_and_written_alike() {
+fn the_golden_snapshot_round_trips() {
     let golden = unhex(STATE);
     assert_eq!(hex(&state().encode().unwrap()), STATE.trim());
     assert_eq!(Ledger::decode(&golden).unwrap().encode().unwrap(), golden);
 }
 
-/// What was added later has the next number: an older log, store or chain is read as what it was.
+/// New variants must be appended, so that older data keeps its meaning.
 #[test]
-fn what_was_added_later_stands_at_the_end() {
+fn later_variants_are_appended() {
     let first = |bytes: Vec<u8>| bytes[0];
     let command = recovered(0, Cause::QuorumLost, &[1]);
     assert_eq!(first(wire::encode(&command).unwrap()), 21);

@@ -1,6 +1,6 @@
-//! What is earned in an environment, and signed.
+//! Autonomy levels per environment.
 
-use super::record::{name, resolved, text, told};
+use super::record::{name, resolved, version, with_latest_rules};
 use super::*;
 use hale_model::ledger::{LEVEL_SCHEMA, Level, LevelChange};
 
@@ -11,7 +11,7 @@ pub(super) fn environment(of: u8, name: &str) -> Command {
     }
 }
 
-/// For one success in staging.
+/// Returns a promotion based on 1 success in staging.
 pub(super) fn promotion() -> LevelChange {
     LevelChange {
         schema: LEVEL_SCHEMA.into(),
@@ -38,13 +38,13 @@ pub(super) fn set(by: u8, change: &LevelChange) -> Command {
     }
 }
 
-/// Node 0 is of staging and had a success, node 1 is of production, node 2 has not told.
-fn lived() -> Ledger {
-    let mut ledger = told();
-    done(&mut ledger, 9, text(0, 1));
+/// Returns a ledger with node 0 in staging (1 success), node 1 in production and node 2 in neither.
+fn with_history() -> Ledger {
+    let mut ledger = with_latest_rules();
+    done(&mut ledger, 9, version(0, 1));
     done(&mut ledger, 9, environment(0, "staging"));
     done(&mut ledger, 9, environment(1, "production"));
-    let fence = granted(&mut ledger, 10, ask_for(0, 0, 1, None));
+    let fence = granted(&mut ledger, 10, lease_request(0, 0, 1, None));
     done(&mut ledger, 11, close(fence, 0, "done"));
     done(&mut ledger, 11, resolved(0));
     ledger
@@ -52,11 +52,11 @@ fn lived() -> Ledger {
 
 #[test]
 fn a_success_in_staging_earns_nothing_in_production() {
-    let mut ledger = lived();
+    let mut ledger = with_history();
     let counted =
         |l: &Ledger| ["staging", "production"].map(|e| l.history_in(&name(), None, e).succeeded);
     assert_eq!(counted(&ledger), [1, 0]);
-    let fence = granted(&mut ledger, 12, ask_for(2, 0, 2, None));
+    let fence = granted(&mut ledger, 12, lease_request(2, 0, 2, None));
     done(&mut ledger, 13, close(fence, 2, "of no environment"));
     done(&mut ledger, 13, resolved(2));
     assert_eq!(counted(&ledger), [2, 1]);
@@ -64,7 +64,7 @@ fn a_success_in_staging_earns_nothing_in_production() {
 
 #[test]
 fn a_level_is_written_once_and_read_back() {
-    let mut ledger = lived();
+    let mut ledger = with_history();
     assert_eq!(done(&mut ledger, 12, set(0, &promotion())).entries.len(), 1);
     assert_eq!(done(&mut ledger, 13, set(0, &promotion())).entries.len(), 0);
     let read = Ledger::decode(&ledger.encode().unwrap()).unwrap();
@@ -75,29 +75,29 @@ fn a_level_is_written_once_and_read_back() {
 
 #[test]
 fn evidence_that_the_ledger_has_not_counted_is_refused() {
-    let mut ledger = lived();
-    let mut boasted = promotion();
-    boasted.evidence.succeeded = 5;
+    let mut ledger = with_history();
+    let mut inflated = promotion();
+    inflated.evidence.succeeded = 5;
     let borrowed = LevelChange {
         environment: "production".into(),
         ..promotion()
     };
-    let of_another_text = LevelChange {
+    let other_version = LevelChange {
         digest: plan(2),
         ..promotion()
     };
-    let shapeless = Command::SetLevel {
+    let malformed = Command::SetLevel {
         entry: signed(EntryKind::Level, 0, "auto"),
     };
-    for lie in [
-        set(0, &boasted),
+    for invalid in [
+        set(0, &inflated),
         set(1, &borrowed),
         set(1, &promotion()),
-        set(0, &of_another_text),
-        shapeless,
+        set(0, &other_version),
+        malformed,
     ] {
         assert!(matches!(
-            refusal(&mut ledger, 12, lie),
+            refusal(&mut ledger, 12, invalid),
             Refusal::BadEntry(_)
         ));
     }
@@ -105,10 +105,10 @@ fn evidence_that_the_ledger_has_not_counted_is_refused() {
 }
 
 #[test]
-fn another_text_leaves_the_level_to_be_signed_away() {
-    let mut ledger = lived();
+fn a_new_version_keeps_the_level_until_a_demotion_is_signed() {
+    let mut ledger = with_history();
     done(&mut ledger, 12, set(0, &promotion()));
-    done(&mut ledger, 13, text(0, 2));
+    done(&mut ledger, 13, version(0, 2));
     assert_eq!(ledger.services_of(&name()).len(), 1);
     let demotion = LevelChange {
         digest: plan(2),
@@ -122,12 +122,12 @@ fn another_text_leaves_the_level_to_be_signed_away() {
 }
 
 #[test]
-fn an_environment_too_many_counts_nowhere() {
-    let mut ledger = told();
+fn outcomes_beyond_the_environment_limit_are_not_counted() {
+    let mut ledger = with_latest_rules();
     for n in 0..=limits::MAX_ENVIRONMENTS as u8 {
         let index = 10 + u64::from(n);
         done(&mut ledger, index, environment(0, &n.to_string()));
-        let fence = granted(&mut ledger, index, ask_for(0, 0, n, None));
+        let fence = granted(&mut ledger, index, lease_request(0, 0, n, None));
         done(&mut ledger, index, close(fence, 0, &n.to_string()));
         done(&mut ledger, index, resolved(0));
     }
@@ -135,21 +135,22 @@ fn an_environment_too_many_counts_nowhere() {
 }
 
 #[test]
-fn a_run_of_the_former_text_is_not_counted_for_the_new_one() {
-    let of_text = |text: u8, run: u8| {
-        let body = canonical::to_bytes(&json!({"plan": {"playbook_digest": plan(text)}})).unwrap();
+fn a_run_of_the_old_version_does_not_count_for_the_new_one() {
+    let with_version = |version: u8, run: u8| {
+        let body =
+            canonical::to_bytes(&json!({"plan": {"playbook_digest": plan(version)}})).unwrap();
         Acquire {
             entry: Signed::new(EntryKind::Intent, body, &key(0)),
-            ..ask_for(0, run, run, None)
+            ..lease_request(0, run, run, None)
         }
     };
-    let mut ledger = lived();
-    let begun_before = granted(&mut ledger, 12, of_text(1, 2));
-    done(&mut ledger, 13, text(1, 2));
-    let not_changed_yet = granted(&mut ledger, 14, of_text(1, 3));
-    let changed = granted(&mut ledger, 15, of_text(2, 4));
+    let mut ledger = with_history();
+    let started_before = granted(&mut ledger, 12, with_version(1, 2));
+    done(&mut ledger, 13, version(1, 2));
+    let not_changed_yet = granted(&mut ledger, 14, with_version(1, 3));
+    let changed = granted(&mut ledger, 15, with_version(2, 4));
     let mut ledger = Ledger::decode(&ledger.encode().unwrap()).unwrap();
-    for (fence, counted) in [(begun_before, 0), (not_changed_yet, 0), (changed, 1)] {
+    for (fence, counted) in [(started_before, 0), (not_changed_yet, 0), (changed, 1)] {
         let failure = Command::Close {
             fence,
             holder: key(0).node_id(),

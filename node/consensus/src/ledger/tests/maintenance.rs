@@ -1,6 +1,6 @@
 //! Maintenance windows.
 
-use super::record::{told, with_rules};
+use super::record::{with_latest_rules, with_rules};
 use super::*;
 use hale_model::ledger::{MAINTENANCE_SCHEMA, MAX_WINDOW, WindowEnd};
 use std::time::Duration;
@@ -48,7 +48,7 @@ fn active(ledger: &Ledger, second: i64) -> Vec<Window> {
 
 #[test]
 fn a_window_is_logged_and_active_until_it_expires() {
-    let mut ledger = told();
+    let mut ledger = with_latest_rules();
     let entries = done(&mut ledger, 9, set(0, &window(1))).entries;
     let kinds: Vec<_> = entries.iter().map(|entry| entry.kind).collect();
     assert_eq!(kinds, [EntryKind::Maintenance]);
@@ -58,7 +58,7 @@ fn a_window_is_logged_and_active_until_it_expires() {
 
 #[test]
 fn any_member_ends_a_window_and_repetitions_change_nothing() {
-    let mut ledger = told();
+    let mut ledger = with_latest_rules();
     let mut written = |by, window| done(&mut ledger, 9, set(by, &window)).entries.len();
     assert_eq!(written(0, window(1)), 1);
     assert_eq!(written(0, window(1)), 0);
@@ -70,7 +70,7 @@ fn any_member_ends_a_window_and_repetitions_change_nothing() {
 
 #[test]
 fn invalid_windows_are_refused() {
-    let mut ledger = told();
+    let mut ledger = with_latest_rules();
     done(&mut ledger, 9, set(0, &window(1)));
     let lasting = |n, length| Window {
         until: at(10).plus(length),
@@ -92,7 +92,7 @@ fn invalid_windows_are_refused() {
 
 #[test]
 fn at_the_limit_only_a_window_that_is_over_is_replaced() {
-    let mut ledger = told();
+    let mut ledger = with_latest_rules();
     for n in 0..limits::MAX_WINDOWS {
         done(&mut ledger, 9, set(0, &window(n)));
     }
@@ -109,7 +109,7 @@ fn at_the_limit_only_a_window_that_is_over_is_replaced() {
 
 #[test]
 fn windows_survive_a_snapshot_and_a_restore() {
-    let mut ledger = told();
+    let mut ledger = with_latest_rules();
     for window in [window(1), window(2), ended(window(2))] {
         done(&mut ledger, 9, set(0, &window));
     }
@@ -121,7 +121,7 @@ fn windows_survive_a_snapshot_and_a_restore() {
 
 #[test]
 fn the_changed_rows_rebuild_the_windows() {
-    let mut ledger = told();
+    let mut ledger = with_latest_rules();
     let mut disk = BTreeMap::new();
     for window in [window(1), window(2), ended(window(2))] {
         done(&mut ledger, 9, set(0, &window));
@@ -136,5 +136,5 @@ fn rules_6_refuse_a_window() {
     let command = set(0, &window(1));
     assert_eq!(rules_for(&command), RULES_WITH_SAFETY);
     let mut ledger = with_rules(RULES_WITH_LEVELS);
-    assert_eq!(refusal(&mut ledger, 9, command), too_early());
+    assert_eq!(refusal(&mut ledger, 9, command), upgrade_required());
 }

@@ -1,10 +1,10 @@
 //! Root-cause notes.
 
-use super::record::{name, told};
+use super::record::{name, with_latest_rules};
 use super::*;
 use hale_model::ledger::{Closing, NOTE_SCHEMA};
 
-/// Of host 0.
+/// Returns an open note for host 0.
 pub(super) fn open(kind: u8, incident: u8) -> Note {
     let at = Timestamp::from_millis(1_000);
     Note {
@@ -33,7 +33,7 @@ pub(super) fn closed(note: Note) -> Note {
     }
 }
 
-pub(super) fn tell(by: u8, note: &Note) -> Command {
+pub(super) fn command(by: u8, note: &Note) -> Command {
     let body = canonical::to_bytes(note).unwrap();
     Command::Note {
         entry: Signed::new(EntryKind::Note, body, &key(by)),
@@ -41,32 +41,32 @@ pub(super) fn tell(by: u8, note: &Note) -> Command {
 }
 
 #[test]
-fn one_kind_of_trouble_has_one_note_at_a_time() {
-    let mut ledger = told();
-    let mut written = |by, note| done(&mut ledger, 9, tell(by, &note)).entries.len();
+fn a_fault_has_one_open_note_at_a_time() {
+    let mut ledger = with_latest_rules();
+    let mut written = |by, note| done(&mut ledger, 9, command(by, &note)).entries.len();
     assert_eq!(written(0, open(1, 1)), 1);
     assert_eq!(written(0, open(1, 2)), 0);
     assert_eq!(written(1, closed(open(1, 1))), 1, "on any node");
     assert_eq!(written(1, closed(open(1, 1))), 0);
-    assert_eq!(written(0, open(1, 1)), 0, "a packet that came twice");
+    assert_eq!(written(0, open(1, 1)), 0, "a late duplicate");
     assert_eq!(written(0, open(1, 3)), 1);
     let read = Ledger::decode(&ledger.encode().unwrap()).unwrap();
     assert_eq!(read.notes().collect::<Vec<_>>(), [&open(1, 3)]);
 }
 
 #[test]
-fn nobody_speaks_for_another_host_rewrites_a_note_or_fills_the_ledger() {
-    let mut ledger = told();
-    refusal(&mut ledger, 9, tell(1, &open(1, 1)));
-    refusal(&mut ledger, 9, tell(0, &closed(open(1, 1))));
+fn foreign_altered_and_excess_notes_are_refused() {
+    let mut ledger = with_latest_rules();
+    refusal(&mut ledger, 9, command(1, &open(1, 1)));
+    refusal(&mut ledger, 9, command(0, &closed(open(1, 1))));
     for n in 0..limits::MAX_NOTES_PER_HOST as u8 {
-        done(&mut ledger, 9, tell(0, &open(n, n)));
+        done(&mut ledger, 9, command(0, &open(n, n)));
     }
-    let played_down = Note {
+    let altered = Note {
         times: 1,
         ..open(1, 1)
     };
-    refusal(&mut ledger, 9, tell(0, &closed(played_down)));
-    let one_more = refusal(&mut ledger, 9, tell(0, &open(200, 200)));
+    refusal(&mut ledger, 9, command(0, &closed(altered)));
+    let one_more = refusal(&mut ledger, 9, command(0, &open(200, 200)));
     assert!(matches!(one_more, Refusal::Full { .. }));
 }

@@ -1,6 +1,6 @@
 //! Published playbooks.
 
-use super::record::{told, with_rules};
+use super::record::{with_latest_rules, with_rules};
 use super::*;
 use hale_model::ledger::{
     MAX_PUBLICATIONS, MAX_PUBLISHED_BYTES, PUBLICATION_SCHEMA, Publication, PublishedPlaybook,
@@ -44,7 +44,7 @@ fn in_force(ledger: &Ledger) -> Vec<&str> {
 
 #[test]
 fn a_version_is_logged_once_and_a_revert_needs_no_files() {
-    let mut ledger = told();
+    let mut ledger = with_latest_rules();
     assert_eq!(
         done(&mut ledger, 9, publish(1, &["a", "b"])).entries.len(),
         1
@@ -63,7 +63,7 @@ fn a_version_is_logged_once_and_a_revert_needs_no_files() {
 
 #[test]
 fn an_invalid_version_changes_nothing() {
-    let mut ledger = told();
+    let mut ledger = with_latest_rules();
     done(&mut ledger, 9, publish(1, &["a"]));
     let before = ledger.encode().unwrap();
     let false_revert = Publication {
@@ -89,12 +89,12 @@ fn an_invalid_version_changes_nothing() {
         assert_eq!(ledger.encode().unwrap(), before);
     }
     let early = with_rules(RULES_WITH_USERS - 1).apply(9, publish(1, &["a"]));
-    assert_eq!(early.answer, Answer::Refused(too_early()));
+    assert_eq!(early.answer, Answer::Refused(upgrade_required()));
 }
 
 #[test]
 fn old_versions_are_dropped_with_their_files_from_the_store_too() {
-    let mut ledger = told();
+    let mut ledger = with_latest_rules();
     let mut store: BTreeMap<Row, Vec<u8>> = ledger.take_all().unwrap().into_iter().collect();
     for n in 1..=40 {
         done(&mut ledger, 9 + n, publish(n, &["shared", &n.to_string()]));

@@ -1,4 +1,4 @@
-//! Any commands in any order: what must always hold.
+//! Checks the ledger's invariants under random command sequences.
 
 use super::*;
 use hale_audit::verify::{Trust, Verifier};
@@ -6,7 +6,7 @@ use hale_model::ledger::{BudgetLimit, WaitsFor};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
-/// Whoever may act: three members, and two that are not yet.
+/// The number of nodes: 3 members and 2 that may join.
 const NODES: u8 = 5;
 
 /// A step of a random history; fences are picked among those granted so far.
@@ -38,7 +38,7 @@ enum Step {
         by: u8,
         what: u8,
     },
-    Ask {
+    RequestApproval {
         n: u8,
         by: u8,
     },
@@ -144,8 +144,8 @@ fn step() -> impl Strategy<Value = Step> {
         3 => (pick.clone(), by.clone(), any::<bool>())
             .prop_map(|(pick, by, expires)| Step::EndLook { pick, by, expires }),
     ];
-    let humans = prop_oneof![
-        1 => (0u8..3, by.clone()).prop_map(|(n, by)| Step::Ask { n, by }),
+    let operators = prop_oneof![
+        1 => (0u8..3, by.clone()).prop_map(|(n, by)| Step::RequestApproval { n, by }),
         2 => (0u8..3, any::<bool>()).prop_map(|(n, approve)| Step::Answer { n, approve }),
         1 => (0u8..3).prop_map(|n| Step::CloseApproval { n }),
         1 => prop_oneof![1 => Just(true), 4 => Just(false)].prop_map(Step::Freeze),
@@ -167,7 +167,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (by, 0u8..3).prop_map(|(node, of)| Step::Seen { node, of }),
         2 => (0u8..4, pick).prop_map(|(n, pick)| Step::Refill { n, pick }),
     ];
-    prop_oneof![6 => leases, 1 => humans, 3 => policy]
+    prop_oneof![6 => leases, 1 => operators, 3 => policy]
 }
 
 fn service(n: u8) -> Option<ServiceName> {
@@ -201,7 +201,7 @@ fn command(step: &Step, index: u64, fences: &[Fence], ledger: &Ledger) -> Comman
             approval,
         } => Command::Acquire(Acquire {
             service: service(run % 3),
-            ..ask_for(by, on, run, approval)
+            ..lease_request(by, on, run, approval)
         }),
         Step::Renew { pick, by } => Command::Renew {
             fence: fence(pick),
@@ -223,7 +223,7 @@ fn command(step: &Step, index: u64, fences: &[Fence], ledger: &Ledger) -> Comman
         Step::Append { by, what } => Command::Append {
             entry: signed(EntryKind::Record, by, &format!("append {what}")),
         },
-        Step::Ask { n, by } => Command::AskApproval(question(n, by)),
+        Step::RequestApproval { n, by } => Command::AskApproval(approval_request(n, by)),
         Step::Answer { n, approve } => answer(n, approve),
         Step::CloseApproval { n } => Command::CloseApproval {
             approval: approval_id(n),
@@ -309,27 +309,27 @@ fn command(step: &Step, index: u64, fences: &[Fence], ledger: &Ledger) -> Comman
             closes,
         } => {
             let note = notes::open(kind, incident);
-            notes::tell(0, &if closes { notes::closed(note) } else { note })
+            notes::command(0, &if closes { notes::closed(note) } else { note })
         }
-        Step::Look { by, on, n } => Command::Look(shared_leases::at(by, on, n)),
+        Step::Look { by, on, n } => Command::Look(shared_leases::request(by, on, n)),
         Step::EndLook { pick, by, expires } => {
-            let share = ledger.looks().nth(pick);
-            let fence = share.map_or(Fence(999), |l| l.fence);
+            let shared = ledger.looks().nth(pick);
+            let fence = shared.map_or(Fence(999), |l| l.fence);
             if expires {
                 Command::ExpireLook { fence }
             } else {
-                let held = share.map(|l| (l.look.node, l.look.id.clone()));
-                let (node, id) =
-                    held.unwrap_or_else(|| (key(by).node_id(), shared_leases::at(by, 0, 0).id));
+                let held = shared.map(|l| (l.look.node, l.look.id.clone()));
+                let (node, id) = held
+                    .unwrap_or_else(|| (key(by).node_id(), shared_leases::request(by, 0, 0).id));
                 Command::EndLook { node, id }
             }
         }
     }
 }
 
-/// What an observer counts from the commands and the news alone.
+/// A reference model, built only from commands and events.
 #[derive(Default)]
-struct Seen {
+struct Model {
     fences: Vec<Fence>,
     open: BTreeMap<Fence, Lease>,
     closed: BTreeSet<Fence>,
@@ -338,12 +338,12 @@ struct Seen {
     orphans: BTreeSet<Fence>,
     runs: BTreeMap<NodeId, Vec<ServiceName>>,
     hourly: BTreeSet<(String, Fence)>,
-    fences_of_looks: Vec<Fence>,
+    shared_fences: Vec<Fence>,
 }
 
-impl Seen {
-    /// Before a grant: whether the budget has room for one more.
-    fn has_room(&self, budget: &Budget, before: &Ledger) -> bool {
+impl Model {
+    /// Returns whether the budget allowed another grant in the state `before`.
+    fn has_capacity(&self, budget: &Budget, before: &Ledger) -> bool {
         let running = || {
             let counted = self.open.values();
             counted
@@ -369,34 +369,34 @@ impl Seen {
     fn granted(&mut self, lease: &Lease, before: &Ledger) {
         assert!(self.fences.last() < Some(&lease.fence), "fences rise");
         assert!(
-            self.fences_of_looks.last() < Some(&lease.fence),
+            self.shared_fences.last() < Some(&lease.fence),
             "fences rise"
         );
         assert!(before.frozen().is_none(), "a frozen cluster starts nothing");
         assert!(!self.removed.contains(&lease.holder));
-        for share in before.looks() {
-            let looked_at = &share.look.scope;
+        for shared in before.looks() {
+            let shared_scope = &shared.look.scope;
             assert!(
-                !looked_at.conflicts(&lease.scope),
-                "{looked_at} is looked at"
+                !shared_scope.conflicts(&lease.scope),
+                "{shared_scope} has a shared lease"
             );
         }
-        let needs = before
+        let budgets = before
             .budgets()
             .filter(|b| b.covers(lease.service.as_ref()));
-        let needs: Vec<_> = needs.collect();
-        for budget in &needs {
-            assert!(self.has_room(budget, before), "{budget} is exceeded");
+        let budgets: Vec<_> = budgets.collect();
+        for budget in &budgets {
+            assert!(self.has_capacity(budget, before), "{budget} is exceeded");
         }
         let earlier = before.waiting();
         for w in earlier.take_while(|w| w.execution != lease.execution) {
             let goes_before = match &w.waits_for {
                 WaitsFor::Scope => w.scope.conflicts(&lease.scope),
-                WaitsFor::Budgets(names) => needs.iter().any(|b| names.contains(&b.name)),
+                WaitsFor::Budgets(names) => budgets.iter().any(|b| names.contains(&b.name)),
             };
             assert!(!goes_before, "{} goes before {}", w.execution, lease.scope);
         }
-        for budget in needs {
+        for budget in budgets {
             if matches!(budget.limit, BudgetLimit::PerHour(_)) {
                 self.hourly.insert((budget.name.clone(), lease.fence));
             }
@@ -405,16 +405,16 @@ impl Seen {
         self.open.insert(lease.fence, lease.clone());
     }
 
-    fn saw(&mut self, command: &Command, applied: &Applied, before: &Ledger) {
+    fn observe(&mut self, command: &Command, applied: &Applied, before: &Ledger) {
         for entry in &applied.entries {
             assert!(!self.removed.contains(&entry.signer), "a removed node acts");
         }
-        for news in &applied.news {
-            match news {
+        for event in &applied.news {
+            match event {
                 LedgerEvent::Granted(lease) => self.granted(lease, before),
-                LedgerEvent::Looks(share) => {
-                    assert!(self.fences.last() < Some(&share.fence), "fences rise");
-                    self.fences_of_looks.push(share.fence);
+                LedgerEvent::Looks(shared) => {
+                    assert!(self.fences.last() < Some(&shared.fence), "fences rise");
+                    self.shared_fences.push(shared.fence);
                 }
                 LedgerEvent::Closed { lease, .. } => {
                     assert!(self.open.remove(&lease.fence).is_some());
@@ -423,7 +423,7 @@ impl Seen {
                 LedgerEvent::Enrolled { node, .. } => assert!(!self.removed.contains(node)),
                 LedgerEvent::Removed { node, .. } => {
                     assert!(self.removed.insert(*node), "removed once");
-                    // What it held at that moment it may still act under, not knowing better.
+                    // The node may be unaware of its removal and still use these leases.
                     let held = before.leases().filter(|l| l.holder == *node && l.live);
                     self.orphans.extend(held.map(|l| l.fence));
                     self.runs.remove(node);
@@ -451,7 +451,7 @@ impl Seen {
         }
     }
 
-    fn holds(&self, ledger: &Ledger) {
+    fn assert_invariants(&self, ledger: &Ledger) {
         let excluding = |l: &&Lease| l.live || self.orphans.contains(&l.fence);
         let live: Vec<_> = ledger.leases().filter(excluding).collect();
         for (i, a) in live.iter().enumerate() {
@@ -463,17 +463,17 @@ impl Seen {
             let open = ledger.lease(*fence).is_some();
             assert!(open != self.closed.contains(fence), "open or closed");
         }
-        for share in ledger.looks() {
-            let looked_at = &share.look.scope;
+        for shared in ledger.looks() {
+            let shared_scope = &shared.look.scope;
             assert!(
-                live.iter().all(|l| !l.scope.conflicts(looked_at)),
-                "{looked_at}"
+                live.iter().all(|l| !l.scope.conflicts(shared_scope)),
+                "{shared_scope}"
             );
-            assert!(ledger.is_enrolled(&share.look.node));
+            assert!(ledger.is_enrolled(&shared.look.node));
         }
         let mut waiting = BTreeSet::new();
         for w in ledger.waiting() {
-            assert!(waiting.insert(&w.execution), "one place each");
+            assert!(waiting.insert(&w.execution), "one position each");
             assert!(ledger.is_enrolled(&w.holder));
             assert!(ledger.leases().all(|l| l.execution != w.execution));
         }
@@ -481,7 +481,7 @@ impl Seen {
         for token in ledger.tokens() {
             assert!(token.uses_left <= token.uses);
         }
-        assert!(ledger.roster().next().is_some(), "somebody is left");
+        assert!(ledger.roster().next().is_some(), "the roster is not empty");
     }
 }
 
@@ -492,13 +492,13 @@ proptest! {
         steps in proptest::collection::vec((step(), 0u64..2), 1..80),
     ) {
         let (mut ledger, mut twin) = (cluster(), cluster());
-        // A store that only ever takes what changed.
+        // This store receives only incremental changes.
         let mut stored: BTreeMap<Row, Vec<u8>> = ledger.take_all().unwrap().into_iter().collect();
         let (mut index, mut tip) = (10, ledger.tip());
-        let (mut seen, mut chain) = (Seen::default(), vec![]);
+        let (mut model, mut chain) = (Model::default(), vec![]);
         for (step, forward) in &steps {
             index += forward;
-            let command = command(step, index, &seen.fences, &ledger);
+            let command = command(step, index, &model.fences, &ledger);
             let before = ledger.clone();
             let applied = ledger.apply(index, command.clone());
             prop_assert_eq!(&applied, &twin.apply(index, command.clone()), "the same on every node");
@@ -508,8 +508,8 @@ proptest! {
                 chain.push(entry.clone());
             }
             prop_assert_eq!(tip, ledger.tip());
-            seen.saw(&command, &applied, &before);
-            seen.holds(&ledger);
+            model.observe(&command, &applied, &before);
+            model.assert_invariants(&ledger);
             for (row, content) in ledger.take_touched().unwrap() {
                 match content {
                     Some(bytes) => drop(stored.insert(row, bytes)),
@@ -520,9 +520,9 @@ proptest! {
         let bytes = ledger.encode().unwrap();
         prop_assert_eq!(&bytes, &twin.encode().unwrap());
         prop_assert_eq!(&bytes, &Ledger::decode(&bytes).unwrap().encode().unwrap());
-        let kept = Ledger::from_rows(stored.values()).unwrap();
-        prop_assert_eq!(&bytes, &kept.encode().unwrap(), "what changed is all that changed");
-        prop_assert_eq!(&kept.places, &ledger.places);
+        let reloaded = Ledger::from_rows(stored.values()).unwrap();
+        prop_assert_eq!(&bytes, &reloaded.encode().unwrap(), "every change was stored");
+        prop_assert_eq!(&reloaded.positions, &ledger.positions);
         let mut auditor = Verifier::new(Trust::default());
         founding().iter().chain(&chain).for_each(|e| auditor.entry(e));
         let report = auditor.finish();

@@ -1,4 +1,4 @@
-//! What is counted of playbooks.
+//! Playbook histories.
 
 use super::*;
 use hale_model::ledger::MAX_EDITIONS;
@@ -7,10 +7,10 @@ pub(super) fn name() -> PlaybookName {
     PlaybookName::new("restart").unwrap()
 }
 
-pub(super) fn text(of: u8, text: u8) -> Command {
+pub(super) fn version(of: u8, version: u8) -> Command {
     Command::Editions {
         node: key(of).node_id(),
-        editions: vec![(name(), plan(text))],
+        editions: vec![(name(), plan(version))],
     }
 }
 
@@ -23,8 +23,7 @@ fn seen(what: Sighting) -> Command {
     }
 }
 
-/// A ledger that follows the newest rules.
-pub(super) fn told() -> Ledger {
+pub(super) fn with_latest_rules() -> Ledger {
     with_rules(RULES)
 }
 
@@ -44,11 +43,10 @@ pub(super) fn resolved(by: u8) -> Command {
     }
 }
 
-/// A ledger with a success of the playbook, an incident that went away and one for which it had been
-/// right.
-fn lived() -> Ledger {
-    let mut ledger = told();
-    let fence = granted(&mut ledger, 9, ask_for(0, 0, 1, None));
+/// Returns a ledger with 1 success, 1 self-resolved incident and 1 confirmed choice.
+fn with_history() -> Ledger {
+    let mut ledger = with_latest_rules();
+    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
     done(&mut ledger, 10, close(fence, 0, "done"));
     done(&mut ledger, 10, resolved(0));
     done(&mut ledger, 11, seen(Sighting::WentAway));
@@ -57,8 +55,8 @@ fn lived() -> Ledger {
 }
 
 #[test]
-fn what_was_earned_is_of_one_text() {
-    let mut ledger = lived();
+fn a_new_version_resets_the_history() {
+    let mut ledger = with_history();
     let before = History {
         succeeded: 1,
         went_away: 1,
@@ -66,35 +64,35 @@ fn what_was_earned_is_of_one_text() {
         ..History::default()
     };
     assert_eq!(ledger.history(&name(), None), before);
-    done(&mut ledger, 13, text(0, 1));
-    // The first text that is told of is the one that ran; so is the same again.
+    done(&mut ledger, 13, version(0, 1));
+    // Neither the first reported version nor a repeat of it resets the history.
     assert_eq!(ledger.history(&name(), None), before);
-    done(&mut ledger, 14, text(1, 1));
+    done(&mut ledger, 14, version(1, 1));
     assert_eq!(ledger.history(&name(), None), before);
     assert_eq!(ledger.histories().count(), 1);
 
     ledger.take_touched().unwrap();
-    done(&mut ledger, 15, text(1, 2));
+    done(&mut ledger, 15, version(1, 2));
     assert_eq!(ledger.history(&name(), None), History::default());
     assert_eq!(ledger.edition(&name()), Some(plan(2)));
     assert_eq!(ledger.histories().count(), 0);
     let rows = ledger.take_touched().unwrap();
-    let gone = rows.iter().filter(|(_, content)| content.is_none()).count();
-    assert_eq!(gone, 2, "both rows of it are removed: {rows:?}");
+    let deleted = rows.iter().filter(|(_, content)| content.is_none()).count();
+    assert_eq!(deleted, 2, "both rows of it are removed: {rows:?}");
 }
 
 #[test]
-fn what_was_counted_is_read_back() {
-    let mut ledger = lived();
-    done(&mut ledger, 13, text(0, 1));
+fn histories_survive_a_snapshot() {
+    let mut ledger = with_history();
+    done(&mut ledger, 13, version(0, 1));
     let read = Ledger::decode(&ledger.encode().unwrap()).unwrap();
     assert_eq!(read.history(&name(), None), ledger.history(&name(), None));
     assert_eq!(read.edition(&name()), Some(plan(1)));
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
-    let mut ledger = told();
+fn invalid_reports_are_refused() {
+    let mut ledger = with_latest_rules();
     let many = Command::Editions {
         node: key(0).node_id(),
         editions: vec![(name(), plan(1)); MAX_EDITIONS + 1],
@@ -111,10 +109,10 @@ fn what_makes_no_sense_is_refused() {
         refusal(&mut ledger, 10, twice),
         Refusal::BadEntry(_)
     ));
-    let stranger = key(7).node_id();
+    let outsider = key(7).node_id();
     assert_eq!(
-        refusal(&mut ledger, 11, text(7, 1)),
-        Refusal::UnknownNode(stranger)
+        refusal(&mut ledger, 11, version(7, 1)),
+        Refusal::UnknownNode(outsider)
     );
     ledger.rules = RULES_WITH_EDITIONS - 1;
     assert!(matches!(
@@ -125,8 +123,8 @@ fn what_makes_no_sense_is_refused() {
 
 #[test]
 fn a_success_counts_only_when_its_incident_has_resolved() {
-    let mut ledger = told();
-    let fence = granted(&mut ledger, 9, ask_for(0, 0, 1, None));
+    let mut ledger = with_latest_rules();
+    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
     done(&mut ledger, 10, close(fence, 0, "done"));
     assert_eq!(ledger.history(&name(), None).succeeded, 0);
     done(&mut ledger, 11, resolved(0));
@@ -136,8 +134,8 @@ fn a_success_counts_only_when_its_incident_has_resolved() {
 #[test]
 fn rules_6_count_a_success_when_its_lease_is_closed() {
     let mut ledger = with_rules(RULES_WITH_LEVELS);
-    let fence = granted(&mut ledger, 9, ask_for(0, 0, 1, None));
+    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
     done(&mut ledger, 10, close(fence, 0, "done"));
     assert_eq!(ledger.history(&name(), None).succeeded, 1);
-    assert_eq!(refusal(&mut ledger, 11, resolved(0)), too_early());
+    assert_eq!(refusal(&mut ledger, 11, resolved(0)), upgrade_required());
 }

@@ -1,4 +1,4 @@
-//! The ledger goes on from one node's copy.
+//! Recovery from one node's copy of the ledger.
 
 use super::*;
 use hale_audit::verify::{Trust, Verifier};
@@ -11,14 +11,14 @@ fn append(by: u8, what: &str) -> Command {
 
 fn restored(by: u8) -> Ledger {
     let mut ledger = founded();
-    granted(&mut ledger, 10, ask_for(1, 0, 1, None));
+    granted(&mut ledger, 10, lease_request(1, 0, 1, None));
     ledger.restored(key(by).node_id(), host(by)).unwrap()
 }
 
 #[test]
-fn the_lost_are_off_the_roster_and_their_grants_wait_to_be_closed() {
+fn recovery_removes_lost_nodes_and_orphans_their_grants() {
     let mut ledger = founded();
-    let fence = granted(&mut ledger, 10, ask_for(1, 0, 1, None));
+    let fence = granted(&mut ledger, 10, lease_request(1, 0, 1, None));
     let command = recovered(0, Cause::QuorumLost, &[1, 2]);
     let applied = ledger.apply(20, command.clone());
     assert_eq!(applied.entries[0].kind, EntryKind::Recovery);
@@ -32,11 +32,11 @@ fn the_lost_are_off_the_roster_and_their_grants_wait_to_be_closed() {
             .iter()
             .any(|n| matches!(n, LedgerEvent::Orphaned(_)))
     );
-    // Told again, it is written once.
+    // A retry writes no second entry.
     let again = ledger.apply(21, command);
     assert!(again.entries.is_empty());
     assert_eq!(again.answer, applied.answer);
-    // Who was lost has no say, and its host may join as a new node.
+    // Commands from a lost node are refused.
     let back = ledger.apply(22, append(1, "back"));
     assert!(matches!(
         back.answer,
@@ -45,12 +45,12 @@ fn the_lost_are_off_the_roster_and_their_grants_wait_to_be_closed() {
 }
 
 #[test]
-fn only_the_node_that_a_restored_state_names_enrols_itself_and_once() {
+fn only_the_restoring_node_may_enrol_itself() {
     let mut ledger = restored(5);
     let all = [0, 1, 2];
-    let stranger = ledger.apply(20, recovered(6, Cause::Restored, &all));
+    let outsider = ledger.apply(20, recovered(6, Cause::Restored, &all));
     assert!(matches!(
-        stranger.answer,
+        outsider.answer,
         Answer::Refused(Refusal::UnknownNode(_))
     ));
     let applied = ledger.apply(20, recovered(5, Cause::Restored, &all));
@@ -64,13 +64,13 @@ fn only_the_node_that_a_restored_state_names_enrols_itself_and_once() {
             .iter()
             .any(|(r, _)| *r == Row::Restored)
     );
-    // The mark is used up.
+    // The permission to self-enrol applies only once.
     let again = ledger.apply(21, recovered(6, Cause::Restored, &[5]));
     assert!(matches!(again.answer, Answer::Refused(_)));
 }
 
 #[test]
-fn a_host_that_stays_is_not_taken_over() {
+fn a_restore_cannot_take_a_remaining_members_host_name() {
     let ledger = founded();
     let mut ledger = ledger.restored(key(5).node_id(), host(1)).unwrap();
     let refused = ledger.apply(20, recovered(5, Cause::Restored, &[0]));
@@ -81,7 +81,7 @@ fn a_host_that_stays_is_not_taken_over() {
 }
 
 #[test]
-fn what_a_recovery_says_is_what_it_does() {
+fn the_entry_must_match_the_command() {
     let Command::Recovered { by, lost, .. } = recovered(0, Cause::QuorumLost, &[1]) else {
         unreachable!()
     };
@@ -106,7 +106,7 @@ fn what_a_recovery_says_is_what_it_does() {
 }
 
 #[test]
-fn a_restored_state_is_kept_as_it_is_and_has_no_token_and_no_lease() {
+fn a_restored_state_round_trips_without_live_tokens_or_leases() {
     let ledger = restored(5);
     let bytes = ledger.encode().unwrap();
     assert_eq!(Ledger::decode(&bytes).unwrap().encode().unwrap(), bytes);
@@ -125,13 +125,13 @@ fn a_verifier_follows_the_roster_through_a_restore() {
         let applied = ledger.apply(index, command);
         applied.entries.iter().for_each(|e| v.entry(e));
     };
-    let vouched = |n: u8, by: u8| Command::Enrol {
+    let enrol_by = |n: u8, by: u8| Command::Enrol {
         node: key(n).node_id(),
         host: host(n),
         entry: enrolment::sign(key(n).node_id(), &host(n), &key(by)),
     };
-    apply(&mut ledger, 1, vouched(0, 0));
-    apply(&mut ledger, 2, vouched(1, 0));
+    apply(&mut ledger, 1, enrol_by(0, 0));
+    apply(&mut ledger, 2, enrol_by(1, 0));
     let mut ledger = ledger.restored(key(5).node_id(), host(5)).unwrap();
     apply(&mut ledger, 3, recovered(5, Cause::Restored, &[0, 1]));
     apply(&mut ledger, 4, append(5, "it goes on"));

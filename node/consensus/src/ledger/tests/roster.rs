@@ -1,4 +1,4 @@
-//! Who comes and who goes.
+//! Admission and removal of nodes.
 
 use super::*;
 
@@ -41,7 +41,7 @@ fn uses_left(ledger: &Ledger, n: u8) -> u32 {
 }
 
 #[test]
-fn a_token_admits_as_many_nodes_as_it_has_uses_and_a_repetition_spends_none() {
+fn each_new_node_uses_a_token_once() {
     let mut ledger = cluster();
     assert_eq!(
         refusal(&mut ledger, 9, admit(1, 5)),
@@ -49,7 +49,7 @@ fn a_token_admits_as_many_nodes_as_it_has_uses_and_a_repetition_spends_none() {
     );
     assert_eq!(done(&mut ledger, 10, create(1, 2)).entries.len(), 1);
     let again = done(&mut ledger, 11, create(1, 2));
-    assert!(again.entries.is_empty(), "it is made once");
+    assert!(again.entries.is_empty(), "it is created once");
     let admitted = done(&mut ledger, 12, admit(1, 5));
     assert_eq!(admitted.entries[0].kind, EntryKind::Enrolment);
     assert!(done(&mut ledger, 13, admit(1, 5)).entries.is_empty());
@@ -69,7 +69,7 @@ fn a_token_admits_as_many_nodes_as_it_has_uses_and_a_repetition_spends_none() {
 }
 
 #[test]
-fn a_token_that_ran_out_admits_nobody_and_makes_room() {
+fn an_expired_token_is_refused_and_can_be_evicted() {
     let mut ledger = cluster();
     for n in 0..limits::MAX_TOKENS as u8 {
         done(&mut ledger, 10 + u64::from(n), create(n, 1));
@@ -117,7 +117,7 @@ fn tokens_out_of_bounds_are_refused() {
 }
 
 #[test]
-fn a_host_name_has_one_node_and_the_entry_must_name_who_is_admitted() {
+fn admission_requires_a_free_host_name_and_a_matching_entry() {
     let mut ledger = cluster();
     done(&mut ledger, 9, create(1, 5));
     let node = key(5).node_id();
@@ -143,17 +143,17 @@ fn a_host_name_has_one_node_and_the_entry_must_name_who_is_admitted() {
         refusal(&mut ledger, 11, other),
         Refusal::BadEntry(_)
     ));
-    let alone = with(host(5), enrolment::sign(node, &host(5), &key(5)));
+    let self_signed = with(host(5), enrolment::sign(node, &host(5), &key(5)));
     assert_eq!(
-        refusal(&mut ledger, 12, alone),
+        refusal(&mut ledger, 12, self_signed),
         Refusal::UnknownNode(node),
-        "a member vouches"
+        "a member must sign"
     );
     assert_eq!(uses_left(&ledger, 1), 5);
 }
 
 #[test]
-fn a_removed_node_is_out_for_good() {
+fn a_removed_node_cannot_act_or_rejoin() {
     let mut ledger = cluster();
     done(&mut ledger, 9, create(1, 5));
     let (node, host) = (key(2).node_id(), host(2));
@@ -183,34 +183,38 @@ fn a_removed_node_is_out_for_good() {
     );
     let again = done(&mut ledger, 15, remove(2, 2));
     assert!(again.entries.is_empty() && again.news.is_empty());
-    let stranger = Command::Services {
+    let outsider = Command::Services {
         node,
         services: vec![],
     };
     assert_eq!(
-        refusal(&mut ledger, 16, stranger),
+        refusal(&mut ledger, 16, outsider),
         Refusal::UnknownNode(node)
     );
 }
 
 #[test]
-fn the_last_node_stays() {
+fn the_last_node_cannot_be_removed() {
     let mut ledger = cluster();
     done(&mut ledger, 9, remove(1, 1));
     done(&mut ledger, 10, remove(2, 0));
     assert_eq!(refusal(&mut ledger, 11, remove(0, 0)), Refusal::LastNode);
-    let stranger = remove(9, 0);
+    let outsider = remove(9, 0);
     assert_eq!(
-        refusal(&mut ledger, 12, stranger),
+        refusal(&mut ledger, 12, outsider),
         Refusal::UnknownNode(key(9).node_id())
     );
 }
 
 #[test]
-fn what_a_removed_node_left_open_excludes_others_until_it_is_closed() {
+fn an_orphaned_grant_blocks_its_scope_until_it_is_closed() {
     let mut ledger = cluster();
-    let fence = granted(&mut ledger, 9, ask_for(2, 5, 1, None));
-    done(&mut ledger, 10, Command::AskApproval(question(1, 2)));
+    let fence = granted(&mut ledger, 9, lease_request(2, 5, 1, None));
+    done(
+        &mut ledger,
+        10,
+        Command::AskApproval(approval_request(1, 2)),
+    );
     let applied = done(&mut ledger, 11, remove(2, 0));
     let orphaned =
         |n: &LedgerEvent| matches!(n, LedgerEvent::Orphaned(l) if l.fence == fence && !l.live);
@@ -226,7 +230,7 @@ fn what_a_removed_node_left_open_excludes_others_until_it_is_closed() {
     assert_eq!(refusal(&mut ledger, 12, renew), Refusal::StaleFence(fence));
     let own = refusal(&mut ledger, 13, close(fence, 2, "mine"));
     assert_eq!(own, Refusal::UnknownNode(key(2).node_id()));
-    let next = Command::Acquire(ask_for(0, 5, 2, None));
+    let next = Command::Acquire(lease_request(0, 5, 2, None));
     let held = ledger.apply(14, next.clone()).answer;
     assert!(matches!(held, Answer::Refused(Refusal::Held { .. })));
     let lease = ledger.lease(fence).unwrap().clone();
@@ -246,7 +250,7 @@ fn what_a_removed_node_left_open_excludes_others_until_it_is_closed() {
 }
 
 #[test]
-fn those_removed_are_remembered_up_to_a_bound() {
+fn the_list_of_removed_nodes_is_bounded() {
     let mut ledger = cluster();
     for n in 0..limits::MAX_REMOVED as u64 {
         let mut seed = [9; 32];

@@ -54,16 +54,17 @@ fn store(by: u8, upstream: Upstream, signal: Signal) -> Command {
     )
 }
 
-/// Applies a command, checks that the state survives a snapshot, and returns whether it was news.
-fn is_news(ledger: &mut Ledger, command: Command) -> bool {
-    let news = done(ledger, 9, command).news;
+/// Applies a command, checks that the state survives a snapshot, and returns whether it emitted an
+/// event.
+fn emits_event(ledger: &mut Ledger, command: Command) -> bool {
+    let events = done(ledger, 9, command).news;
     let bytes = ledger.encode().unwrap();
     assert_eq!(Ledger::decode(&bytes).unwrap().encode().unwrap(), bytes);
-    news == [LedgerEvent::Signal(host(1))]
+    events == [LedgerEvent::Signal(host(1))]
 }
 
 #[test]
-fn repeated_and_reordered_alerts_are_not_news() {
+fn repeated_and_reordered_alerts_emit_no_event() {
     let mut ledger = cluster();
     for (by, at, state, expected) in [
         (0, 10, Firing, true),
@@ -75,7 +76,11 @@ fn repeated_and_reordered_alerts_are_not_news() {
         (1, 20, Resolved, true),
     ] {
         let command = store(by, Alertmanager, signal("a", at, state));
-        assert_eq!(is_news(&mut ledger, command), expected, "{at} {state:?}");
+        assert_eq!(
+            emits_event(&mut ledger, command),
+            expected,
+            "{at} {state:?}"
+        );
     }
 }
 
@@ -85,7 +90,7 @@ fn only_the_holder_stores_and_its_successor_has_its_cursor() {
     let event = |by, count| store(by, Kubernetes, signal("e", 0, Occurred(count)));
     refusal(&mut ledger, 9, event(0, 1));
     done(&mut ledger, 9, claim(0, 0));
-    assert!(is_news(&mut ledger, event(0, 1)));
+    assert!(emits_event(&mut ledger, event(0, 1)));
     // A renewal outdates the generation that another node saw.
     done(&mut ledger, 9, claim(0, 0));
     refusal(&mut ledger, 9, claim(1, 1));
@@ -93,8 +98,8 @@ fn only_the_holder_stores_and_its_successor_has_its_cursor() {
     refusal(&mut ledger, 9, event(0, 2));
     let reader = &ledger.feed(Kubernetes).unwrap().reader;
     assert_eq!(reader.cursor.as_deref(), Some("by 0"));
-    assert!(!is_news(&mut ledger, event(1, 1)));
-    assert!(is_news(&mut ledger, event(1, 2)));
+    assert!(!emits_event(&mut ledger, event(1, 1)));
+    assert!(emits_event(&mut ledger, event(1, 2)));
     done(&mut ledger, 9, remove(1, 0));
     assert_eq!(ledger.feed(Kubernetes).unwrap().signals["e"].host, None);
     done(&mut ledger, 9, claim(0, 0));
@@ -140,7 +145,7 @@ fn a_full_table_evicts_only_what_has_ended_and_counts_the_rest() {
 #[test]
 fn alerts_need_the_new_rules_and_a_known_token() {
     let alert = || store(0, Alertmanager, signal("a", 0, Firing));
-    assert_eq!(refusal(&mut founded(), 9, alert()), too_early());
+    assert_eq!(refusal(&mut founded(), 9, alert()), upgrade_required());
     let forged = Command::As(Box::new(Delegated::signed(alert(), &key(9), 0).unwrap()));
     let mut ledger = cluster();
     let answer = ledger.apply(9, forged).answer;

@@ -1,4 +1,4 @@
-//! A segment's bytes.
+//! The format of a segment file.
 //!
 //! ```text
 //! segment  = header frame* zero*
@@ -10,28 +10,28 @@
 //!          | 3 vote      = 3  term: u64  node: u64  is committed: u8
 //!          | 4 committed = 4  id
 //!          | 5 purged    = 5  id
-//!          | 6 truncated = 6  index: u64       entries from there on are gone
+//!          | 6 truncated = 6  index: u64       removes entries from this index
 //! id       = term: u64  node: u64  index: u64
 //! x?       = 0: u8 | 1: u8  x
 //! ```
 //!
-//! Numbers are little-endian, checksums are CRC-32 (IEEE 802.3). A frame's covers the segment's
-//! number, its own number, its length and its body. Frames are numbered through all segments, and
-//! one is written only once the one before is on the disk. So a frame that does not check is one
-//! that a crash cut short if nothing valid comes after it, and damage if something does.
+//! Numbers are little-endian, checksums are CRC-32 (IEEE 802.3). A frame's checksum covers the
+//! segment's number and the frame's number, length and body. Frames are numbered across segments,
+//! and each is written only after the previous one is durable. An invalid frame is therefore a torn
+//! write if no valid frame follows it, and corruption otherwise.
 
 use crate::store::wal_types::{WalId, WalVote};
 
 const MAGIC: &[u8; 8] = b"HALEWAL1";
 pub(super) const HEADER_BYTES: usize = 24;
 pub(super) const FRAME_HEAD_BYTES: usize = 16;
-/// Before an entry's payload.
+/// The size of an entry record without its payload.
 const ENTRY_HEAD_BYTES: usize = 1 + 24 + 8;
 
-/// What stands in a log, in the order in which it was said.
+/// A change to the log. Records are replayed in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Record<'a> {
-    /// All that earlier segments said of these three.
+    /// The metadata carried over from earlier segments.
     State(State),
     Entry(WalId, &'a [u8]),
     Vote(WalVote),
@@ -121,7 +121,7 @@ fn checksum(segment: u64, number: u64, body: &[u8]) -> u32 {
     crc.finalize()
 }
 
-/// Makes a frame of a buffer that has room for the head before the body.
+/// Fills in the header reserved at the start of the buffer, and pads the frame.
 pub(super) fn seal(segment: u64, number: u64, frame: &mut Vec<u8>) {
     let body = &frame[FRAME_HEAD_BYTES..];
     let crc = checksum(segment, number, body);
@@ -142,7 +142,7 @@ fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
     Some(u64::from_le_bytes(bytes.try_into().ok()?))
 }
 
-/// The frame that begins there: its number, and where its body is.
+/// Returns the number and body range of the valid frame at an offset.
 fn frame_at(bytes: &[u8], segment: u64, at: usize) -> Option<(u64, std::ops::Range<usize>)> {
     let len = u32_at(bytes, at)? as usize;
     let (crc, number) = (u32_at(bytes, at + 4)?, u64_at(bytes, at + 8)?);
@@ -151,26 +151,26 @@ fn frame_at(bytes: &[u8], segment: u64, at: usize) -> Option<(u64, std::ops::Ran
     is_valid.then_some((number, body))
 }
 
-/// What a segment's bytes hold.
+/// The result of scanning a segment.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Scan {
-    /// Where the bodies of the valid frames are.
+    /// The body ranges of the valid frames.
     pub(super) frames: Vec<std::ops::Range<usize>>,
     /// The number of the first frame.
     pub(super) first: Option<u64>,
-    /// Where what is valid ends.
+    /// The offset at which the valid data ends.
     pub(super) end: usize,
-    /// What comes after that is zeros.
+    /// Whether only zeros follow the valid data.
     pub(super) ends_clean: bool,
 }
 
-/// Frames further on than this are not looked for behind one that does not check.
+/// Limits the frame numbers considered when searching past an invalid frame.
 const MAX_FRAMES_AHEAD: u64 = 1 << 32;
 
-/// Reads the frames of a segment, of which the first has this number, if it is known.
+/// Scans a segment's frames. `first` is the expected number of the first one, if known.
 ///
 /// # Errors
-/// What is damaged: there is something valid behind something that is not.
+/// Fails if a frame is out of sequence, or a valid frame follows invalid data.
 pub(super) fn scan(bytes: &[u8], segment: u64, first: Option<u64>) -> Result<Scan, String> {
     let mut scan = Scan {
         frames: vec![],
@@ -199,13 +199,14 @@ pub(super) fn scan(bytes: &[u8], segment: u64, first: Option<u64>) -> Result<Sca
     if scan.ends_clean {
         return Ok(scan);
     }
-    let least = next.unwrap_or(0);
+    let min_number = next.unwrap_or(0);
     let mut at = from;
     while at + FRAME_HEAD_BYTES <= bytes.len() {
         let number = u64_at(bytes, at + 8).unwrap_or(0);
-        let may_be = number >= least && number - least < MAX_FRAMES_AHEAD;
-        // The one that should come next stands where the scan stopped, if anywhere.
-        if may_be && (at > scan.end || !has_header) && frame_at(bytes, segment, at).is_some() {
+        let is_plausible = number >= min_number && number - min_number < MAX_FRAMES_AHEAD;
+        // The offset at which the scan stopped is already known to be invalid.
+        if is_plausible && (at > scan.end || !has_header) && frame_at(bytes, segment, at).is_some()
+        {
             return Err(format!(
                 "corrupt data at byte {}, followed by a valid frame at byte {at}",
                 scan.end
@@ -216,29 +217,29 @@ pub(super) fn scan(bytes: &[u8], segment: u64, first: Option<u64>) -> Result<Sca
     Ok(scan)
 }
 
-/// Reads the records of a frame's body, each with where its payload, if it has one, begins.
+/// Parses a frame's body into records, each with the offset of its payload if it has one.
 ///
 /// # Errors
-/// What can't be read.
+/// Fails if a record is malformed.
 pub(super) fn records(body: &[u8]) -> Result<Vec<(Record<'_>, usize)>, String> {
     let mut reader = Reader { body, at: 0 };
     let mut found = vec![];
     while reader.at < body.len() {
-        let begins = reader.at;
+        let start = reader.at;
         let record = reader.record();
         let record =
-            record.ok_or_else(|| format!("invalid record at offset {begins} of a frame"))?;
+            record.ok_or_else(|| format!("invalid record at offset {start} of a frame"))?;
         let payload = match &record {
             Record::Entry(_, payload) => reader.at - payload.len(),
-            _ => begins,
+            _ => start,
         };
         found.push((record, payload));
     }
     Ok(found)
 }
 
-/// The payload's checksum stands right before it.
-pub(super) fn payload_is_whole(crc_and_payload: &[u8]) -> bool {
+/// Verifies a payload against the checksum that precedes it.
+pub(super) fn is_payload_valid(crc_and_payload: &[u8]) -> bool {
     let crc = u32_at(crc_and_payload, 0);
     crc_and_payload
         .get(4..)
@@ -287,7 +288,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// `None` if nothing can be read, `Some(None)` if there is none.
+    /// Reads an optional value. The outer `None` means malformed input.
     fn option<T>(&mut self, read: impl Fn(&mut Self) -> Option<T>) -> Option<Option<T>> {
         if self.flag()? {
             Some(Some(read(self)?))
@@ -306,12 +307,12 @@ impl<'a> Reader<'a> {
             2 => {
                 let id = self.id()?;
                 let len = u32_at(self.body, self.at)? as usize;
-                let begins = self.at + 8;
-                let payload = self.body.get(begins..begins.checked_add(len)?)?;
-                if !payload_is_whole(&self.body[self.at + 4..begins + len]) {
+                let start = self.at + 8;
+                let payload = self.body.get(start..start.checked_add(len)?)?;
+                if !is_payload_valid(&self.body[self.at + 4..start + len]) {
                     return None;
                 }
-                self.at = begins + len;
+                self.at = start + len;
                 Record::Entry(id, payload)
             }
             3 => Record::Vote(self.vote()?),
@@ -348,7 +349,7 @@ mod tests {
         bytes
     }
 
-    fn three() -> Vec<u8> {
+    fn three_frames() -> Vec<u8> {
         let vote = WalVote {
             term: 3,
             node: 7,
@@ -367,8 +368,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_put_is_read() {
-        let bytes = three();
+    fn records_round_trip() {
+        let bytes = three_frames();
         let scan = scan(&bytes, 5, Some(40)).unwrap();
         assert_eq!((scan.frames.len(), scan.end), (3, bytes.len()));
         let all: Vec<_> = scan
@@ -380,21 +381,21 @@ mod tests {
         assert_eq!(all[1].0, Record::Entry(id(9), b"nine"));
         let at = scan.frames[0].start + all[1].1;
         assert_eq!(&bytes[at..at + 4], b"nine");
-        assert!(payload_is_whole(&bytes[at - 4..at + 4]));
-        assert!(!payload_is_whole(&bytes[at - 4..at + 3]));
+        assert!(is_payload_valid(&bytes[at - 4..at + 4]));
+        assert!(!is_payload_valid(&bytes[at - 4..at + 3]));
         assert_eq!(all[4].0, Record::Truncated(9));
     }
 
     #[test]
-    fn a_last_frame_that_was_cut_short_is_dropped_and_any_other_is_damage() {
-        let whole = three();
+    fn a_torn_last_frame_is_dropped_and_other_damage_is_an_error() {
+        let whole = three_frames();
         let ends: Vec<_> = scan(&whole, 5, None).unwrap().frames;
         for at in 0..whole.len() {
             let mut bytes = whole.clone();
             bytes[at] ^= 0x55;
             let found = scan(&bytes, 5, Some(40));
             if at >= ends[1].end.next_multiple_of(8) {
-                // Behind the last frame's end is padding that nobody reads.
+                // The last frame is dropped, unless the damage is in its padding.
                 let found = found.unwrap();
                 assert!(found.frames.len() >= 2, "{at}");
                 continue;
@@ -414,8 +415,8 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_elsewhere_is_none() {
-        let bytes = three();
+    fn a_wrong_segment_or_frame_number_is_rejected() {
+        let bytes = three_frames();
         assert!(scan(&bytes, 6, None).unwrap().frames.is_empty());
         assert!(scan(&bytes, 5, Some(41)).is_err());
     }

@@ -1,47 +1,47 @@
-//! What is in the log and where.
+//! The in-memory index of the log's entries.
 
 use super::frame::{self, Record};
 use crate::store::wal_types::WalId;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// Payloads of the newest entries that stay in memory, for followers that lag a little.
+/// The size of the cache of recent payloads, which serves slightly lagging followers.
 const CACHE_BYTES: usize = 2 << 20;
 
-/// An entry.
+/// The location of an entry.
 pub(super) struct Slot {
     pub(super) id: WalId,
     pub(super) segment: u64,
-    /// Where in the segment its payload begins.
-    pub(super) at: u64,
+    /// The payload's offset in the segment.
+    pub(super) offset: u64,
     pub(super) len: u32,
-    /// The payload, as long as it is not written, and a while longer.
+    /// The payload, cached at least until it is written.
     pub(super) payload: Option<Arc<Vec<u8>>>,
 }
 
 #[derive(Default)]
 pub(super) struct Index {
-    pub(super) said: frame::State,
+    pub(super) metadata: frame::State,
     slots: VecDeque<Slot>,
-    /// How many of the oldest slots have no payload.
-    without: usize,
+    /// The number of leading slots without a cached payload.
+    uncached: usize,
     cached: usize,
-    /// The segments that are no longer written to, with their bytes.
+    /// The sizes of the closed segments.
     closed: BTreeMap<u64, u64>,
-    /// The highest index that a segment has, or had, an entry of.
+    /// The highest entry index ever written to each segment.
     highest: BTreeMap<u64, u64>,
 }
 
 impl Index {
     pub(super) fn last(&self) -> Option<WalId> {
-        self.slots.back().map(|s| s.id).or(self.said.purged)
+        self.slots.back().map(|s| s.id).or(self.metadata.purged)
     }
 
     pub(super) fn closed_bytes(&self) -> u64 {
         self.closed.values().sum()
     }
 
-    /// Whether an entry may come next.
+    /// Checks that an entry can be appended next.
     pub(super) fn follows(&self, id: &WalId) -> Result<(), String> {
         match self.last() {
             Some(last) if last.index.checked_add(1) != Some(id.index) || last.term > id.term => {
@@ -51,25 +51,25 @@ impl Index {
         }
     }
 
-    pub(super) fn push(&mut self, id: WalId, segment: u64, at: u64, payload: Vec<u8>) {
+    pub(super) fn push(&mut self, id: WalId, segment: u64, offset: u64, payload: Vec<u8>) {
         let slot = Slot {
             id,
             segment,
-            at,
+            offset,
             len: u32::try_from(payload.len()).unwrap_or(u32::MAX),
             payload: Some(Arc::new(payload)),
         };
         self.cached += slot.len as usize;
-        self.place(slot);
+        self.insert(slot);
     }
 
-    fn place(&mut self, slot: Slot) {
+    fn insert(&mut self, slot: Slot) {
         let highest = self.highest.entry(slot.segment).or_default();
         *highest = slot.id.index.max(*highest);
         self.slots.push_back(slot);
     }
 
-    /// How many slots have an index below this one.
+    /// Returns the number of slots below an index.
     fn below(&self, index: u64) -> usize {
         let Some(first) = self.slots.front() else {
             return 0;
@@ -86,52 +86,52 @@ impl Index {
         self.slots.range(from..to)
     }
 
-    /// Drops the entries from an index on, and says whether there were any.
+    /// Removes the entries at and after an index, and returns whether there were any.
     pub(super) fn truncate(&mut self, index: u64) -> bool {
         let keep = self.below(index);
-        let gone = self.slots.drain(keep..);
+        let removed = self.slots.drain(keep..);
         let (mut count, mut bytes) = (0, 0);
-        for slot in gone {
+        for slot in removed {
             count += 1;
             bytes += slot.payload.map_or(0, |p| p.len());
         }
         self.cached -= bytes;
-        self.without = self.without.min(self.slots.len());
+        self.uncached = self.uncached.min(self.slots.len());
         count > 0
     }
 
-    /// Drops the entries up to one, and says whether that is news.
+    /// Removes the entries up to `upto`, and returns whether the purged position advanced.
     pub(super) fn purge(&mut self, upto: WalId) -> bool {
         if self
-            .said
+            .metadata
             .purged
             .is_some_and(|purged| purged.index >= upto.index)
         {
             return false;
         }
-        self.said.purged = Some(upto);
-        let gone = self.below(upto.index.saturating_add(1));
-        let bytes = self.slots.drain(..gone);
+        self.metadata.purged = Some(upto);
+        let removed = self.below(upto.index.saturating_add(1));
+        let bytes = self.slots.drain(..removed);
         let bytes: usize = bytes.filter_map(|s| s.payload).map(|p| p.len()).sum();
         self.cached -= bytes;
-        self.without = self.without.saturating_sub(gone);
+        self.uncached = self.uncached.saturating_sub(removed);
         true
     }
 
-    /// The newest segment that is whole.
+    /// Returns the number of the newest closed segment.
     pub(super) fn newest_closed(&self) -> Option<u64> {
         self.closed.last_key_value().map(|(segment, _)| *segment)
     }
 
-    /// A segment is whole; the next one is written to.
+    /// Marks a segment as closed.
     pub(super) fn close(&mut self, segment: u64, bytes: u64) {
         self.closed.insert(segment, bytes);
     }
 
-    /// Takes the oldest segments, below one that the disk has, of which all entries are purged up to
-    /// an index.
+    /// Removes and returns the oldest segments that have no entry after `upto`. Only segments
+    /// before `below`, which must be durable, qualify.
     pub(super) fn take_purged(&mut self, upto: u64, below: u64) -> Vec<u64> {
-        let mut gone = vec![];
+        let mut removed = vec![];
         while let Some((segment, _)) = self.closed.first_key_value() {
             let segment = *segment;
             if segment >= below {
@@ -146,29 +146,29 @@ impl Index {
             }
             self.closed.remove(&segment);
             self.highest.remove(&segment);
-            gone.push(segment);
+            removed.push(segment);
         }
-        gone
+        removed
     }
 
-    /// Lets go of the oldest payloads, of what is written to before this place.
+    /// Evicts the oldest cached payloads that precede the written segment and offset.
     pub(super) fn shrink(&mut self, written: (u64, u64)) {
         while self.cached > CACHE_BYTES {
-            let Some(slot) = self.slots.get_mut(self.without) else {
+            let Some(slot) = self.slots.get_mut(self.uncached) else {
                 return;
             };
-            if (slot.segment, slot.at) >= written {
+            if (slot.segment, slot.offset) >= written {
                 return;
             }
             self.cached -= slot.payload.take().map_or(0, |p| p.len());
-            self.without += 1;
+            self.uncached += 1;
         }
     }
 
-    /// Applies what a segment says; `payload` is where in the segment a payload begins.
+    /// Replays a record. `payload` is the segment offset of its payload.
     ///
     /// # Errors
-    /// If it can't follow what was said before.
+    /// Fails if an entry is out of sequence.
     pub(super) fn replay(
         &mut self,
         record: &Record<'_>,
@@ -176,23 +176,23 @@ impl Index {
         payload: u64,
     ) -> Result<(), String> {
         match record {
-            Record::State(state) => self.said = *state,
+            Record::State(state) => self.metadata = *state,
             Record::Entry(id, bytes) => {
-                // The segments before the first that is left held what was purged.
+                // The first entry's predecessor may have been in a deleted segment.
                 if !self.slots.is_empty() {
                     self.follows(id)?;
                 }
-                self.place(Slot {
+                self.insert(Slot {
                     id: *id,
                     segment,
-                    at: payload,
+                    offset: payload,
                     len: u32::try_from(bytes.len()).unwrap_or(u32::MAX),
                     payload: None,
                 });
-                self.without = self.slots.len();
+                self.uncached = self.slots.len();
             }
-            Record::Vote(vote) => self.said.vote = Some(*vote),
-            Record::Committed(id) => self.said.committed = Some(*id),
+            Record::Vote(vote) => self.metadata.vote = Some(*vote),
+            Record::Committed(id) => self.metadata.committed = Some(*id),
             Record::Purged(id) => {
                 self.purge(*id);
             }
@@ -203,14 +203,14 @@ impl Index {
         Ok(())
     }
 
-    /// Whether what was replayed is a log without a gap.
-    pub(super) fn is_whole(&self) -> Result<(), String> {
-        let purged = self.said.purged;
+    /// Checks that the replayed entries start right after the purged position.
+    pub(super) fn check_contiguous(&self) -> Result<(), String> {
+        let purged = self.metadata.purged;
         let first = self.slots.front().map(|s| s.id);
-        let begins = purged.map_or(0, |p| p.index.saturating_add(1));
+        let expected = purged.map_or(0, |p| p.index.saturating_add(1));
         match first {
-            Some(first) if first.index != begins => Err(format!(
-                "the first entry is {}, expected {begins}",
+            Some(first) if first.index != expected => Err(format!(
+                "the first entry is {}, expected {expected}",
                 first.index
             )),
             _ => Ok(()),

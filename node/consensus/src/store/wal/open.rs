@@ -1,24 +1,24 @@
-//! Reading the log anew.
+//! Opens the log and replays its segments.
 
 use super::frame;
 use super::index::Index;
 use super::writer::{self, begin_segment, path};
-use super::{Next, Shared, State, Times};
-use crate::store::write_by;
+use super::{PendingFrame, Shared, State, SyncStats};
+use crate::store::write_via;
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex};
 
-/// Why a log can't be opened.
+/// The reason why a log cannot be opened.
 #[derive(Debug)]
 pub(in crate::store) enum OpenError {
-    /// Another process has it.
+    /// Another process holds the lock.
     InUse,
     /// The directory holds an unconverted log of a release before 0.5.0.
     OldFormat,
     Io(io::Error),
-    /// What is there was changed after it was written.
+    /// A segment is corrupt or missing.
     Damaged(PathBuf, String),
 }
 
@@ -28,7 +28,7 @@ impl From<io::Error> for OpenError {
     }
 }
 
-/// The segments in a directory, by number.
+/// Returns the sorted segment numbers in a directory.
 fn segments(dir: &Path) -> io::Result<Vec<u64>> {
     let mut found = vec![];
     for file in fs::read_dir(dir)? {
@@ -77,24 +77,24 @@ pub(super) fn open(dir: &Path) -> Result<(Shared, File), OpenError> {
     let (index, last, number) = read(dir)?;
     let mut state = State {
         index,
-        next: Next {
+        next: PendingFrame {
             segment: 0,
-            at: 0,
+            offset: 0,
             number,
             bytes: vec![0; frame::FRAME_HEAD_BYTES],
-            idle: 0,
-            waiting: vec![],
-            is_wanted: false,
+            empty_len: 0,
+            callbacks: vec![],
+            is_sync_requested: false,
         },
-        times: Times::default(),
+        times: SyncStats::default(),
         is_closing: false,
         failed: None,
         reading: None,
     };
-    let gone = state.index.said.purged.map(|p| p.index);
-    let gone = gone.map(|upto| state.index.take_purged(upto, last));
+    let purged = state.index.metadata.purged.map(|p| p.index);
+    let purged = purged.map(|upto| state.index.take_purged(upto, last));
     begin_segment(&mut state, last + 1);
-    writer::delete(dir, &mut gone.unwrap_or_default())?;
+    writer::delete(dir, &mut purged.unwrap_or_default())?;
     let shared = Shared {
         dir: dir.to_owned(),
         state: Mutex::new(state),
@@ -103,18 +103,18 @@ pub(super) fn open(dir: &Path) -> Result<(Shared, File), OpenError> {
     Ok((shared, lock))
 }
 
-/// What the segments say, the number of the last one, and that of the frame to come.
+/// Replays all segments. Returns the index, the last segment's number and the next frame's number.
 fn read(dir: &Path) -> Result<(Index, u64, u64), OpenError> {
     let mut index = Index::default();
     let numbers = segments(dir)?;
-    let (mut before, mut next) = (None, None);
+    let (mut previous, mut next) = (None, None);
     for segment in &numbers {
         let path = path(dir, *segment);
         let damaged = |what: String| OpenError::Damaged(path.clone(), what);
-        if before.is_some_and(|before| before + 1 != *segment) {
+        if previous.is_some_and(|previous| previous + 1 != *segment) {
             return Err(damaged("the previous segment is missing".to_owned()));
         }
-        before = Some(*segment);
+        previous = Some(*segment);
         let bytes = fs::read(&path)?;
         let scan = frame::scan(&bytes, *segment, next).map_err(damaged)?;
         let is_last = Some(segment) == numbers.last();
@@ -138,29 +138,28 @@ fn read(dir: &Path) -> Result<(Index, u64, u64), OpenError> {
             tracing::warn!(%path, at, "dropped an incomplete write from the end of the Raft log");
         }
         if is_last {
-            settle(dir, &path, &bytes[..scan.end], scan.frames.is_empty())?;
+            rewrite_last_segment(dir, &path, &bytes[..scan.end], scan.frames.is_empty())?;
         }
         if !scan.frames.is_empty() {
             index.close(*segment, scan.end as u64);
         }
     }
     if let Some(last) = numbers.last() {
-        let whole = index.is_whole();
-        whole.map_err(|what| OpenError::Damaged(path(dir, *last), what))?;
+        let result = index.check_contiguous();
+        result.map_err(|what| OpenError::Damaged(path(dir, *last), what))?;
     }
-    // A segment that a crash made void is gone, and its number free.
+    // A segment that a crash left empty was deleted, so its number is reused.
     let last = index.newest_closed().unwrap_or(0);
     Ok((index, last, next.unwrap_or(1)))
 }
 
-/// After a sync that failed, the kernel may show bytes that are not on the disk and never write
-/// them (the page is marked clean). So what a new start is about to trust, of the newest segment,
-/// is written to a new file and synced; what a crash cut short is left out.
-fn settle(dir: &Path, path: &Path, bytes: &[u8], is_void: bool) -> io::Result<()> {
-    if is_void {
+/// Copies the valid part of the newest segment to a new, synced file. After a failed sync, the
+/// kernel may mark pages clean and keep serving bytes that never reached the disk.
+fn rewrite_last_segment(dir: &Path, path: &Path, bytes: &[u8], is_empty: bool) -> io::Result<()> {
+    if is_empty {
         fs::remove_file(path)?;
     } else {
-        write_by(&dir.with_extension("new"), path, bytes)?;
+        write_via(&dir.with_extension("new"), path, bytes)?;
     }
     File::open(dir)?.sync_all()
 }

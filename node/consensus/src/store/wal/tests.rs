@@ -34,7 +34,7 @@ fn files(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn what_was_written_is_there_again() {
+fn entries_and_metadata_survive_a_reopen() {
     let dir = tempfile::tempdir().unwrap();
     let vote = WalVote {
         term: 4,
@@ -59,12 +59,12 @@ fn what_was_written_is_there_again() {
         assert_eq!(wal.committed(), Some(id(6)));
         assert_eq!((wal.purged(), wal.last()), (Some(id(2)), Some(id(7))));
     }
-    // Nothing was said: no file was made.
+    // Opening without writing creates no segment.
     assert_eq!(files(dir.path()).len(), 1);
 }
 
 #[test]
-fn an_entry_that_does_not_follow_is_refused() {
+fn an_out_of_sequence_entry_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let wal = Wal::open(dir.path()).unwrap();
     wal.append(vec![entry(0, 1)]).unwrap();
@@ -74,7 +74,7 @@ fn an_entry_that_does_not_follow_is_refused() {
 }
 
 #[test]
-fn purged_segments_go_and_the_rest_is_found_wherever_it_is() {
+fn purging_deletes_segments_and_keeps_later_entries() {
     let dir = tempfile::tempdir().unwrap();
     let wal = Wal::open(dir.path()).unwrap();
     for n in 0..48 {
@@ -97,7 +97,7 @@ fn purged_segments_go_and_the_rest_is_found_wherever_it_is() {
     drop(wal);
     let wal = Wal::open(dir.path()).unwrap();
     assert_eq!(indexes(&wal), (31..49).collect::<Vec<_>>());
-    // All of it purged, and beyond: what it says of itself stays.
+    // The metadata survives a purge beyond the last entry.
     wal.purge(id(100)).unwrap();
     wal.sync_and_wait().unwrap();
     drop(wal);
@@ -109,14 +109,14 @@ fn purged_segments_go_and_the_rest_is_found_wherever_it_is() {
 }
 
 #[test]
-fn a_segment_that_can_not_be_deleted_leaves_no_gap_behind_it() {
+fn a_failed_deletion_leaves_no_gap() {
     let dir = tempfile::tempdir().unwrap();
     let wal = Wal::open(dir.path()).unwrap();
     for n in 0..40 {
         wal.append(vec![entry(n, 1 << 20)]).unwrap();
         wal.sync_and_wait().unwrap();
     }
-    // A file that is not there can't be deleted.
+    // Moving the file away makes its deletion fail.
     let (second, aside) = (writer::path(dir.path(), 2), dir.path().join("aside"));
     fs::rename(&second, &aside).unwrap();
     for upto in [20, 35] {
@@ -130,7 +130,7 @@ fn a_segment_that_can_not_be_deleted_leaves_no_gap_behind_it() {
 }
 
 #[test]
-fn a_directory_is_open_once() {
+fn an_open_log_locks_its_directory() {
     let dir = tempfile::tempdir().unwrap();
     let wal = Wal::open(dir.path()).unwrap();
     assert!(matches!(Wal::open(dir.path()), Err(OpenError::InUse)));
@@ -140,7 +140,7 @@ fn a_directory_is_open_once() {
 }
 
 #[test]
-fn a_segment_that_is_missing_is_damage() {
+fn a_missing_segment_is_reported_as_damage() {
     let dir = tempfile::tempdir().unwrap();
     {
         let wal = Wal::open(dir.path()).unwrap();
@@ -163,7 +163,7 @@ fn a_segment_that_is_missing_is_damage() {
 }
 
 #[test]
-fn who_waits_when_the_disk_fails_is_told_and_nothing_is_taken_afterwards() {
+fn a_disk_failure_is_reported_and_rejects_later_writes() {
     let dir = tempfile::tempdir().unwrap();
     let log = dir.path().join("log");
     fs::create_dir(&log).unwrap();
@@ -184,7 +184,7 @@ enum Step {
     Vote(u64),
     Sync,
     Reopen,
-    /// A crash: of what was not synced, so many bytes of each hundred are there.
+    /// A crash that preserves this percentage of the unsynced bytes.
     Crash(usize),
 }
 
@@ -229,9 +229,9 @@ impl Model {
     }
 }
 
-/// The files as a crash might leave them: what was written since the last sync is there in part.
+/// Simulates a crash that preserves only part of the data written since the last sync.
 fn crash(dir: &Path, synced: &BTreeMap<PathBuf, Vec<u8>>, part: usize) {
-    // Nothing is deleted before what makes it superfluous is synced.
+    // A segment is deleted only after its purge record is synced.
     for (file, bytes) in synced {
         if !file.exists() {
             fs::write(file, bytes).unwrap();
@@ -255,8 +255,8 @@ fn crash(dir: &Path, synced: &BTreeMap<PathBuf, Vec<u8>>, part: usize) {
 fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     files(dir)
         .into_iter()
-        // Segments that are not needed any more go a moment after who waited was told, the oldest
-        // first: read from the newest on, what is found has no gap.
+        // Purged segments are deleted concurrently, oldest first. Reading the newest first avoids a
+        // gap.
         .rev()
         .filter_map(|f| Some((f.clone(), fs::read(f).ok()?)))
         .collect()
@@ -265,13 +265,12 @@ fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 60, ..ProptestConfig::default() })]
 
-    /// After a crash the log holds what was synced, and of what came later either a beginning or
-    /// nothing.
+    /// After a crash, the log holds all synced records and possibly a prefix of the later ones.
     #[test]
-    fn a_log_is_what_was_said_of_it(steps in steps()) {
+    fn the_log_matches_its_model_across_crashes(steps in steps()) {
         let dir = tempfile::tempdir().unwrap();
         let mut wal = Some(Wal::open(dir.path()).unwrap());
-        // All that the log may be after a crash: as synced, or as after each sync that was asked.
+        // A crash must leave one of these two states.
         let (mut model, mut synced) = (Model::default(), Model::default());
         let mut on_disk = contents(dir.path());
         for step in steps {
@@ -310,7 +309,7 @@ proptest! {
                     on_disk = contents(dir.path());
                 }
                 Step::Crash(part) => {
-                    // What waits goes as one frame, which is there whole or not at all.
+                    // The pending records form one frame, which is atomic.
                     log.sync_and_wait().unwrap();
                     log.close();
                     crash(dir.path(), &on_disk, part);

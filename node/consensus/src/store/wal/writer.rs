@@ -1,7 +1,7 @@
-//! The one who writes, and waits for the disk: a thread of the log's own.
+//! The thread that writes and syncs the log.
 
 use super::index::Slot;
-use super::{Callback, Next, Shared, State, TIMES_KEPT, frame};
+use super::{Callback, MAX_LATENCY_SAMPLES, PendingFrame, Shared, State, frame};
 use crate::store::locked;
 use rustix::fs::{FallocateFlags, fallocate};
 use std::fs::{self, File, OpenOptions};
@@ -12,26 +12,26 @@ use std::sync::{Arc, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
-/// A buffer larger than this is not kept.
+/// Larger buffers are not reused.
 const MAX_SPARE_BYTES: usize = 1 << 20;
 
 pub(super) fn path(dir: &Path, segment: u64) -> PathBuf {
     dir.join(format!("{segment:020}.wal"))
 }
 
-/// The frame that is next, taken to be written.
+/// A sealed frame that is ready to be written.
 struct Job {
     segment: u64,
-    at: u64,
-    /// Where in the segment it ends.
+    offset: u64,
+    /// The segment offset of the frame's end.
     end: u64,
     bytes: Vec<u8>,
-    waiting: Vec<Callback>,
-    /// What is purged once it is on the disk.
+    callbacks: Vec<Callback>,
+    /// The index up to which segments may be deleted once the frame is durable.
     purged: Option<u64>,
 }
 
-/// The segment that is written to.
+/// The active segment.
 struct Current {
     number: u64,
     file: File,
@@ -47,12 +47,12 @@ pub(super) fn start(shared: Arc<Shared>) -> io::Result<JoinHandle<()>> {
 fn run(shared: &Shared) {
     let mut current: Option<Current> = None;
     let mut spare = vec![];
-    // Segments to delete, oldest first: none before an older one, or the row would have a gap.
-    let mut gone = vec![];
+    // Segments must be deleted oldest first, or the sequence would have a gap.
+    let mut obsolete = vec![];
     while let Some(job) = next(shared, std::mem::take(&mut spare)) {
-        let began = Instant::now();
+        let started = Instant::now();
         let result = write(&shared.dir, &mut current, &job);
-        let took = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
+        let elapsed_us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
         {
             let mut state = locked(&shared.state);
             match &result {
@@ -60,32 +60,32 @@ fn run(shared: &Shared) {
                 Ok(()) => {
                     let times = &mut state.times;
                     times.count += 1;
-                    times.total_us += took;
-                    times.max_us = times.max_us.max(took);
+                    times.total_us += elapsed_us;
+                    times.max_us = times.max_us.max(elapsed_us);
                     times.written_bytes += job.bytes.len() as u64;
-                    times.newest.push_back(took);
-                    if times.newest.len() > TIMES_KEPT {
+                    times.newest.push_back(elapsed_us);
+                    if times.newest.len() > MAX_LATENCY_SAMPLES {
                         times.newest.pop_front();
                     }
                     state.index.shrink((job.segment, job.end));
                     if let Some(purged) = job.purged {
-                        gone.extend(state.index.take_purged(purged, job.segment));
+                        obsolete.extend(state.index.take_purged(purged, job.segment));
                     }
                 }
                 Err(e) => state.failed = Some((e.kind(), e.to_string())),
             }
         }
-        for waits in job.waiting {
-            waits(match &result {
+        for callback in job.callbacks {
+            callback(match &result {
                 Ok(()) => Ok(()),
                 Err(e) => Err(io::Error::new(e.kind(), e.to_string())),
             });
         }
         if result.is_err() {
-            return give_up(shared);
+            return fail_pending(shared);
         }
-        if let Err(e) = delete(&shared.dir, &mut gone) {
-            // They are in nobody's way, and go with the next, or when the log is opened next.
+        if let Err(e) = delete(&shared.dir, &mut obsolete) {
+            // The deletion is retried after the next write, or on the next open.
             tracing::warn!(error = %e, "failed to delete purged Raft log segments");
         }
         if job.bytes.capacity() <= MAX_SPARE_BYTES {
@@ -93,7 +93,7 @@ fn run(shared: &Shared) {
         }
     }
     if let Some(current) = current {
-        // What is reserved and unused is zeros, which the next start reads over.
+        // A failure is harmless, because replay skips the preallocated zeros.
         let _ = current
             .file
             .set_len(current.end)
@@ -101,12 +101,12 @@ fn run(shared: &Shared) {
     }
 }
 
-/// Waits for something to write, and takes it. `None` when the log was let go of.
+/// Waits for the next job. Returns `None` once the log is closed.
 fn next(shared: &Shared, mut spare: Vec<u8>) -> Option<Job> {
     let mut state = locked(&shared.state);
-    while !state.next.is_wanted {
+    while !state.next.is_sync_requested {
         if state.is_closing {
-            if !state.next.says_something() {
+            if !state.next.has_records() {
                 return None;
             }
             break;
@@ -121,55 +121,55 @@ fn next(shared: &Shared, mut spare: Vec<u8>) -> Option<Job> {
 }
 
 fn take(state: &mut State, mut spare: Vec<u8>) -> Job {
-    let purged = state.index.said.purged.map(|p| p.index);
-    let Next {
+    let purged = state.index.metadata.purged.map(|p| p.index);
+    let PendingFrame {
         segment,
-        at,
+        offset,
         number,
         ..
     } = state.next;
-    state.next.is_wanted = false;
-    let waiting = std::mem::take(&mut state.next.waiting);
+    state.next.is_sync_requested = false;
+    let callbacks = std::mem::take(&mut state.next.callbacks);
     let mut bytes = vec![];
-    if state.next.says_something() {
+    if state.next.has_records() {
         spare.resize(frame::FRAME_HEAD_BYTES, 0);
         bytes = std::mem::replace(&mut state.next.bytes, spare);
         frame::seal(segment, number, &mut bytes);
-        state.next.idle = frame::FRAME_HEAD_BYTES;
+        state.next.empty_len = frame::FRAME_HEAD_BYTES;
         state.next.number += 1;
-        state.next.at = at + bytes.len() as u64;
-        if state.next.at >= super::SEGMENT_BYTES {
-            state.index.close(segment, state.next.at);
+        state.next.offset = offset + bytes.len() as u64;
+        if state.next.offset >= super::SEGMENT_BYTES {
+            state.index.close(segment, state.next.offset);
             begin_segment(state, segment + 1);
         }
     }
     Job {
         segment,
-        at,
-        end: at + bytes.len() as u64,
+        offset,
+        end: offset + bytes.len() as u64,
         bytes,
-        waiting,
+        callbacks,
         purged,
     }
 }
 
-/// What is written next begins a segment; the first it says is what the earlier ones said.
+/// Starts a new segment, whose first record repeats the current metadata.
 pub(super) fn begin_segment(state: &mut State, segment: u64) {
     state.next.segment = segment;
-    state.next.at = frame::HEADER_BYTES as u64;
-    let said = state.index.said;
-    state.next.put(&frame::Record::State(said));
-    state.next.idle = state.next.bytes.len();
+    state.next.offset = frame::HEADER_BYTES as u64;
+    let metadata = state.index.metadata;
+    state.next.put(&frame::Record::State(metadata));
+    state.next.empty_len = state.next.bytes.len();
 }
 
 fn write(dir: &Path, current: &mut Option<Current>, job: &Job) -> io::Result<()> {
     if job.bytes.is_empty() {
-        // All that was said is on the disk: nobody is told of a frame before it is.
+        // All earlier frames are already durable.
         return Ok(());
     }
     match current {
         Some(current) if current.number == job.segment => {
-            current.file.write_all_at(&job.bytes, job.at)?;
+            current.file.write_all_at(&job.bytes, job.offset)?;
             current.file.sync_data()?;
             current.end = job.end;
         }
@@ -178,20 +178,20 @@ fn write(dir: &Path, current: &mut Option<Current>, job: &Job) -> io::Result<()>
     Ok(())
 }
 
-/// Makes a segment with its first frame.
+/// Creates a segment with its first frame.
 fn create(dir: &Path, job: &Job) -> io::Result<Current> {
     let file = OpenOptions::new()
         .write(true)
         .create_new(true)
         .open(path(dir, job.segment))?;
-    let room = super::SEGMENT_BYTES.max(job.end);
-    match fallocate(&file, FallocateFlags::empty(), 0, room) {
+    let size = super::SEGMENT_BYTES.max(job.end);
+    match fallocate(&file, FallocateFlags::empty(), 0, size) {
         Ok(()) => {}
-        // Without the room it works too, only slower; whether there is any, the write will tell.
+        // Preallocation is only an optimization. The write reports a full disk.
         Err(e) => tracing::debug!(error = %e, "failed to preallocate space for the Raft log"),
     }
     file.write_all_at(&frame::header(job.segment), 0)?;
-    file.write_all_at(&job.bytes, job.at)?;
+    file.write_all_at(&job.bytes, job.offset)?;
     file.sync_all()?;
     File::open(dir)?.sync_all()?;
     Ok(Current {
@@ -201,19 +201,19 @@ fn create(dir: &Path, job: &Job) -> io::Result<Current> {
     })
 }
 
-/// The disk failed: whoever asks from now on is told so.
-fn give_up(shared: &Shared) {
+/// Reports a disk failure to the remaining callbacks.
+fn fail_pending(shared: &Shared) {
     let mut state = locked(&shared.state);
-    let waiting = std::mem::take(&mut state.next.waiting);
+    let callbacks = std::mem::take(&mut state.next.callbacks);
     let failed = state.failed.clone();
     drop(state);
-    for waits in waiting {
+    for callback in callbacks {
         let failed = failed.as_ref().map(super::failure);
-        waits(failed.map_or(Ok(()), Err));
+        callback(failed.map_or(Ok(()), Err));
     }
 }
 
-/// Deletes segments, oldest first; what is left of them could not be deleted.
+/// Deletes segments, oldest first. On an error, the undeleted ones remain in `segments`.
 pub(super) fn delete(dir: &Path, segments: &mut Vec<u64>) -> io::Result<()> {
     if segments.is_empty() {
         return Ok(());
@@ -238,10 +238,10 @@ pub(super) fn payload(
             &mut reading.insert((slot.segment, file)).1
         }
     };
-    // The checksum stands before it.
+    // The checksum precedes the payload.
     let mut bytes = vec![0; slot.len as usize + 4];
-    file.read_exact_at(&mut bytes, slot.at - 4)?;
-    if !frame::payload_is_whole(&bytes) {
+    file.read_exact_at(&mut bytes, slot.offset - 4)?;
+    if !frame::is_payload_valid(&bytes) {
         let why = format!(
             "entry {} in {} is corrupt",
             slot.id.index,

@@ -1,4 +1,4 @@
-//! Nodes in one process, over a transport of channels.
+//! An in-process cluster with a mock transport.
 
 use super::*;
 use hale_consensus::{Lane, Peer, PeerTransport, Timeouts, TransportError};
@@ -9,13 +9,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, Weak};
 use tempfile::TempDir;
 
-/// Who can be reached. A node that is cut off neither asks nor is asked.
+/// The mock network. A partitioned node neither sends nor receives.
 #[derive(Default)]
 pub struct Net {
     nodes: Mutex<BTreeMap<NodeId, Weak<Consensus>>>,
     pub cut: Mutex<BTreeSet<NodeId>>,
-    /// Who hears what it is asked, and whose answers are lost.
-    pub unheard: Mutex<BTreeSet<NodeId>>,
+    /// The nodes that handle requests but whose responses are lost.
+    pub drops_responses: Mutex<BTreeSet<NodeId>>,
     pub requests: AtomicUsize,
 }
 
@@ -32,14 +32,14 @@ impl PeerTransport for Link {
         let (from, net) = (self.0, Arc::clone(&self.1));
         net.requests.fetch_add(1, Ordering::Relaxed);
         Box::pin(async move {
-            let gone = || TransportError::Unreachable {
+            let unreachable = || TransportError::Unreachable {
                 peer: to.node.short(),
                 why: "cut".into(),
             };
             {
                 let cut = net.cut.lock().unwrap();
                 if cut.contains(&from) || cut.contains(&to.node) {
-                    return Err(gone());
+                    return Err(unreachable());
                 }
             }
             let peer = net
@@ -48,22 +48,24 @@ impl PeerTransport for Link {
                 .unwrap()
                 .get(&to.node)
                 .and_then(Weak::upgrade);
-            let Some(peer) = peer else { return Err(gone()) };
-            // On a task of its own, as over a network: whoever asks may give up.
-            let answer = tokio::spawn(async move { peer.serve(from, &frame).await });
-            let answer = answer.await.map_err(|_| TransportError::TimedOut)?;
-            match net.unheard.lock().unwrap().contains(&to.node) {
+            let Some(peer) = peer else {
+                return Err(unreachable());
+            };
+            // A separate task keeps running if the caller gives up, as a remote handler would.
+            let response = tokio::spawn(async move { peer.serve(from, &frame).await });
+            let response = response.await.map_err(|_| TransportError::TimedOut)?;
+            match net.drops_responses.lock().unwrap().contains(&to.node) {
                 true => Err(TransportError::Lost {
                     peer: to.node.short(),
                     why: "cut meanwhile".into(),
                 }),
-                false => Ok(answer),
+                false => Ok(response),
             }
         })
     }
 }
 
-/// Nodes that found, join and vote.
+/// A cluster whose initial nodes are all voters.
 pub struct Cluster {
     pub dirs: Vec<TempDir>,
     pub net: Arc<Net>,
@@ -73,7 +75,7 @@ pub struct Cluster {
     timeouts: Timeouts,
 }
 
-fn patient() -> Timeouts {
+fn test_timeouts() -> Timeouts {
     Timeouts {
         write: Duration::from_secs(15),
         ..Timeouts::default()
@@ -87,7 +89,7 @@ impl Cluster {
     }
 
     pub async fn of(size: usize, snapshot_every: u64) -> Self {
-        Self::form(size, snapshot_every, false, patient()).await
+        Self::form(size, snapshot_every, false, test_timeouts()).await
     }
 
     pub async fn with_timeouts(size: usize, timeouts: Timeouts) -> Self {
@@ -96,7 +98,7 @@ impl Cluster {
 
     /// Returns a cluster whose leader collects checkpoints.
     pub async fn cosigning(size: usize, snapshot_every: u64) -> Self {
-        Self::form(size, snapshot_every, true, patient()).await
+        Self::form(size, snapshot_every, true, test_timeouts()).await
     }
 
     async fn form(size: usize, snapshot_every: u64, cosigns: bool, timeouts: Timeouts) -> Self {
@@ -162,7 +164,7 @@ impl Cluster {
         self.nodes[n] = Some(node);
     }
 
-    /// One more node, that nobody knows yet.
+    /// Starts another node, which is not a member yet.
     pub async fn add(&mut self) -> usize {
         self.dirs.push(tempfile::tempdir().unwrap());
         self.nodes.push(None);
@@ -175,7 +177,7 @@ impl Cluster {
         let node = self.nodes[n].take().unwrap();
         self.net.nodes.lock().unwrap().remove(&node.node());
         let mut node = node;
-        // Answers under way hold on to it for a moment.
+        // Requests in progress briefly hold a reference.
         let node = loop {
             match Arc::try_unwrap(node) {
                 Ok(node) => break node,
@@ -186,12 +188,12 @@ impl Cluster {
         node.stop().await;
     }
 
-    /// The node that leads, once there is one among those that run and are not cut off.
+    /// Waits for a leader among the running, connected nodes.
     pub async fn leader(&self) -> usize {
         let mut found = None;
         until("a leader", || {
             let cut = self.net.cut.lock().unwrap().clone();
-            // One that was just started may still take itself for the leader of an older term.
+            // A restarted node may still consider itself the leader of an older term.
             let term_of = |n: &Option<Arc<Consensus>>| {
                 let n = n.as_ref().filter(|n| !cut.contains(&n.node()))?;
                 let metrics = n.metrics();
@@ -208,7 +210,7 @@ impl Cluster {
         found.unwrap()
     }
 
-    pub async fn level(&self) {
+    pub async fn converge(&self) {
         until("all nodes applied the same", || {
             let tips: Vec<_> = self
                 .nodes

@@ -1,18 +1,17 @@
-//! What all parts of a running node share, and how Raft is started, watched, and started again
-//! after its disk failed.
+//! The state shared by all consensus tasks. Starts Raft, and restarts it after a disk failure.
 
 use crate::bulk_reads::PeerLimits;
 use crate::chain_store::ChainStore;
 use crate::checkpoints::Checkpoints;
 use crate::ledger::Ledger;
 use crate::mirror::Mirror;
-use crate::network::{Asker, Lines};
+use crate::network::{Network, RpcClient};
 use crate::proposer::Queue;
-use crate::removals::UnderWay;
+use crate::removals::PendingRemovals;
 use crate::role::RoleState;
 use crate::serve::Inbound;
 use crate::store::log::LogStore;
-use crate::store::machine::{LiveLedger, Machine, Teller};
+use crate::store::machine::{EventBus, LiveLedger, Machine};
 use crate::store::{StoreError, blocking, claim, locked};
 use crate::types::{Peer, Raft, RaftMetrics};
 use crate::{Config, ConsensusError};
@@ -26,14 +25,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-/// How often a node whose disk failed tries again.
-const RETRY: Duration = Duration::from_secs(1);
-/// How long the log's end may take to be applied after a restart.
-const CATCH_UP: Duration = Duration::from_secs(60);
-/// What happened and was not heard yet; who falls further behind is told so.
-const NEWS: usize = 4096;
-/// How long a measurement of the free space holds.
-const SPACE_HOLDS: Duration = Duration::from_millis(500);
+/// The delay between restart attempts after a disk failure.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
+/// The timeout for applying the log's tail after a restart.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
+/// The number of events by which a subscriber may fall behind before it gets a lag error.
+const EVENT_CAPACITY: usize = 4096;
+/// How long a measurement of free space is cached.
+const FREE_SPACE_TTL: Duration = Duration::from_millis(500);
 
 /// A Raft node and its stores.
 #[derive(Clone)]
@@ -48,40 +47,40 @@ pub(crate) struct Counters {
     pub(crate) packs: AtomicU64,
     pub(crate) commands: AtomicU64,
     pub(crate) restarts: AtomicU64,
-    /// What peers said and may not.
+    /// Peer messages rejected as unauthorized.
     pub(crate) refused: AtomicU64,
 }
 
-pub(crate) struct Shell {
+pub(crate) struct Context {
     pub(crate) config: Config,
     pub(crate) me: Peer,
     pub(crate) chain: Arc<dyn ChainStore>,
-    pub(crate) asker: Asker,
-    /// What this node's own log leads to.
+    pub(crate) client: RpcClient,
+    /// The state applied from the local Raft log.
     pub(crate) ledger: LiveLedger,
-    /// What others told, while this node is not of the group.
+    /// The replica used while this node is outside the Raft group.
     pub(crate) mirror: Mirror,
-    pub(crate) teller: Arc<Teller>,
+    pub(crate) event_bus: Arc<EventBus>,
     pub(crate) queue: Queue,
-    pub(crate) removals: UnderWay,
+    pub(crate) removals: PendingRemovals,
     pub(crate) inbound: Inbound,
     pub(crate) peer_limits: PeerLimits,
     pub(crate) counters: Counters,
     pub(crate) role: RoleState,
     pub(crate) checkpoints: Checkpoints,
     running: watch::Sender<Option<Running>>,
-    trouble: Mutex<String>,
-    /// The directory is this node's for as long as this is held.
+    last_error: Mutex<String>,
+    /// The exclusive lock on the data directory.
     lock: Mutex<Option<File>>,
     space: Mutex<Option<(Instant, u64)>>,
     stopping: AtomicBool,
 }
 
-impl Shell {
+impl Context {
     pub(crate) fn new(
         config: Config,
         chain: Arc<dyn ChainStore>,
-        asker: Asker,
+        client: RpcClient,
         queue: Queue,
         mirror: Mirror,
     ) -> Self {
@@ -93,33 +92,33 @@ impl Shell {
             config,
             me,
             chain,
-            asker,
+            client,
             ledger: LiveLedger::default(),
             mirror,
-            teller: Arc::new(Teller::new(NEWS)),
+            event_bus: Arc::new(EventBus::new(EVENT_CAPACITY)),
             role: RoleState::default(),
             checkpoints: Checkpoints::default(),
             queue,
-            removals: UnderWay::default(),
+            removals: PendingRemovals::default(),
             inbound: Inbound::default(),
             peer_limits: PeerLimits::default(),
             counters: Counters::default(),
             running: watch::Sender::new(None),
-            trouble: Mutex::default(),
+            last_error: Mutex::default(),
             lock: Mutex::default(),
             space: Mutex::default(),
             stopping: AtomicBool::new(false),
         }
     }
 
-    /// The Raft node, or why there is none.
+    /// Returns the Raft instance, or the reason why it is not running.
     pub(crate) fn running(&self) -> Result<Running, LedgerError> {
         if self.stopping.load(Ordering::Relaxed) {
             return Err(LedgerError::Stopping);
         }
         match self.running.borrow().clone() {
             Some(running) => Ok(running),
-            None => Err(LedgerError::Storage(locked(&self.trouble).clone())),
+            None => Err(LedgerError::Storage(locked(&self.last_error).clone())),
         }
     }
 
@@ -127,7 +126,7 @@ impl Shell {
         self.stopping.load(Ordering::Relaxed)
     }
 
-    /// The ledger as this node knows it best: by its own log, or as it was told.
+    /// Returns the newer of the locally applied state and the replica.
     pub(crate) fn view(&self) -> RwLockReadGuard<'_, Ledger> {
         if self.mirror.ledger.applied() > self.ledger.applied() {
             self.mirror.ledger.read()
@@ -136,12 +135,12 @@ impl Shell {
         }
     }
 
-    /// The log index that [`Shell::view`] shows.
+    /// Returns the log index that [`Context::view`] shows.
     pub(crate) fn applied(&self) -> u64 {
         self.mirror.ledger.applied().max(self.ledger.applied())
     }
 
-    /// Whether this node belongs to a cluster.
+    /// Returns whether this node belongs to a cluster.
     pub(crate) fn is_founded(&self) -> bool {
         self.view().roster().next().is_some()
     }
@@ -150,13 +149,13 @@ impl Shell {
         self.running.subscribe()
     }
 
-    /// Whether the disk has the room that is kept free for the log. A write that would fill the
-    /// disk is refused before Raft sees it, so that there is nothing to recover from.
-    pub(crate) fn has_room(&self) -> Result<(), LedgerError> {
+    /// Checks that the disk's reserve is free. Refusing a write before it reaches Raft avoids a
+    /// storage failure and the restart that follows.
+    pub(crate) fn check_free_space(&self) -> Result<(), LedgerError> {
         let reserve = self.config.reserve_bytes;
         let mut space = locked(&self.space);
         let free = match *space {
-            Some((at, free)) if at.elapsed() < SPACE_HOLDS => free,
+            Some((at, free)) if at.elapsed() < FREE_SPACE_TTL => free,
             _ => {
                 let free = free_bytes(&self.config.dir).unwrap_or(u64::MAX);
                 *space = Some((Instant::now(), free));
@@ -191,17 +190,17 @@ impl Shell {
 
     async fn open_with(&self, log: &LogStore) -> Result<Running, ConsensusError> {
         let (ledger, chain) = (self.ledger.clone(), Arc::clone(&self.chain));
-        let teller = Arc::clone(&self.teller);
-        let machine = blocking(|| Machine::open(&self.config.dir, ledger, chain, teller))?;
+        let event_bus = Arc::clone(&self.event_bus);
+        let machine = blocking(|| Machine::open(&self.config.dir, ledger, chain, event_bus))?;
         let ready = async {
-            machine.fits_log(log)?;
+            machine.check_log(log)?;
             let ends_at = log.last().map(|id| id.index);
             let config = Arc::new(self.config.raft()?);
             let raft = Raft::new(
                 self.me.node.raft_id(),
                 config,
-                Lines::new(
-                    self.asker.clone(),
+                Network::new(
+                    self.client.clone(),
                     log.syncs().clone(),
                     self.config.timeouts.heartbeat,
                 ),
@@ -228,26 +227,26 @@ impl Shell {
         ready
     }
 
-    /// A group of one knows that all of its log is committed: it is applied before anyone is
-    /// served, and must lead to the very chain that is there.
+    /// Applies a sole voter's whole log, all of which is committed, before requests are served. The
+    /// result must match the stored audit log.
     async fn catch_up(
         &self,
         running: &Running,
         ends_at: Option<u64>,
     ) -> Result<(), ConsensusError> {
         let me = self.me.node.raft_id();
-        let alone = running.raft.with_raft_state(move |state| {
+        let is_sole_voter = running.raft.with_raft_state(move |state| {
             let group = state.membership_state.effective();
             group.voter_ids().eq([me])
         });
-        let alone = alone
+        let is_sole_voter = is_sole_voter
             .await
             .map_err(|e| ConsensusError::Raft(e.to_string()))?;
         let mut metrics = running.raft.metrics();
-        if !alone {
+        if !is_sole_voter {
             return Ok(());
         }
-        // A candidate of its own is elected at once; nobody else could be.
+        // A sole voter wins its election immediately.
         if running.raft.metrics().borrow().current_leader.is_none() {
             let elected = running.raft.trigger().elect().await;
             elected.map_err(|e| ConsensusError::Raft(e.to_string()))?;
@@ -266,10 +265,12 @@ impl Shell {
                 }
             }
         };
-        timeout(CATCH_UP, applied).await.map_err(|_| {
-            ConsensusError::Raft(format!("the log was not applied within {CATCH_UP:?}"))
+        timeout(CATCH_UP_TIMEOUT, applied).await.map_err(|_| {
+            ConsensusError::Raft(format!(
+                "the log was not applied within {CATCH_UP_TIMEOUT:?}"
+            ))
         })??;
-        Ok(running.machine.chain_is_whole()?)
+        Ok(running.machine.check_chain_head()?)
     }
 
     pub(crate) fn set_running(&self, running: Running) {
@@ -278,7 +279,7 @@ impl Shell {
 
     async fn close(&self, running: &Running) {
         let _ = running.raft.shutdown().await;
-        // A disk that hangs must not keep the port's thread.
+        // A stalled disk must not block the transport's thread.
         if let Err(error) = blocking(|| running.machine.close()) {
             tracing::warn!(%error, "failed to store the applied state; it will be rebuilt from the Raft log");
         }
@@ -295,7 +296,7 @@ impl Shell {
         *locked(&self.lock) = None;
     }
 
-    /// Waits for Raft to fail, and starts it again until the disk takes it.
+    /// Waits for Raft to fail, and retries its start until the disk works again.
     pub(crate) async fn supervise(self: Arc<Self>) {
         loop {
             let Some(running) = self.running.borrow().clone() else {
@@ -308,7 +309,7 @@ impl Shell {
                 return;
             }
             tracing::error!(why, "Raft stopped after a disk failure; retrying");
-            *locked(&self.trouble) = why;
+            *locked(&self.last_error) = why;
             self.running.send_replace(None);
             self.close(&running).await;
             drop(running);
@@ -320,11 +321,11 @@ impl Shell {
 
     async fn reopen(&self) -> bool {
         loop {
-            tokio::time::sleep(RETRY).await;
+            tokio::time::sleep(RESTART_DELAY).await;
             if self.stopping.load(Ordering::Relaxed) {
                 return false;
             }
-            if self.has_room().is_err() {
+            if self.check_free_space().is_err() {
                 continue;
             }
             match self.open().await {
@@ -336,20 +337,20 @@ impl Shell {
                 }
                 Err(error) => {
                     tracing::error!(%error, "failed to restart Raft; will retry");
-                    *locked(&self.trouble) = error.to_string();
+                    *locked(&self.last_error) = error.to_string();
                 }
             }
         }
     }
 }
 
-/// Why Raft ended; nothing if it was told to.
+/// Waits for Raft to stop, and returns the cause unless it was a regular shutdown.
 async fn failure(running: &Running) -> Option<String> {
     // Unlike the full metrics, these do not change with every heartbeat. Raft closes them when it ends.
     let mut server = running.raft.server_metrics();
     tokio::select! {
         _ = server.wait_for(|_| false) => {}
-        // Raft may have nothing to write, and so not know yet.
+        // Raft notices a disk failure only on its next write.
         why = running.log.syncs().failed() => return Some(why),
     }
     let state = running.raft.metrics().borrow().running_state.clone();
