@@ -6,6 +6,8 @@
 //! therefore never ahead of the audit log, and the Raft log is never purged past it. After a crash,
 //! replaying the Raft log's tail reproduces the same entries.
 
+pub(crate) mod event_bus;
+pub(crate) mod live_ledger;
 pub(crate) mod log;
 pub(crate) mod machine;
 pub(crate) mod sled_dir;

@@ -1,12 +1,17 @@
 //! Implements openraft's state machine: applies commands to the ledger, appends to the audit log,
 //! and stores the state at checkpoints.
 
+mod snapshots;
+
+use self::snapshots::Builder;
+use super::event_bus::EventBus;
+use super::live_ledger::LiveLedger;
 use super::log::LogStore;
 use super::snapshot::SnapshotFile;
 use super::state::{Progress, StateStore};
 use super::{StoreError, blocking, fatal, locked};
 use crate::chain_store::ChainStore;
-use crate::ledger::{Ledger, LedgerEvent, RULES, StateError};
+use crate::ledger::{Ledger, RULES, StateError};
 use crate::network::LedgerUpdate;
 use crate::recent::RecentBatches;
 use crate::types::{LogEntry, LogId, Membership, SnapshotMeta, StorageError, Types};
@@ -14,13 +19,10 @@ use hale_audit::log::Summary;
 use hale_model::chain::Entry;
 use hale_model::ledger::{Answer, Command, Signed};
 use openraft::storage::{RaftStateMachine, Snapshot};
-use openraft::{
-    EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder, StoredMembership,
-};
+use openraft::{EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, StoredMembership};
 use std::io::{self, Cursor};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use tokio::sync::{broadcast, watch};
+use std::sync::{Arc, Mutex};
 
 /// The number of log entries between checkpoints, which bounds the replay after a crash.
 const CHECKPOINT_ENTRIES: usize = 1024;
@@ -29,101 +31,6 @@ const VERIFY_BATCH_ENTRIES: usize = 8;
 
 /// Applying this many commands is faster than moving other tasks off the thread.
 const MAX_INLINE_COMMANDS: usize = 32;
-
-/// The in-memory ledger that the whole node reads. Clones share it.
-#[derive(Clone)]
-pub(crate) struct LiveLedger {
-    ledger: Arc<RwLock<Ledger>>,
-    /// The last applied log index.
-    applied: Arc<watch::Sender<u64>>,
-}
-
-impl Default for LiveLedger {
-    fn default() -> Self {
-        Self {
-            ledger: Arc::default(),
-            applied: Arc::new(watch::Sender::new(0)),
-        }
-    }
-}
-
-impl LiveLedger {
-    pub(crate) fn read(&self) -> RwLockReadGuard<'_, Ledger> {
-        self.ledger.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn write(&self) -> RwLockWriteGuard<'_, Ledger> {
-        self.ledger.write().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns the last applied log index.
-    pub(crate) fn applied(&self) -> u64 {
-        *self.applied.borrow()
-    }
-
-    pub(crate) fn watch_applied(&self) -> watch::Receiver<u64> {
-        self.applied.subscribe()
-    }
-
-    pub(crate) fn set_applied(&self, index: u64) {
-        self.applied.send_replace(index);
-    }
-}
-
-/// Broadcasts ledger events at most once per log index, even if the log is replayed or an index
-/// arrives through both Raft and the mirror.
-pub(crate) struct EventBus {
-    events: broadcast::Sender<LedgerEvent>,
-    published: Mutex<u64>,
-    /// Every event from the local log, including repeats. The leader's expiry timers need them.
-    own: broadcast::Sender<LedgerEvent>,
-}
-
-impl EventBus {
-    /// Creates a bus that buffers `capacity` events for slow subscribers.
-    pub(crate) fn new(capacity: usize) -> Self {
-        Self {
-            events: broadcast::Sender::new(capacity),
-            published: Mutex::new(0),
-            own: broadcast::Sender::new(capacity),
-        }
-    }
-
-    /// Publishes the events of an entry in the local log.
-    fn applied(&self, index: u64, events: Vec<LedgerEvent>) {
-        for event in &events {
-            let _ = self.own.send(event.clone());
-        }
-        self.publish(index, events);
-    }
-
-    pub(crate) fn subscribe_own(&self) -> broadcast::Receiver<LedgerEvent> {
-        self.own.subscribe()
-    }
-
-    /// Publishes the events of a log index, unless it was already published.
-    pub(crate) fn publish(&self, index: u64, events: Vec<LedgerEvent>) {
-        let mut published = locked(&self.published);
-        if index <= *published {
-            return;
-        }
-        *published = index;
-        for event in events {
-            // Sending fails only if there is no subscriber.
-            let _ = self.events.send(event);
-        }
-    }
-
-    /// Announces a replaced state, and resumes publishing after its index, which may be lower.
-    pub(crate) fn replaced(&self, index: u64) {
-        *locked(&self.published) = index;
-        let _ = self.events.send(LedgerEvent::Replaced);
-    }
-
-    pub(crate) fn subscribe(&self) -> broadcast::Receiver<LedgerEvent> {
-        self.events.subscribe()
-    }
-}
 
 /// The state machine. Clones share it.
 #[derive(Clone)]
@@ -348,36 +255,6 @@ impl Machine {
         }
     }
 
-    fn install(&self, meta: &SnapshotMeta, bytes: &[u8]) -> io::Result<()> {
-        let mut ledger = Ledger::decode(bytes)?;
-        let tip = ledger.tip();
-        if self.chain.len() < tip.entries {
-            let (stored, wanted) = (self.chain.len(), tip.entries);
-            return Err(io::Error::other(format!(
-                "the audit log has {stored} of the {wanted} entries that the snapshot requires"
-            )));
-        }
-        check_chain(&self.dir, &ledger, self.chain.as_ref()).map_err(io::Error::other)?;
-        self.chain.sync()?;
-        let mut inner = locked(&self.inner);
-        let progress = Progress {
-            last: meta.last_log_id,
-            membership: meta.last_membership.clone(),
-        };
-        let Some(state) = &inner.state else {
-            return Err(io::Error::other("the ledger state is closed"));
-        };
-        state.replace(ledger.take_all()?, &progress)?;
-        let applied = progress.last.map_or(0, |id| id.index);
-        inner.progress = progress;
-        inner.since_checkpoint = 0;
-        inner.recent = RecentBatches::after(applied);
-        *self.ledger.write() = ledger;
-        self.ledger.set_applied(applied);
-        self.event_bus.applied(applied, vec![LedgerEvent::Replaced]);
-        self.snapshot.write(meta, bytes)
-    }
-
     /// Returns the applied index and the encoded state.
     pub(crate) fn state_now(&self) -> Result<(u64, Vec<u8>), StateError> {
         let inner = locked(&self.inner);
@@ -480,26 +357,8 @@ impl RaftStateMachine<Types> for Machine {
         self.apply_all(entries, &mut inner).map_err(|e| *e)
     }
 
-    /// Captures the current state. It is stored first, because the snapshot lets the log be purged.
     async fn get_snapshot_builder(&mut self) -> Builder {
-        let mut inner = locked(&self.inner);
-        let state = blocking(|| {
-            self.checkpoint(&mut inner)
-                .and_then(|()| self.ledger.read().encode().map_err(io::Error::from))
-        });
-        let meta = SnapshotMeta {
-            last_log_id: inner.progress.last,
-            last_membership: inner.progress.membership.clone(),
-            snapshot_id: inner
-                .progress
-                .last
-                .map_or_else(|| "empty".into(), |l| l.to_string()),
-        };
-        Builder {
-            meta,
-            state,
-            file: self.snapshot.clone(),
-        }
+        self.capture()
     }
 
     async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, StorageError> {
@@ -534,28 +393,5 @@ impl RaftStateMachine<Types> for Machine {
             snapshot: Box::new(Cursor::new(state)),
         };
         Ok(found.map(snapshot))
-    }
-}
-
-/// Writes a captured snapshot while the state machine continues.
-pub(crate) struct Builder {
-    meta: SnapshotMeta,
-    state: io::Result<Vec<u8>>,
-    file: SnapshotFile,
-}
-
-impl RaftSnapshotBuilder<Types> for Builder {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, StorageError> {
-        let failed = |e| {
-            let subject = ErrorSubject::Snapshot(Some(self.meta.signature()));
-            fatal(subject, ErrorVerb::Write, e)
-        };
-        let taken = std::mem::replace(&mut self.state, Ok(vec![]));
-        let state = taken.map_err(failed)?;
-        blocking(|| self.file.write(&self.meta, &state)).map_err(failed)?;
-        Ok(Snapshot {
-            meta: self.meta.clone(),
-            snapshot: Box::new(Cursor::new(state)),
-        })
     }
 }

@@ -1,8 +1,10 @@
 //! Tests the store with openraft's suite and with log files from before 0.5.0.
 
 use super::StoreError;
+use super::event_bus::EventBus;
+use super::live_ledger::LiveLedger;
 use super::log::LogStore;
-use super::machine::{EventBus, LiveLedger, Machine};
+use super::machine::Machine;
 use super::wal::Wal;
 use super::wal_types::WalId;
 use crate::chain_store::tests::InMemory;
