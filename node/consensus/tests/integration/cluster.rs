@@ -1,8 +1,8 @@
 //! Elections, failures, partitions and catch-up in an in-process cluster.
 
-use crate::support::cluster::Cluster;
+use crate::support::cluster::{Cluster, test_timeouts};
 use crate::support::*;
-use hale_consensus::{Consensus, Peer, Timeouts};
+use hale_consensus::{Consensus, Peer};
 use hale_model::NodeId;
 use hale_model::ledger::{Acquire, Answer, Budget, BudgetLimit, Command, EntryKind, LedgerError};
 use std::sync::Arc;
@@ -30,15 +30,10 @@ async fn failover_loses_no_acknowledged_write() {
             "a read sees what was acknowledged"
         );
         cluster.kill(leader).await;
-        let killed = std::time::Instant::now();
         let survivor = cluster.leader().await;
         assert_ne!(survivor, leader);
         let what = format!("after {round}");
         records.push(written(&cluster.node(survivor), append(survivor as u8, &what)).await);
-        eprintln!(
-            "written again {:?} after the leader was killed",
-            killed.elapsed()
-        );
         cluster.start(leader).await;
     }
     cluster.converge().await;
@@ -282,7 +277,12 @@ async fn a_non_voter_can_neither_lead_nor_depose_the_leader() {
             let now = cluster.node(leader).metrics();
             assert_eq!((now.term, now.leads), (before.term, true));
             cluster.isolate(leader);
-            tokio::time::sleep(Timeouts::default().election_max).await;
+            let voter = cluster.node((leader + 1) % 3);
+            until("the leader's lease ends", || {
+                voter.age() >= Some(test_timeouts().election_max)
+                    || voter.metrics().term > before.term
+            })
+            .await;
         }
     }
     let next = cluster.leader().await;
@@ -362,9 +362,7 @@ async fn a_voter_that_missed_a_membership_change_follows_the_new_leader() {
     // Without node 0, the quorum needs node 2.
     cluster.kill(0).await;
     cluster.net.cut.lock().unwrap().clear();
-    let started = std::time::Instant::now();
     written(&cluster.node(3), append(3, "with the two of them")).await;
-    eprintln!("followed after {:?}", started.elapsed());
     until("node 2 knows the change", || {
         cluster.node(2).group().votes(&id(3))
     })
@@ -381,17 +379,18 @@ async fn concurrent_polls_are_limited_per_peer() {
     })
     .await;
     let (member, after) = (key(9).node_id(), node.metrics().applied);
-    let request = |of: NodeId| {
-        let (node, frame) = (cluster.node(0), frame(&Forged::Follow(after, 2_000)));
-        tokio::spawn(async move { node.serve(of, &frame).await.len() })
+    let request = |from: NodeId, wait_ms| {
+        let (node, frame) = (cluster.node(0), frame(&Forged::Follow(after, wait_ms)));
+        tokio::spawn(async move { node.serve(from, &frame).await.len() })
     };
-    let pending: Vec<_> = (0..10).map(|_| request(member)).collect();
+    let pending: Vec<_> = (0..10).map(|_| request(member, 30_000)).collect();
     until("some are refused", || node.metrics().refused == 6).await;
     // The limit is per peer, and completed polls release it.
-    assert!(request(key(8).node_id()).await.unwrap() > 0);
+    assert!(request(key(8).node_id(), 0).await.unwrap() > 0);
+    written(&node, append(0, "ends the polls")).await;
     for one in pending {
         assert!(one.await.unwrap() > 0);
     }
-    assert!(request(member).await.unwrap() > 0);
+    assert!(request(member, 0).await.unwrap() > 0);
     assert_eq!(node.metrics().refused, 6);
 }

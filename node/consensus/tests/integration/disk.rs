@@ -48,7 +48,6 @@ async fn start(disk: &SmallDisk, reserve_bytes: u64) -> Consensus {
     let chain = Arc::new(chain(disk.path()));
     let mut config = config(disk.path(), 0);
     config.reserve_bytes = reserve_bytes;
-    config.timeouts.write = Duration::from_secs(2);
     Consensus::start(config, chain, Arc::new(NoPeers))
         .await
         .unwrap()

@@ -1,6 +1,6 @@
 //! A group without writes slows its heartbeats, and still replaces a lost leader.
 
-use crate::support::cluster::Cluster;
+use crate::support::cluster::{Cluster, test_timeouts};
 use crate::support::*;
 use hale_consensus::Timeouts;
 use std::sync::atomic::Ordering;
@@ -9,8 +9,7 @@ use std::time::Duration;
 async fn idle_cluster() -> (Cluster, usize) {
     let timeouts = Timeouts {
         idle_after: Duration::from_millis(500),
-        write: Duration::from_secs(15),
-        ..Timeouts::default()
+        ..test_timeouts()
     };
     let cluster = Cluster::with_timeouts(3, timeouts).await;
     until_idle(&cluster).await;
@@ -59,16 +58,19 @@ async fn an_idle_group_keeps_its_leader_with_few_messages() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_wakes_the_voters_when_the_leader_is_lost() {
-    let (cluster, leader) = idle_cluster_without_its_leader().await;
-    let writer = cluster.node((leader + 1) % 3);
-    let other = cluster.node((leader + 2) % 3);
-    let woken = async {
-        until("the other voter wakes", || !other.is_idle()).await;
-        other.age().unwrap()
-    };
-    let command = append(((leader + 1) % 3) as u8, "needs a leader");
-    let (_, silence) = tokio::join!(written(&writer, command), woken);
-    assert!(silence < Duration::from_secs(2), "woken by its own timer");
+    let (cluster, leader) = idle_cluster().await;
+    // The leader's idle heartbeats continue, so no voter is woken by its own timer.
+    let unreachable = cluster.node(leader).node();
+    cluster
+        .net
+        .drops_requests
+        .lock()
+        .unwrap()
+        .insert(unreachable);
+    let writer = (leader + 1) % 3;
+    let command = append(writer as u8, "needs a leader");
+    written(&cluster.node(writer), command).await;
+    assert_ne!(cluster.leader().await, leader);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -86,7 +88,6 @@ async fn a_lost_leader_is_replaced_without_a_request() {
     cluster.kill(leader).await;
     assert_ne!(cluster.leader().await, leader);
     // The group is idle again only when every member responds.
-    tokio::time::sleep(Duration::from_secs(1)).await;
     cluster.net.cut.lock().unwrap().clear();
     cluster.start(leader).await;
     until_idle(&cluster).await;

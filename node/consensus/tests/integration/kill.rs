@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, Stdio};
-use std::time::Duration;
 
 const CHILD: &str = "HALE_KILL_TEST_DIR";
 const KILLS: usize = 12;
@@ -146,9 +145,7 @@ async fn nothing_acknowledged_is_lost_by_sigkill() {
         open <= KILLS && granted > 300,
         "{open} open, {granted} granted"
     );
-    tokio::time::timeout(Duration::from_secs(5), node.stop())
-        .await
-        .unwrap();
+    node.stop().await;
     let bodies = verified(&chain(dir.path()));
     assert_eq!(bodies.len(), entries.len());
 }

@@ -3,7 +3,7 @@
 use crate::support::{acquire, key, node, signed, until, written};
 use hale_audit::{enrolment, removal};
 use hale_consensus::{Consensus, LedgerEvent, ledger};
-use hale_model::ledger::{Answer, Command, EntryKind, Refusal};
+use hale_model::ledger::{Answer, Command, EntryKind};
 use hale_model::{Digest, HostName, Timestamp, TokenId};
 use std::time::{Duration, Instant};
 use tempfile::tempdir;
@@ -73,17 +73,15 @@ async fn a_queue_position_expires_without_retries() {
         node.read_stale(|l| l.rules() == ledger::RULES)
     })
     .await;
+    let (mut events, queued_at) = (node.subscribe(), Instant::now());
     for run in ["exe_1", "exe_2"] {
-        let request = Command::Acquire(acquire(0, "s", run));
-        node.propose(request).await.unwrap();
+        let mut request = acquire(0, "s", run);
+        request.ttl_ms = 600_000;
+        node.propose(Command::Acquire(request)).await.unwrap();
     }
-    let queued_at = Instant::now();
-    assert_eq!(node.read_stale(|l| l.waiting().count()), 1);
-    until("an empty queue", || {
-        node.read_stale(|l| l.waiting().next().is_none())
-    })
-    .await;
-    assert!(queued_at.elapsed() >= ledger::limits::WAIT_TTL - Duration::from_millis(100));
+    while !matches!(events.recv().await.unwrap(), LedgerEvent::WaitEnded(_)) {}
+    assert_eq!(node.read_stale(|l| l.waiting().count()), 0);
+    assert!(queued_at.elapsed() >= ledger::limits::WAIT_TTL);
     node.stop().await;
 }
 
@@ -113,20 +111,21 @@ async fn the_leader_closes_an_orphaned_grant_after_its_ttl() {
     )
     .await;
     let next = Command::Acquire(acquire(0, "s", "exe_2"));
-    let held = node.propose(next).await.unwrap();
-    assert!(matches!(held, Answer::Refused(Refusal::Held { .. })));
-    loop {
-        if let LedgerEvent::Closed { lease, .. } = events.recv().await.unwrap() {
-            assert_eq!(lease.fence, fence);
-            break;
+    node.propose(next).await.unwrap();
+    let closed = loop {
+        match events.recv().await.unwrap() {
+            LedgerEvent::Granted(_) => panic!("the orphaned grant did not block its scope"),
+            LedgerEvent::Closed { lease, .. } => break lease,
+            _ => {}
         }
-    }
+    };
+    assert_eq!(closed.fence, fence);
     assert!(
         removed.elapsed() >= Duration::from_secs(1),
         "not before its ttl"
     );
-    let last = node.read_stale(|l| l.tip()).entries - 1;
-    let entry = node.entries(last..last + 1).unwrap().remove(0);
+    let entries = node.entries(0..u64::MAX).unwrap();
+    let entry = entries.iter().rfind(|e| e.fence == fence).unwrap();
     let body: serde_json::Value = serde_json::from_slice(&entry.body).unwrap();
     assert_eq!((entry.kind, entry.fence), (EntryKind::Record, fence));
     assert_eq!(body["schema"], "hale.abandoned.v1");

@@ -8,7 +8,6 @@ use hale_model::ledger::{Answer, Command, EntryKind, Refusal};
 use hale_model::{Digest, HostName, Timestamp};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 const AT: Timestamp = Timestamp::from_millis(1_000);
 
@@ -112,12 +111,19 @@ async fn recovery_commits_and_counts_unconfirmed_entries() {
     cluster.converge().await;
     let before = cluster.node(leader).metrics().entries;
     let node = cluster.node(leader);
+    until("the rules", || {
+        node.read_stale(|l| l.rules() == hale_consensus::ledger::RULES)
+    })
+    .await;
     for n in (0..3).filter(|n| *n != leader) {
         cluster.kill(n).await;
     }
+    let last_log = node.metrics().last_log;
     let proposal = node.propose(append(leader as u8, "never acknowledged"));
-    let proposal = tokio::time::timeout(Duration::from_millis(800), proposal).await;
-    assert!(proposal.is_err(), "a minority acknowledges nothing");
+    tokio::select! {
+        result = proposal => panic!("a minority responded: {result:?}"),
+        () = until("the entry is appended", || node.metrics().last_log > last_log) => {}
+    }
     drop(node);
     cluster.kill(leader).await;
     let dir = cluster.dirs[leader].path().to_owned();

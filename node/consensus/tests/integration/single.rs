@@ -59,7 +59,7 @@ async fn snapshots_purge_the_log_and_lose_nothing() {
     let dir = tempdir().unwrap();
     // A node that is dropped without `stop` releases its files asynchronously.
     let start = || async {
-        for _ in 0..200 {
+        for _ in 0..3_000 {
             let chain = Arc::new(chain(dir.path()));
             let mut config = config(dir.path(), 0);
             config.snapshot_every = 20;

@@ -46,6 +46,7 @@ pub fn config(dir: &Path, n: u8) -> Config {
     let host = HostName::new(format!("host-{n}")).unwrap();
     let mut config = Config::new(dir.join("ledger"), key(n), 7, host);
     config.reserve_bytes = 0;
+    config.timeouts.write = Duration::from_secs(60);
     config
 }
 

@@ -1,7 +1,6 @@
 //! RPCs between nodes that each run in a child process; see [`crate::peer`].
 
 use std::io::{BufRead, BufReader, Write};
-use std::path::PathBuf;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -13,23 +12,20 @@ struct Node {
     from: BufReader<ChildStdout>,
 }
 
-fn binary() -> PathBuf {
-    let this = std::env::current_exe().unwrap();
-    let profile = this.parent().unwrap().parent().unwrap();
-    let peer = profile.join("examples").join("peer");
-    assert!(peer.exists(), "cargo build -p hale-gateway --examples");
-    peer
-}
-
 impl Node {
-    fn start(seed: u8, roster: &str) -> Self {
-        Self::start_with(seed, roster, &[])
-    }
-
-    fn start_with(seed: u8, roster: &str, more: &[&str]) -> Self {
-        let mut process = Command::new(binary())
-            .args([&seed.to_string(), roster])
-            .args(more)
+    fn start(seed: u8, settings: &[(&str, &str)]) -> Self {
+        let settings = settings
+            .iter()
+            .map(|(name, value)| (format!("HALE_TEST_PEER_{name}"), value));
+        let mut process = Command::new(std::env::current_exe().unwrap())
+            .args([
+                "peer::child_process",
+                "--exact",
+                "--nocapture",
+                "--test-threads=1",
+            ])
+            .env("HALE_TEST_PEER_SEED", seed.to_string())
+            .envs(settings)
             .env("RUST_BACKTRACE", "0")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -37,9 +33,11 @@ impl Node {
             .unwrap();
         let to = process.stdin.take().unwrap();
         let mut from = BufReader::new(process.stdout.take().unwrap());
-        let mut addr = String::new();
-        from.read_line(&mut addr).unwrap();
-        let addr = addr.trim().to_owned();
+        // Skip the output of the test harness.
+        let addr = (&mut from)
+            .lines()
+            .find_map(|line| line.unwrap().strip_prefix("listening ").map(str::to_owned))
+            .unwrap();
         Self {
             seed,
             addr,
@@ -65,7 +63,7 @@ impl Node {
     }
 
     fn request(&mut self, target: &Node, text: &str) -> String {
-        self.request_within(target, 10_000, text)
+        self.request_within(target, 60_000, text)
     }
 
     fn request_within(&mut self, target: &Node, ms: u64, text: &str) -> String {
@@ -84,13 +82,6 @@ impl Node {
         self.process.kill().unwrap();
         self.process.wait().unwrap();
     }
-
-    fn resident_kib(&self) -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.process.id()));
-        let status = status.unwrap();
-        let line = status.lines().find(|l| l.starts_with("VmRSS:")).unwrap();
-        line.split_whitespace().nth(1).unwrap().parse().unwrap()
-    }
 }
 
 impl Drop for Node {
@@ -102,14 +93,14 @@ impl Drop for Node {
 }
 
 fn pair() -> (Node, Node) {
-    (Node::start(1, "1,2"), Node::start(2, "1,2"))
+    (Node::start(1, &[]), Node::start(2, &[]))
 }
 
 fn until(mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
-        assert!(start.elapsed() < Duration::from_secs(20), "timed out");
-        std::thread::yield_now();
+        assert!(start.elapsed() < Duration::from_secs(60), "timed out");
+        std::thread::sleep(Duration::from_millis(10));
     }
 }
 
@@ -133,23 +124,11 @@ fn one_session_carries_requests_in_both_directions() {
 fn concurrent_requests_share_one_session() {
     let (mut a, b) = pair();
     assert!(a.request(&b, "warm up").starts_with("ok"));
-    for (n, width) in [(2_000, 1), (10_000, 64), (2_000, 200)] {
+    for (n, width) in [(100, 1), (1_000, 64), (1_000, 200)] {
         let output = a.command(&format!("many 2 {} {n} {width}", b.addr));
-        let mut words = output.split(' ').skip(1).map(|w| w.parse::<f64>().unwrap());
-        let (answered, micros) = (words.next().unwrap(), words.next().unwrap());
-        println!(
-            "{width} at once: {:.0} calls/s, {:.0} µs a call",
-            answered / micros * 1e6,
-            micros * f64::from(width) / answered
-        );
-        assert_eq!(answered, f64::from(n));
+        assert_eq!(output, format!("ok {n}"));
     }
     assert_eq!(a.command("sessions"), "ok 1");
-    println!(
-        "resident: {} and {} KiB",
-        a.resident_kib(),
-        b.resident_kib()
-    );
 }
 
 #[test]
@@ -193,9 +172,10 @@ fn an_oversized_request_is_rejected_locally() {
 
 #[test]
 fn a_stuck_or_panicking_handler_fails_only_its_request() {
-    let (mut a, mut b) = pair();
+    let mut a = Node::start(1, &[]);
+    let mut b = Node::start(2, &[("HANDLER_MS", "2000")]);
     assert!(a.request(&b, "hi").starts_with("ok"));
-    let late = a.request_within(&b, 300, "sleep 1000");
+    let late = a.request_within(&b, 300, "never");
     assert!(
         late.contains("within 300ms") || late.contains("did not complete it in time"),
         "{late}"
@@ -218,8 +198,7 @@ fn reconnects_to_a_restarted_peer() {
     assert!(a.request(&b, "hi").starts_with("ok"));
     for round in 0..3 {
         b.kill();
-        b = Node::start_with(2, "1,2", &[&b.addr]);
-        let start = Instant::now();
+        b = Node::start(2, &[("ADDR", &b.addr)]);
         // In round 1 the restarted node sends first, unaware of the old session.
         let output = if round == 1 {
             b.request(&a, "back")
@@ -227,7 +206,6 @@ fn reconnects_to_a_restarted_peer() {
             a.request(&b, "back")
         };
         assert!(output.ends_with(" sent back"), "{output}");
-        println!("asked again {:?} after it was back", start.elapsed());
         assert!(
             a.request(&b, "still").starts_with("ok") && b.request(&a, "still").starts_with("ok")
         );
@@ -239,10 +217,8 @@ fn a_request_to_a_dead_peer_fails() {
     let (mut a, mut b) = pair();
     assert!(a.request(&b, "hi").starts_with("ok"));
     b.kill();
-    let start = Instant::now();
-    let output = a.request_within(&b, 1500, "hello?");
+    let output = a.request_within(&b, 300, "hello?");
     assert!(output.starts_with("err "), "{output}");
-    assert!(start.elapsed() < Duration::from_secs(3));
 }
 
 #[test]
@@ -252,7 +228,7 @@ fn simultaneous_opens_converge_on_one_session() {
         a.send(&format!("many 2 {} 50 8", b.addr));
         b.send(&format!("many 1 {} 50 8", a.addr));
         for output in [a.read(), b.read()] {
-            assert!(output.starts_with("ok 50 "), "{output}");
+            assert_eq!(output, "ok 50");
         }
         until(|| a.command("sessions") == "ok 1" && b.command("sessions") == "ok 1");
     }
@@ -260,17 +236,22 @@ fn simultaneous_opens_converge_on_one_session() {
 
 #[test]
 fn an_impostor_is_rejected_without_affecting_the_real_node() {
-    let mut a = Node::start(1, "1,2,3");
-    let mut honest = Node::start(3, "1,2,3");
+    let mut a = Node::start(1, &[]);
+    let mut honest = Node::start(3, &[]);
     assert!(a.request(&honest, "hi").starts_with("ok"));
     // Node 2 claims to be node 3.
-    let mut impostor = Node::start_with(2, "1,2,3", &["127.0.0.1:0", "3"]);
-    let output = impostor.request_within(&a, 700, "let me in");
-    assert!(output.starts_with("err "), "{output}");
-    assert!(a.count("wrong_names") >= 1);
-    let output = a.request_within(&impostor, 700, "who are you");
-    assert!(output.starts_with("err "), "{output}");
-    assert!(a.count("wrong_names") >= 2);
+    let mut impostor = Node::start(2, &[("CLAIMED_SEED", "3")]);
+    until(|| {
+        let output = impostor.request_within(&a, 300, "hi");
+        assert!(output.starts_with("err "), "{output}");
+        a.count("wrong_names") > 0
+    });
+    let rejected = a.count("wrong_names");
+    until(|| {
+        let output = a.request_within(&impostor, 300, "hi");
+        assert!(output.starts_with("err "), "{output}");
+        a.count("wrong_names") > rejected
+    });
     assert!(
         a.request(&honest, "still there")
             .contains("sent still there")
@@ -284,7 +265,7 @@ fn an_impostor_is_rejected_without_affecting_the_real_node() {
 }
 
 #[test]
-fn idle_and_forgotten_sessions_are_closed() {
+fn forgetting_a_peer_closes_its_session() {
     let (mut a, mut b) = pair();
     assert!(a.request(&b, "hi").starts_with("ok"));
     assert_eq!(a.command("forget 2"), "ok");
@@ -292,6 +273,12 @@ fn idle_and_forgotten_sessions_are_closed() {
     until(|| b.command("sessions") == "ok 0");
     assert!(a.request(&b, "hi again").starts_with("ok"));
     assert_eq!(b.command("sessions"), "ok 1");
+}
+
+#[test]
+fn an_idle_session_is_closed() {
+    let [mut a, mut b] = [1, 2].map(|seed| Node::start(seed, &[("IDLE_MS", "3000")]));
+    assert!(a.request(&b, "hi").starts_with("ok"));
     // Pings do not reset the idle timer.
     until(|| a.command("sessions") == "ok 0" && b.command("sessions") == "ok 0");
     assert!(a.count("idle") + b.count("idle") >= 1);

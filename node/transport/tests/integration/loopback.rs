@@ -196,8 +196,8 @@ async fn reconnects_to_a_restarted_peer() {
     let started = std::time::Instant::now();
     let wait = Duration::from_millis(300);
     while a.ask(at, Lane::Main, &frame(b"two"), wait).await.is_err() {
-        // The restarted node's stateless reset ends the old connection.
-        assert!(started.elapsed() < Duration::from_secs(6));
+        // The idle timeout is 1 h, so only a stateless reset can end the old connection.
+        assert!(started.elapsed() < TIMEOUT, "the connection was not reset");
     }
 }
 
@@ -254,7 +254,12 @@ async fn a_moved_peer_is_reached_through_its_incoming_connection() {
     };
     // The error distinguishes an unsent request from a missing response.
     let result = a
-        .ask(before, Lane::Main, &frame(b"one"), TIMEOUT / 10)
+        .ask(
+            before,
+            Lane::Main,
+            &frame(b"one"),
+            Duration::from_millis(100),
+        )
         .await;
     assert!(
         matches!(result, Err(TransportError::Unreachable { .. })),
@@ -290,7 +295,11 @@ async fn dials_to_stale_addresses_do_not_block_the_current_one() {
             tokio::spawn(async move { client.link(before, Lane::Main).await.is_ok() })
         })
         .collect();
-    tokio::task::yield_now().await;
+    // Wait until every dial has sent its first packet.
+    for socket in &unresponsive {
+        socket.set_nonblocking(true).unwrap();
+        until(|| socket.peek(&mut [0]).is_ok()).await;
+    }
     a.ask(peer(&b), Lane::Main, &frame(b"one"), TIMEOUT)
         .await
         .unwrap();

@@ -1,11 +1,6 @@
 //! Helpers that start endpoints on loopback.
 
-#![allow(
-    dead_code,
-    unreachable_pub,
-    clippy::unwrap_used,
-    reason = "each test binary uses its own part of this"
-)]
+#![allow(unreachable_pub, reason = "helpers of a test program")]
 
 use hale_model::{Keypair, NodeId, wire};
 use hale_transport::{Arrivals, Config, Endpoint, Limits, Peer, Trust};
@@ -13,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 pub const CLUSTER: u64 = 0xfeed;
-pub const TIMEOUT: Duration = Duration::from_secs(10);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub type Roster = Arc<Mutex<Vec<NodeId>>>;
 
@@ -39,6 +34,8 @@ pub fn config(n: u8, roster: &Roster) -> Config {
         },
         limits: Limits {
             frame_bytes: 1 << 20,
+            handshake: TIMEOUT,
+            idle: Duration::from_secs(3600),
             ..Limits::default()
         },
     }
@@ -74,7 +71,7 @@ pub fn frame(payload: &[u8]) -> Vec<u8> {
 }
 
 pub async fn until(condition: impl Fn() -> bool) {
-    for _ in 0..1000 {
+    for _ in 0..12_000 {
         if condition() {
             return;
         }

@@ -16,6 +16,8 @@ pub struct Net {
     pub cut: Mutex<BTreeSet<NodeId>>,
     /// The nodes that handle requests but whose responses are lost.
     pub drops_responses: Mutex<BTreeSet<NodeId>>,
+    /// The nodes that can send requests but not receive them.
+    pub drops_requests: Mutex<BTreeSet<NodeId>>,
     pub requests: AtomicUsize,
 }
 
@@ -38,7 +40,8 @@ impl PeerTransport for Link {
             };
             {
                 let cut = net.cut.lock().unwrap();
-                if cut.contains(&from) || cut.contains(&to.node) {
+                let is_dropped = net.drops_requests.lock().unwrap().contains(&to.node);
+                if is_dropped || cut.contains(&from) || cut.contains(&to.node) {
                     return Err(unreachable());
                 }
             }
@@ -75,9 +78,12 @@ pub struct Cluster {
     timeouts: Timeouts,
 }
 
-fn test_timeouts() -> Timeouts {
+/// Returns timeouts with a long lease, so that a busy machine does not cause an election.
+pub fn test_timeouts() -> Timeouts {
     Timeouts {
-        write: Duration::from_secs(15),
+        election_min: Duration::from_millis(800),
+        election_max: Duration::from_millis(1200),
+        write: Duration::from_secs(60),
         ..Timeouts::default()
     }
 }

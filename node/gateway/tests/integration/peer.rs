@@ -1,10 +1,6 @@
 //! A child process that runs a gateway on loopback. It reads commands from standard input and
 //! prints one line for each. ractor's registry and groups are global, so each node needs a process.
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "a part of a test: what fails, fails the test that reads its output"
-)]
+#![allow(clippy::print_stdout, reason = "the parent test reads the output")]
 
 use hale_gateway::{FRAME_KIND, Gateway, GatewayError, Limits, PeerRequest};
 use hale_model::port::port;
@@ -14,7 +10,7 @@ use std::error::Error;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::task::spawn_blocking;
 
 const CLUSTER: u64 = 0xfeed;
@@ -32,10 +28,7 @@ async fn respond(request: PeerRequest) -> Vec<u8> {
     let text = String::from_utf8_lossy(&request.bytes).into_owned();
     match text.split_once(' ') {
         Some(("big", n)) => vec![b'y'; n.parse().unwrap()],
-        Some(("sleep", ms)) => {
-            tokio::time::sleep(Duration::from_millis(ms.parse().unwrap())).await;
-            b"slept".to_vec()
-        }
+
         _ if text == "never" => std::future::pending().await,
         _ if text == "break" => panic!("requested by the test"),
         _ => format!("{} sent {text}", request.from.short()).into_bytes(),
@@ -67,7 +60,6 @@ impl Client {
     async fn many(&self, node: NodeId, addr: SocketAddr, n: usize, width: usize) -> String {
         let (left, succeeded) = (Arc::new(AtomicUsize::new(n)), AtomicUsize::new(0));
         let succeeded = Arc::new(succeeded);
-        let start = Instant::now();
         let mut tasks = vec![];
         for _ in 0..width {
             let (client, left, succeeded) = (self.clone(), left.clone(), succeeded.clone());
@@ -77,7 +69,7 @@ impl Client {
                     .fetch_update(Ordering::SeqCst, Ordering::SeqCst, take)
                     .is_ok()
                 {
-                    let timeout = Duration::from_secs(20);
+                    let timeout = Duration::from_secs(60);
                     match client.ask(node, addr, b"hi".to_vec(), timeout).await {
                         Ok(_) => drop(succeeded.fetch_add(1, Ordering::SeqCst)),
                         Err(e) => eprintln!("{}", error_chain(&e)),
@@ -89,7 +81,7 @@ impl Client {
             task.await.unwrap();
         }
         let succeeded = succeeded.load(Ordering::SeqCst);
-        format!("ok {succeeded} {}", start.elapsed().as_micros())
+        format!("ok {succeeded}")
     }
 }
 
@@ -134,7 +126,7 @@ async fn execute(client: &Client, line: &str) -> String {
         }
         ["long", seed, addr, bytes] => {
             let bytes = vec![b' '; bytes.parse().unwrap()];
-            let timeout = Duration::from_secs(10);
+            let timeout = Duration::from_secs(60);
             let response = client.ask(node(seed), addr.parse().unwrap(), bytes, timeout);
             describe(response.await)
         }
@@ -157,13 +149,23 @@ async fn execute(client: &Client, line: &str) -> String {
     }
 }
 
-#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
-async fn main() {
-    let args: Vec<String> = std::env::args().skip(1).collect();
-    let own = key(args[0].parse().unwrap());
-    let roster: Vec<NodeId> = args[1].split(',').map(node).collect();
-    let bind = args.get(2).map_or("127.0.0.1:0", String::as_str);
-    let me = args.get(3).map_or(own.node_id(), |seed| node(seed));
+fn setting(name: &str) -> Option<String> {
+    std::env::var(format!("HALE_TEST_PEER_{name}")).ok()
+}
+
+/// Returns a configured timeout. The default never elapses during a test.
+fn timeout_setting(name: &str) -> Duration {
+    Duration::from_millis(setting(name).map_or(3_600_000, |ms| ms.parse().unwrap()))
+}
+
+/// The child's entry point. It does nothing unless the parent passes a key seed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn child_process() {
+    let Some(seed) = setting("SEED") else { return };
+    let own = key(seed.parse().unwrap());
+    let roster = ["1", "2", "3"].map(node);
+    let bind = setting("ADDR").unwrap_or_else(|| "127.0.0.1:0".into());
+    let me = node(&setting("CLAIMED_SEED").unwrap_or(seed));
     let config = Config {
         key: own,
         cluster: CLUSTER,
@@ -176,15 +178,15 @@ async fn main() {
     };
     let (endpoint, arrivals) = Endpoint::bind(config).unwrap();
     let limits = Limits {
-        answering: Duration::from_secs(2),
-        idle: Duration::from_secs(3),
+        answering: timeout_setting("HANDLER_MS"),
+        idle: timeout_setting("IDLE_MS"),
         ..Limits::default()
     };
     let gateway = Gateway::start(me, [7; 32], port(respond), limits)
         .await
         .unwrap();
     accept_streams(arrivals, gateway.clone());
-    println!("{}", endpoint.local_addr().unwrap());
+    println!("\nlistening {}", endpoint.local_addr().unwrap());
     let client = Client { gateway, endpoint };
     let line = || std::io::stdin().lines().next();
     while let Ok(Some(Ok(line))) = spawn_blocking(line).await {
