@@ -45,7 +45,7 @@ pub enum Event {
     /// Time passed.
     Tick,
     /// An append or heartbeat from a current leader was accepted.
-    HeardLeader,
+    LeaderContact,
     /// This node became the leader.
     Leading,
     /// This node is no longer the leader.
@@ -78,7 +78,7 @@ pub enum Event {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Request pre-votes.
-    AskPreVotes {
+    RequestPreVotes {
         /// The round, which each response must repeat.
         round: u64,
         /// All other voters.
@@ -119,7 +119,7 @@ pub struct Campaign {
     rng: SplitMix,
     voters: BTreeSet<NodeId>,
     me: Option<NodeId>,
-    is_eligible: bool,
+    eligible: bool,
     last_contact: Duration,
     round: u64,
     phase: Phase,
@@ -133,7 +133,7 @@ impl Campaign {
             rng: SplitMix(seed),
             voters: BTreeSet::new(),
             me: None,
-            is_eligible: true,
+            eligible: true,
             last_contact: Duration::ZERO,
             round: 0,
             phase: Phase::Waiting {
@@ -148,7 +148,7 @@ impl Campaign {
     pub fn on(&mut self, now: Duration, event: Event) -> Vec<Effect> {
         match event {
             Event::Tick => {}
-            Event::HeardLeader => self.record_contact(now),
+            Event::LeaderContact => self.record_contact(now),
             Event::Leading => self.phase = Phase::Leading,
             Event::Following => self.follow(now),
             Event::PreVoted {
@@ -158,9 +158,9 @@ impl Campaign {
             } => self.count_pre_vote(round, from, granted),
             Event::Group { voters, me } => self.set_voters(now, voters, me),
             Event::TakeOver => self.take_over(now),
-            Event::Able(is_eligible) => {
-                let is_new = is_eligible && !self.is_eligible;
-                self.is_eligible = is_eligible;
+            Event::Able(eligible) => {
+                let is_new = eligible && !self.eligible;
+                self.eligible = eligible;
                 if is_new {
                     self.back_off(now);
                     self.skip_wait_if_alone(now);
@@ -195,7 +195,7 @@ impl Campaign {
     }
 
     fn may_campaign(&self) -> bool {
-        self.is_eligible && self.me.is_some_and(|me| self.voters.contains(&me))
+        self.eligible && self.me.is_some_and(|me| self.voters.contains(&me))
     }
 
     fn is_alone(&self) -> bool {
@@ -288,7 +288,7 @@ impl Campaign {
         if let Phase::PreVoting { until, granted } = &self.phase {
             // This node counts towards the majority.
             if granted.len() + 1 > self.voters.len() / 2 {
-                return self.start_election(now);
+                return self.elect(now);
             }
             if *until <= now {
                 // Retry sooner than the spread, because the other voters' timers are running too.
@@ -310,7 +310,7 @@ impl Campaign {
 
     fn start_pre_vote(&mut self, now: Duration) -> Vec<Effect> {
         if self.is_alone() {
-            return self.start_election(now);
+            return self.elect(now);
         }
         self.round += 1;
         self.phase = Phase::PreVoting {
@@ -318,13 +318,13 @@ impl Campaign {
             granted: BTreeSet::new(),
         };
         let others = self.voters.iter().copied().filter(|v| Some(*v) != self.me);
-        vec![Effect::AskPreVotes {
+        vec![Effect::RequestPreVotes {
             round: self.round,
             of: others.collect(),
         }]
     }
 
-    fn start_election(&mut self, now: Duration) -> Vec<Effect> {
+    fn elect(&mut self, now: Duration) -> Vec<Effect> {
         let until = now + self.settings.lease + LEASE_MARGIN + self.random(self.settings.spread);
         self.phase = Phase::Candidate { until };
         vec![Effect::Elect]
@@ -347,7 +347,7 @@ impl Campaign {
             return vec![];
         }
         if attempts <= 1 {
-            return self.start_election(now);
+            return self.elect(now);
         }
         self.phase = Phase::TakingOver {
             due: now + (self.settings.spread / 4).max(LEASE_MARGIN),

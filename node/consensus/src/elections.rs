@@ -102,7 +102,7 @@ async fn drive(ctx: &Arc<Context>, running: &Running) {
             && let Some(at) = last_contact
         {
             known_contact = last_contact;
-            effects.extend(campaign.on(at.duration_since(started), Event::HeardLeader));
+            effects.extend(campaign.on(at.duration_since(started), Event::LeaderContact));
         }
         for event in events {
             effects.extend(campaign.on(started.elapsed(), event));
@@ -147,7 +147,7 @@ async fn perform(
                 tracing::warn!(%error, "failed to start an election");
             }
         }
-        Effect::AskPreVotes { round, of } => {
+        Effect::RequestPreVotes { round, of } => {
             let last = running.log.last();
             let group = running.group();
             for node in of {

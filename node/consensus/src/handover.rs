@@ -30,13 +30,13 @@ pub enum HandoverError {
     NotLeading,
     /// No successor is reachable.
     #[error("no other member of the Raft group is reachable; see `hale voters`")]
-    Nobody,
+    NoSuccessor,
     /// The requested successor is not a reachable voter.
     #[error("node {} is not a reachable voter; see `hale voters`", .0.short())]
     Unfit(NodeId),
     /// Another transfer is in progress.
     #[error("a leadership transfer is already in progress")]
-    GoesOn,
+    InProgress,
     /// The successor was not elected in time. This node or a third one is the leader.
     #[error("node {} was not elected; check `hale leader` and retry", .0.short())]
     NotElected(NodeId),
@@ -57,7 +57,7 @@ pub(crate) async fn transfer(
     }
     let successor = successor(ctx, &running, to)?;
     if ctx.role.stepping_down.swap(true, Ordering::Relaxed) {
-        return Err(HandoverError::GoesOn);
+        return Err(HandoverError::InProgress);
     }
     let result = hand_over(ctx, &running, &successor).await;
     ctx.role.is_silent.store(false, Ordering::Relaxed);
@@ -101,7 +101,7 @@ async fn replace_sole_voter(
         Some(node) => eligible
             .find(|p| p.node == node)
             .ok_or(HandoverError::Unfit(node))?,
-        None => eligible.next().ok_or(HandoverError::Nobody)?,
+        None => eligible.next().ok_or(HandoverError::NoSuccessor)?,
     };
     let not_elected = HandoverError::NotElected(next.node);
     let voters = BTreeSet::from([next.node.raft_id()]);
@@ -143,7 +143,7 @@ fn successor(ctx: &Context, running: &Running, to: Option<NodeId>) -> Result<Pee
         None => eligible
             .max_by_key(|p| matched(p))
             .cloned()
-            .ok_or(HandoverError::Nobody),
+            .ok_or(HandoverError::NoSuccessor),
     }
 }
 

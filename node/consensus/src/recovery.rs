@@ -53,7 +53,7 @@ pub enum RecoveryError {
         "this node's log shows that it left the Raft group; run `hale recover` on one of these \
          members: {0}"
     )]
-    Unseated(String),
+    LeftGroup(String),
     /// The node was removed from the roster.
     #[error("this node was removed from the cluster and cannot recover it")]
     Removed,

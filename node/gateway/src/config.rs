@@ -7,13 +7,13 @@ use std::time::Duration;
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
     /// The maximum request size, in bytes.
-    pub question_bytes: usize,
+    pub request_bytes: usize,
     /// The maximum response size, in bytes.
-    pub answer_bytes: usize,
+    pub response_bytes: usize,
     /// The maximum number of concurrent requests per peer, in each direction.
     pub per_peer: usize,
     /// The maximum number of concurrent requests in total, in each direction.
-    pub in_all: usize,
+    pub total: usize,
     /// The maximum size of the responses queued for one peer, in bytes.
     pub waiting_bytes: usize,
     /// The maximum number of sessions. At the limit, the least recently used idle one is evicted.
@@ -23,21 +23,21 @@ pub struct Limits {
     /// The timeout for establishing a session.
     pub opening: Duration,
     /// The timeout for handling a request, unless the peer's own is shorter.
-    pub answering: Duration,
+    pub handling: Duration,
 }
 
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            question_bytes: 256 << 10,
-            answer_bytes: 8 << 20,
+            request_bytes: 256 << 10,
+            response_bytes: 8 << 20,
             per_peer: 64,
-            in_all: 256,
+            total: 256,
             waiting_bytes: 32 << 20,
             sessions: 64,
             idle: Duration::from_secs(60),
             opening: Duration::from_secs(5),
-            answering: Duration::from_secs(30),
+            handling: Duration::from_secs(30),
         }
     }
 }

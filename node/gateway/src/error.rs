@@ -15,7 +15,7 @@ pub enum GatewayError {
     Second,
     /// The request exceeds the size limit.
     #[error("the request has {len} bytes; the limit is {limit}. Send a smaller request")]
-    QuestionTooLarge {
+    RequestTooLarge {
         /// The size in bytes.
         len: usize,
         /// The limit in bytes.
@@ -23,7 +23,7 @@ pub enum GatewayError {
     },
     /// The response exceeds the size limit.
     #[error("the response from {} exceeds the limit of {limit} bytes; request less data", .node.short())]
-    AnswerTooLarge {
+    ResponseTooLarge {
         /// The target node.
         node: NodeId,
         /// The limit in bytes.

@@ -126,16 +126,16 @@ pub(crate) fn name_of(node: &hale_model::NodeId) -> String {
 
 /// Returns the size limit for any incoming frame.
 pub(crate) fn max_frame_bytes(limits: &Limits) -> usize {
-    let request = limits.question_bytes + crate::message::HEAD_BYTES;
-    request.max(limits.answer_bytes + 1) + 2 * MAX_OVERHEAD_BYTES
+    let request = limits.request_bytes + crate::message::HEAD_BYTES;
+    request.max(limits.response_bytes + 1) + 2 * MAX_OVERHEAD_BYTES
 }
 
 impl FrameFilter {
     pub(crate) fn new(peer: &hale_model::NodeId, limits: &Limits) -> Self {
         Self {
             name: name_of(peer),
-            call_bytes: limits.question_bytes + crate::message::HEAD_BYTES + MAX_OVERHEAD_BYTES,
-            reply_bytes: limits.answer_bytes + 1 + MAX_OVERHEAD_BYTES,
+            call_bytes: limits.request_bytes + crate::message::HEAD_BYTES + MAX_OVERHEAD_BYTES,
+            reply_bytes: limits.response_bytes + 1 + MAX_OVERHEAD_BYTES,
             // A well-behaved peer may send its next request before the previous response is counted
             // as written, and does so when a request times out on its side.
             outstanding: 4 * limits.per_peer as u64,

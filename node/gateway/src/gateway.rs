@@ -109,8 +109,8 @@ impl Gateway {
             limits,
             counters: Counters::default(),
             responder,
-            incoming_permits: Arc::new(Semaphore::new(limits.in_all)),
-            outgoing_permits: Semaphore::new(limits.in_all),
+            incoming_permits: Arc::new(Semaphore::new(limits.total)),
+            outgoing_permits: Semaphore::new(limits.total),
             server: server.clone(),
             table: Mutex::default(),
             stopped: AtomicBool::new(false),
@@ -314,9 +314,9 @@ impl Inner {
         O: Fn() -> F,
         F: Future<Output = Result<Stream, TransportError>>,
     {
-        let (len, limit) = (bytes.len(), self.limits.question_bytes);
+        let (len, limit) = (bytes.len(), self.limits.request_bytes);
         if len > limit {
-            return Err(GatewayError::QuestionTooLarge { len, limit });
+            return Err(GatewayError::RequestTooLarge { len, limit });
         }
         if to == self.me {
             return Err(GatewayError::Myself);
@@ -354,8 +354,8 @@ impl Inner {
                 Outcome::Response(Status::Answered, bytes) => return Ok(bytes),
                 Outcome::Response(Status::Busy, _) => return Err(GatewayError::Busy { node: to }),
                 Outcome::Response(Status::TooLarge, _) => {
-                    let limit = self.limits.answer_bytes;
-                    return Err(GatewayError::AnswerTooLarge { node: to, limit });
+                    let limit = self.limits.response_bytes;
+                    return Err(GatewayError::ResponseTooLarge { node: to, limit });
                 }
                 Outcome::Response(Status::Unanswered, _) => {
                     return Err(GatewayError::Unanswered { node: to });

@@ -100,8 +100,8 @@ async fn work(inner: &Inner, request: PeerRequest, timeout: Duration) -> (Status
     let (from, responder) = (request.from, inner.responder.clone());
     // A separate task, so that the peer gets a response even after a panic.
     let mut work = tokio::spawn(async move { responder(request).await });
-    match tokio::time::timeout(timeout.min(inner.limits.answering), &mut work).await {
-        Ok(Ok(bytes)) if bytes.len() <= inner.limits.answer_bytes => (Status::Answered, bytes),
+    match tokio::time::timeout(timeout.min(inner.limits.handling), &mut work).await {
+        Ok(Ok(bytes)) if bytes.len() <= inner.limits.response_bytes => (Status::Answered, bytes),
         Ok(Ok(bytes)) => {
             tracing::warn!(peer = %from.short(), bytes = bytes.len(), "RPC response exceeds the size limit");
             (Status::TooLarge, vec![])

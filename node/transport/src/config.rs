@@ -75,9 +75,9 @@ pub struct Limits {
     pub connections: usize,
     /// The maximum number of connections per peer and lane; further ones evict the peer's own. It
     /// exceeds 1 because both ends may dial at once, and a restart leaves a stale connection.
-    pub of_one_peer: usize,
+    pub per_peer: usize,
     /// The maximum number of connections from joining nodes; further ones evict one of these.
-    pub of_strangers: usize,
+    pub joiners: usize,
     /// The maximum number of concurrent incoming handshakes. One address may use half of them.
     pub handshakes: usize,
     /// The maximum number of streams that a peer may open on one connection.
@@ -87,32 +87,32 @@ pub struct Limits {
     /// The maximum frame payload, in bytes.
     pub frame_bytes: usize,
     /// The maximum frame payload from a joining node, in bytes.
-    pub stranger_frame_bytes: usize,
+    pub joiner_frame_bytes: usize,
     /// The idle timeout of a connection.
     pub idle: Duration,
     /// The handshake timeout.
     pub handshake: Duration,
     /// The initial backoff after a failed dial. It doubles with each failure, with jitter.
-    pub first_pause: Duration,
+    pub initial_backoff: Duration,
     /// The maximum backoff.
-    pub longest_pause: Duration,
+    pub max_backoff: Duration,
 }
 
 impl Default for Limits {
     fn default() -> Self {
         Self {
             connections: 256,
-            of_one_peer: 3,
-            of_strangers: 32,
+            per_peer: 3,
+            joiners: 32,
             handshakes: 64,
             streams: 128,
             waiting: 1024,
             frame_bytes: wire::MAX_VALUE_BYTES,
-            stranger_frame_bytes: 64 << 10,
+            joiner_frame_bytes: 64 << 10,
             idle: Duration::from_secs(45),
             handshake: Duration::from_secs(3),
-            first_pause: Duration::from_millis(25),
-            longest_pause: Duration::from_secs(1),
+            initial_backoff: Duration::from_millis(25),
+            max_backoff: Duration::from_secs(1),
         }
     }
 }

@@ -355,7 +355,7 @@ impl Inner {
             Err(e) => {
                 let limits = &self.config.limits;
                 let now = self.started.elapsed();
-                backoff.failed(now, limits.first_pause, limits.longest_pause, jitter());
+                backoff.failed(now, limits.initial_backoff, limits.max_backoff, jitter());
                 Err(e)
             }
         }
@@ -435,9 +435,9 @@ impl Inner {
         let key = (link.peer, link.lane);
         let own = |k: &Key| *k == key;
         let is_joining = |k: &Key| k.1 == Lane::Join;
-        let mut quotas: Vec<Quota<'_, Key>> = vec![(&own, limits.of_one_peer)];
+        let mut quotas: Vec<Quota<'_, Key>> = vec![(&own, limits.per_peer)];
         if link.lane == Lane::Join {
-            quotas.push((&is_joining, limits.of_strangers));
+            quotas.push((&is_joining, limits.joiners));
         }
         let (link, evicted) = {
             let mut pool = self.pool();
@@ -476,7 +476,7 @@ impl Inner {
         };
         let limits = &self.config.limits;
         let frame_limit = match lane {
-            Lane::Join => limits.stranger_frame_bytes,
+            Lane::Join => limits.joiner_frame_bytes,
             Lane::Main | Lane::Bulk => limits.frame_bytes,
         };
         let link = self.new_link(connection, peer, lane, frame_limit);

@@ -47,7 +47,7 @@ fn granted(round: u64, from: usize) -> Event {
 
 fn round(effects: &[Effect]) -> u64 {
     match effects {
-        [Effect::AskPreVotes { round, .. }] => *round,
+        [Effect::RequestPreVotes { round, .. }] => *round,
         other => panic!("{other:?}"),
     }
 }
@@ -92,7 +92,7 @@ fn learners_and_ineligible_voters_do_not_campaign() {
 fn a_majority_of_pre_votes_starts_an_election() {
     let mut c = campaign(5);
     let (at, effects) = next(&mut c);
-    let request = Effect::AskPreVotes {
+    let request = Effect::RequestPreVotes {
         round: 1,
         of: (1..5).map(node).collect(),
     };
@@ -126,7 +126,7 @@ fn pre_votes_repeat_until_a_leader_makes_contact() {
     assert_eq!(round(&effects), 2);
     assert!(second >= first + retry && second <= first + retry + retry / 2);
     assert!(c.on(second, granted(1, 1)).is_empty(), "of an old round");
-    assert!(c.on(second, Event::HeardLeader).is_empty());
+    assert!(c.on(second, Event::LeaderContact).is_empty());
     assert!(
         c.on(second, granted(2, 1)).is_empty(),
         "not needed any more"
@@ -170,10 +170,10 @@ fn a_deposed_leader_waits_a_lease() {
 /// Traces a transfer at 1,000 ms, with leader contact at 990 ms and optionally at 1,050 ms.
 fn handover(has_late_contact: bool) -> String {
     let mut c = campaign(3);
-    c.on(ms(990), Event::HeardLeader);
+    c.on(ms(990), Event::LeaderContact);
     let mut early = c.on(ms(1_000), Event::TakeOver);
     if has_late_contact {
-        early.extend(c.on(ms(1_050), Event::HeardLeader));
+        early.extend(c.on(ms(1_050), Event::LeaderContact));
     }
     assert!(early.is_empty());
     let mut out = String::new();
@@ -215,7 +215,7 @@ fn a_handover_ends_on_success_or_timeout() {
                     || beat == 1_000
             );
         }
-        assert!(c.on(ms(beat), Event::HeardLeader).is_empty());
+        assert!(c.on(ms(beat), Event::LeaderContact).is_empty());
     }
     assert!(matches!(c.phase, Phase::Waiting { .. }));
 }

@@ -35,7 +35,7 @@ pub struct Conflict {
     pub file: PathBuf,
 }
 
-/// What this node has learned from gossip.
+/// The checkpoints and conflicts learned from gossip.
 #[derive(Default)]
 pub(super) struct Seen {
     /// The latest checkpoints of the active origin, by size.

@@ -133,7 +133,7 @@ impl Ledger {
         };
         if let Some(stored) = self.approvals.get_mut(id).filter(|_| decided_by.is_some()) {
             stored.approval.answered_by = decided_by;
-            self.set_approval_state(index, id, state, &mut out);
+            self.transition(index, id, state, &mut out);
         }
         let entry_ref = self.write(Fence(0), entry, &mut out);
         out.answer = Answer::Done {
@@ -165,7 +165,7 @@ impl Ledger {
             });
         }
         let mut out = Applied::done(Answer::Done { entry: None });
-        self.set_approval_state(index, id, state, &mut out);
+        self.transition(index, id, state, &mut out);
         let entry_ref = self.write(Fence(0), entry, &mut out);
         out.answer = Answer::Done {
             entry: Some(entry_ref),
@@ -174,7 +174,7 @@ impl Ledger {
     }
 
     /// Changes an approval's state. Closing one drops its plan and evicts the oldest closed ones.
-    pub(super) fn set_approval_state(
+    pub(super) fn transition(
         &mut self,
         index: u64,
         id: &ApprovalId,
@@ -212,7 +212,7 @@ impl Ledger {
             .filter(|a| a.node == *node && is_open(a.state));
         let own: Vec<_> = own.map(|a| a.id.clone()).collect();
         for id in own {
-            self.set_approval_state(index, &id, ApprovalState::Superseded, out);
+            self.transition(index, &id, ApprovalState::Superseded, out);
         }
     }
 

@@ -151,7 +151,7 @@ impl Ledger {
             ttl_ms: request.ttl_ms,
         });
         if let Some(id) = &request.approval {
-            self.set_approval_state(index, id, ApprovalState::Used, &mut out);
+            self.transition(index, id, ApprovalState::Used, &mut out);
         }
         self.end_wait(&request.execution, &mut out);
         self.charge(budgets, fence, &mut out);

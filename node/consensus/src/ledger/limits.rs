@@ -50,11 +50,11 @@ pub const MAX_PER_HOUR: u32 = 10_000;
 /// The time on the leader's clock after which a charge to an hourly budget is refunded.
 pub const REFILL_AFTER: std::time::Duration = std::time::Duration::from_secs(3600);
 /// The maximum number of shared leases in the cluster.
-pub const MAX_LOOKS: usize = 4096;
+pub const MAX_SHARED_LEASES: usize = 4096;
 /// The maximum number of shared leases per node.
-pub const MAX_LOOKS_PER_NODE: usize = 64;
+pub const MAX_SHARED_LEASES_PER_NODE: usize = 64;
 /// The allowed TTL of a shared lease, in milliseconds. It is short because it delays remediation.
-pub const LOOK_TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=30_000;
+pub const SHARED_TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=30_000;
 /// The longest name of an environment, in bytes.
 pub const MAX_ENVIRONMENT_BYTES: usize = 64;
 /// The maximum number of environments per playbook and service. Further ones earn no autonomy.

@@ -21,7 +21,7 @@ impl Ledger {
         if self.rules() < RULES_WITH_LOOKS {
             return Err(super::upgrade_required());
         }
-        check::ttl(look.ttl_ms, &limits::LOOK_TTL_MS)?;
+        check::ttl(look.ttl_ms, &limits::SHARED_TTL_MS)?;
         if let Scope::Custom(name) = &look.scope {
             check::text("the scope", name, limits::MAX_BY_BYTES)?;
         }
@@ -89,10 +89,13 @@ impl Ledger {
             .values()
             .filter(|l| l.look.node == *node)
             .count();
-        let (what, limit) = if self.shared_leases.len() >= limits::MAX_LOOKS {
-            ("shared leases in the cluster", limits::MAX_LOOKS)
-        } else if own >= limits::MAX_LOOKS_PER_NODE {
-            ("shared leases of one node", limits::MAX_LOOKS_PER_NODE)
+        let (what, limit) = if self.shared_leases.len() >= limits::MAX_SHARED_LEASES {
+            ("shared leases in the cluster", limits::MAX_SHARED_LEASES)
+        } else if own >= limits::MAX_SHARED_LEASES_PER_NODE {
+            (
+                "shared leases of one node",
+                limits::MAX_SHARED_LEASES_PER_NODE,
+            )
         } else {
             return Ok(());
         };

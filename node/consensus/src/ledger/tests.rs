@@ -86,7 +86,7 @@ fn plan(n: u8) -> Digest {
     Digest::of(&[n])
 }
 
-fn lease_request(by: u8, on: u8, run: u8, approval: Option<u8>) -> Acquire {
+fn acquire(by: u8, on: u8, run: u8, approval: Option<u8>) -> Acquire {
     Acquire {
         scope: scope(on),
         holder: key(by).node_id(),
@@ -238,7 +238,7 @@ fn refusal(ledger: &mut Ledger, index: u64, command: Command) -> Refusal {
 #[test]
 fn a_grant_logs_its_intent_with_its_fencing_token() {
     let mut ledger = founded();
-    let applied = ledger.apply(17, Command::Acquire(lease_request(0, 0, 1, None)));
+    let applied = ledger.apply(17, Command::Acquire(acquire(0, 0, 1, None)));
     assert_eq!(
         applied.answer,
         Answer::Granted {
@@ -258,25 +258,16 @@ fn a_grant_logs_its_intent_with_its_fencing_token() {
 #[test]
 fn grants_in_one_log_entry_get_distinct_fencing_tokens() {
     let mut ledger = founded();
-    assert_eq!(
-        granted(&mut ledger, 9, lease_request(0, 0, 1, None)),
-        Fence(9)
-    );
-    assert_eq!(
-        granted(&mut ledger, 9, lease_request(1, 1, 2, None)),
-        Fence(10)
-    );
-    assert_eq!(
-        granted(&mut ledger, 10, lease_request(2, 5, 3, None)),
-        Fence(11)
-    );
+    assert_eq!(granted(&mut ledger, 9, acquire(0, 0, 1, None)), Fence(9));
+    assert_eq!(granted(&mut ledger, 9, acquire(1, 1, 2, None)), Fence(10));
+    assert_eq!(granted(&mut ledger, 10, acquire(2, 5, 3, None)), Fence(11));
 }
 
 #[test]
 fn a_repeated_request_returns_the_same_grant() {
     let mut ledger = founded();
-    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
-    let again = ledger.apply(10, Command::Acquire(lease_request(0, 0, 1, None)));
+    let fence = granted(&mut ledger, 9, acquire(0, 0, 1, None));
+    let again = ledger.apply(10, Command::Acquire(acquire(0, 0, 1, None)));
     assert_eq!(
         again.answer,
         Answer::Granted {
@@ -287,7 +278,7 @@ fn a_repeated_request_returns_the_same_grant() {
     assert!(again.entries.is_empty(), "the intent is not written twice");
     let other_plan = Acquire {
         plan_digest: plan(9),
-        ..lease_request(0, 0, 1, None)
+        ..acquire(0, 0, 1, None)
     };
     let refused = refusal(&mut ledger, 11, Command::Acquire(other_plan));
     assert!(matches!(refused, Refusal::PlanChanged { .. }));
@@ -296,8 +287,8 @@ fn a_repeated_request_returns_the_same_grant() {
 #[test]
 fn a_host_lease_blocks_its_services_until_it_expires() {
     let mut ledger = founded();
-    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
-    let service = Command::Acquire(lease_request(1, 2, 2, None));
+    let fence = granted(&mut ledger, 9, acquire(0, 0, 1, None));
+    let service = Command::Acquire(acquire(1, 2, 2, None));
     assert!(matches!(
         refusal(&mut ledger, 10, service.clone()),
         Refusal::Held { .. }
@@ -336,7 +327,7 @@ fn a_host_lease_blocks_its_services_until_it_expires() {
 #[test]
 fn closing_a_grant_is_idempotent() {
     let mut ledger = founded();
-    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
+    let fence = granted(&mut ledger, 9, acquire(0, 0, 1, None));
     assert_eq!(
         refusal(&mut ledger, 10, close(fence, 1, "not mine")),
         Refusal::StaleFence(fence)
@@ -350,7 +341,7 @@ fn closing_a_grant_is_idempotent() {
         refusal(&mut ledger, 13, other),
         Refusal::AlreadyClosed(fence)
     );
-    let rerun = Command::Acquire(lease_request(0, 0, 1, None));
+    let rerun = Command::Acquire(acquire(0, 0, 1, None));
     assert_eq!(
         refusal(&mut ledger, 14, rerun),
         Refusal::AlreadyClosed(fence)
@@ -368,7 +359,7 @@ fn closing_a_grant_is_idempotent() {
 #[test]
 fn another_node_can_abandon_only_an_expired_grant() {
     let mut ledger = founded();
-    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
+    let fence = granted(&mut ledger, 9, acquire(0, 0, 1, None));
     let report = Command::Close {
         fence,
         holder: key(0).node_id(),
@@ -398,7 +389,7 @@ fn another_node_can_abandon_only_an_expired_grant() {
 fn an_approval_is_given_for_one_plan_and_used_once() {
     let mut ledger = founded();
     ledger.apply(5, Command::AskApproval(approval_request(1, 0)));
-    let run = |n| Command::Acquire(lease_request(0, 0, n, Some(1)));
+    let run = |n| Command::Acquire(acquire(0, 0, n, Some(1)));
     let state = ApprovalState::Waiting;
     assert_eq!(
         refusal(&mut ledger, 6, run(1)),
@@ -421,7 +412,7 @@ fn an_approval_is_given_for_one_plan_and_used_once() {
     ledger.apply(8, answer(1, true));
     let changed = Acquire {
         plan_digest: plan(3),
-        ..lease_request(0, 0, 1, Some(1))
+        ..acquire(0, 0, 1, Some(1))
     };
     let refused = refusal(&mut ledger, 9, Command::Acquire(changed));
     assert!(matches!(refused, Refusal::PlanChanged { .. }));
@@ -467,9 +458,9 @@ fn an_expired_approval_cannot_be_decided() {
 #[test]
 fn a_freeze_blocks_new_grants_but_allows_closing() {
     let mut ledger = founded();
-    let fence = granted(&mut ledger, 5, lease_request(0, 0, 1, None));
+    let fence = granted(&mut ledger, 5, acquire(0, 0, 1, None));
     ledger.apply(6, freeze(true));
-    let request = Command::Acquire(lease_request(1, 1, 2, None));
+    let request = Command::Acquire(acquire(1, 1, 2, None));
     assert!(matches!(
         refusal(&mut ledger, 7, request.clone()),
         Refusal::Frozen { .. }
@@ -527,7 +518,7 @@ fn a_node_that_never_closes_does_not_starve_the_others() {
         let request = Acquire {
             scope: Scope::Custom(format!("scope {n}")),
             execution: ExecutionId::new(format!("exe_{n}")).unwrap(),
-            ..lease_request(0, 0, 1, None)
+            ..acquire(0, 0, 1, None)
         };
         let applied = ledger.apply(10 + n as u64, Command::Acquire(request));
         let fits = n < limits::MAX_OPEN_GRANTS_PER_NODE;
@@ -537,7 +528,7 @@ fn a_node_that_never_closes_does_not_starve_the_others() {
             "{n}"
         );
     }
-    granted(&mut ledger, 500, lease_request(1, 1, 200, None));
+    granted(&mut ledger, 500, acquire(1, 1, 200, None));
 }
 
 #[test]

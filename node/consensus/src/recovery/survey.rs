@@ -190,11 +190,11 @@ fn inspect(
     if group.get_node(&node.raft_id()).is_none() {
         return Err(match group.voter_ids().next() {
             None => RecoveryError::Outside(dir.to_owned()),
-            Some(_) => RecoveryError::Unseated(names(&peers(true))),
+            Some(_) => RecoveryError::LeftGroup(names(&peers(true))),
         });
     }
     if let Some(copy) = copy.as_ref().filter(|c| c.applied > last.index) {
-        return Err(RecoveryError::Unseated(names(&copy.group.voters)));
+        return Err(RecoveryError::LeftGroup(names(&copy.group.voters)));
     }
     let known = [
         applied.map_or(0, |id| id.index),

@@ -154,11 +154,11 @@ fn request_and_response_sizes_are_limited() {
     let limits = Limits::default();
     let (mut filter, flow) = (filter(), Flow::default());
     flow.queue_request();
-    let largest = call(limits.question_bytes + crate::message::HEAD_BYTES);
+    let largest = call(limits.request_bytes + crate::message::HEAD_BYTES);
     assert_eq!(check(&mut filter, &largest, &flow), Ok(()));
-    let response = reply(limits.answer_bytes + 1);
+    let response = reply(limits.response_bytes + 1);
     assert_eq!(check(&mut filter, &response, &flow), Ok(()));
     assert!(response.len() <= max_frame_bytes(&limits));
-    let too_large = call(limits.question_bytes + crate::message::HEAD_BYTES + MAX_OVERHEAD_BYTES);
+    let too_large = call(limits.request_bytes + crate::message::HEAD_BYTES + MAX_OVERHEAD_BYTES);
     assert!(check(&mut filter, &too_large, &flow).is_err());
 }

@@ -178,7 +178,7 @@ async fn child_process() {
     };
     let (endpoint, arrivals) = Endpoint::bind(config).unwrap();
     let limits = Limits {
-        answering: timeout_setting("HANDLER_MS"),
+        handling: timeout_setting("HANDLER_MS"),
         idle: timeout_setting("IDLE_MS"),
         ..Limits::default()
     };

@@ -34,7 +34,7 @@ async fn repeated_dials_evict_only_the_same_members_connections() {
     for _ in 0..12 {
         greedy.push(connect_member(&a, 2, &members).await);
     }
-    let per_peer = Limits::default().of_one_peer;
+    let per_peer = Limits::default().per_peer;
     until(|| a.open_connections() == 1 + per_peer).await;
     assert_eq!(a.counts().evicted, 12 - per_peer as u64);
     honest
@@ -49,7 +49,7 @@ async fn joining_nodes_have_low_limits_and_evict_only_each_other() {
     let members = roster(&[1, 2]);
     let mut open = config(1, &members);
     open.trust.joins = Arc::new(|| true);
-    open.limits.of_strangers = 3;
+    open.limits.joiners = 3;
     let (a, arrivals) = start(open);
     echo(arrivals);
     let (honest, _h) = connect_member(&a, 2, &members).await;
@@ -66,7 +66,7 @@ async fn joining_nodes_have_low_limits_and_evict_only_each_other() {
     until(|| a.open_connections() == 1 + 3).await;
     let link = &joiners.last().unwrap().2;
     let mut large = link.open().await.unwrap();
-    let limit = Limits::default().stranger_frame_bytes;
+    let limit = Limits::default().joiner_frame_bytes;
     // The frame is rejected by its header, before the payload arrives.
     let _ = large.send(7, &vec![0; limit + 1]).await;
     until(|| a.counts().frames_oversized == 1).await;

@@ -207,8 +207,8 @@ async fn a_failed_dial_starts_a_backoff() {
     let (a, _a) = start(Config {
         limits: Limits {
             handshake: Duration::from_millis(100),
-            first_pause: Duration::from_secs(60),
-            longest_pause: Duration::from_secs(60),
+            initial_backoff: Duration::from_secs(60),
+            max_backoff: Duration::from_secs(60),
             ..Limits::default()
         },
         ..config(1, &members)

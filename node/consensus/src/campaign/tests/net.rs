@@ -97,7 +97,7 @@ impl Net {
     fn on(&mut self, i: usize, event: Event) {
         for effect in self.nodes[i].on(ms(self.now), event) {
             match effect {
-                Effect::AskPreVotes { round, of } => {
+                Effect::RequestPreVotes { round, of } => {
                     assert_eq!(of.len(), self.nodes.len() - 1);
                     self.pre_vote_at[i] = self.now;
                     self.send_all(i, &Message::PreVote { round });
@@ -149,7 +149,7 @@ impl Net {
                 if self.leads_since[to].take().is_some() {
                     self.on(to, Event::Following);
                 }
-                self.on(to, Event::HeardLeader);
+                self.on(to, Event::LeaderContact);
             }
             Message::Heartbeat { .. } => {}
             Message::PreVote { round } => {

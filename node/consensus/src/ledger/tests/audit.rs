@@ -211,11 +211,11 @@ fn an_entry_that_would_fail_verification_is_refused_from_rules_8_on() {
         &mut ledger,
         Command::Acquire(Acquire {
             entry,
-            ..lease_request(1, 0, 1, None)
+            ..acquire(1, 0, 1, None)
         }),
         "about host host-2",
     );
-    let fence = granted(&mut ledger, 11, lease_request(1, 0, 1, None));
+    let fence = granted(&mut ledger, 11, acquire(1, 0, 1, None));
     done(
         &mut ledger,
         12,

@@ -184,7 +184,7 @@ fn a_peer_may_forward_only_its_own_commands() {
 fn a_lease_cannot_be_requested_for_another_node() {
     let request = Acquire {
         holder: key(1).node_id(),
-        ..lease_request(0, 0, 1, None)
+        ..acquire(0, 0, 1, None)
     };
     for n in 0..2 {
         assert!(!may_forward(

@@ -39,7 +39,7 @@ pub(super) fn request(by: u8, run: u8, target: Option<&str>) -> Acquire {
     Acquire {
         scope: Scope::Custom(format!("scope {run}")),
         service: target.map(service),
-        ..lease_request(by, 0, run, None)
+        ..acquire(by, 0, run, None)
     }
 }
 

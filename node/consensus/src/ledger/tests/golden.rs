@@ -38,7 +38,7 @@ pub(super) fn commands() -> Vec<Command> {
         enrol(1, 0),
         Command::Acquire(Acquire {
             service: Some(ServiceName::new("a").unwrap()),
-            ..lease_request(0, 2, 1, Some(1))
+            ..acquire(0, 2, 1, Some(1))
         }),
         Command::Renew {
             fence: Fence(300),
@@ -126,9 +126,9 @@ fn rows() -> Vec<Row> {
 /// Returns a state with a row of each kind.
 fn state() -> Ledger {
     let mut ledger = founded();
-    let done = granted(&mut ledger, 10, lease_request(0, 0, 1, None));
+    let done = granted(&mut ledger, 10, acquire(0, 0, 1, None));
     ledger.apply(11, close(done, 0, "done"));
-    granted(&mut ledger, 12, lease_request(1, 4, 2, None));
+    granted(&mut ledger, 12, acquire(1, 4, 2, None));
     ledger.apply(13, Command::AskApproval(approval_request(1, 0)));
     ledger.apply(14, Command::AskApproval(approval_request(2, 1)));
     ledger.apply(15, answer(2, false));

@@ -44,7 +44,7 @@ fn with_history() -> Ledger {
     done(&mut ledger, 9, version(0, 1));
     done(&mut ledger, 9, environment(0, "staging"));
     done(&mut ledger, 9, environment(1, "production"));
-    let fence = granted(&mut ledger, 10, lease_request(0, 0, 1, None));
+    let fence = granted(&mut ledger, 10, acquire(0, 0, 1, None));
     done(&mut ledger, 11, close(fence, 0, "done"));
     done(&mut ledger, 11, resolved(0));
     ledger
@@ -56,7 +56,7 @@ fn a_success_in_staging_earns_nothing_in_production() {
     let counted =
         |l: &Ledger| ["staging", "production"].map(|e| l.history_in(&name(), None, e).succeeded);
     assert_eq!(counted(&ledger), [1, 0]);
-    let fence = granted(&mut ledger, 12, lease_request(2, 0, 2, None));
+    let fence = granted(&mut ledger, 12, acquire(2, 0, 2, None));
     done(&mut ledger, 13, close(fence, 2, "of no environment"));
     done(&mut ledger, 13, resolved(2));
     assert_eq!(counted(&ledger), [2, 1]);
@@ -127,7 +127,7 @@ fn outcomes_beyond_the_environment_limit_are_not_counted() {
     for n in 0..=limits::MAX_ENVIRONMENTS as u8 {
         let index = 10 + u64::from(n);
         done(&mut ledger, index, environment(0, &n.to_string()));
-        let fence = granted(&mut ledger, index, lease_request(0, 0, n, None));
+        let fence = granted(&mut ledger, index, acquire(0, 0, n, None));
         done(&mut ledger, index, close(fence, 0, &n.to_string()));
         done(&mut ledger, index, resolved(0));
     }
@@ -141,7 +141,7 @@ fn a_run_of_the_old_version_does_not_count_for_the_new_one() {
             canonical::to_bytes(&json!({"plan": {"playbook_digest": plan(version)}})).unwrap();
         Acquire {
             entry: Signed::new(EntryKind::Intent, body, &key(0)),
-            ..lease_request(0, run, run, None)
+            ..acquire(0, run, run, None)
         }
     };
     let mut ledger = with_history();

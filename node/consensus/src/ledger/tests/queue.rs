@@ -5,7 +5,7 @@ use hale_model::ledger::WaitsFor;
 
 fn request(ledger: &mut Ledger, index: u64, by: u8, on: u8, run: u8) -> Answer {
     ledger
-        .apply(index, Command::Acquire(lease_request(by, on, run, None)))
+        .apply(index, Command::Acquire(acquire(by, on, run, None)))
         .answer
 }
 
@@ -32,7 +32,7 @@ fn run(n: u8) -> ExecutionId {
 #[test]
 fn a_released_scope_goes_to_the_oldest_request() {
     let mut ledger = cluster();
-    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
+    let fence = granted(&mut ledger, 9, acquire(0, 0, 1, None));
     assert!(is_held(&request(&mut ledger, 10, 1, 0, 2)));
     assert!(is_held(&request(&mut ledger, 11, 2, 2, 3)), "same host");
     assert!(is_held(&request(&mut ledger, 12, 0, 0, 4)));
@@ -55,7 +55,7 @@ fn a_released_scope_goes_to_the_oldest_request() {
 #[test]
 fn a_position_expires_unless_the_request_is_repeated() {
     let mut ledger = cluster();
-    granted(&mut ledger, 9, lease_request(0, 0, 1, None));
+    granted(&mut ledger, 9, acquire(0, 0, 1, None));
     request(&mut ledger, 10, 1, 0, 2);
     request(&mut ledger, 11, 2, 0, 3);
     request(&mut ledger, 12, 1, 0, 2);
@@ -74,8 +74,8 @@ fn a_position_expires_unless_the_request_is_repeated() {
 #[test]
 fn the_queue_requires_its_rules_version() {
     let mut ledger = founded();
-    granted(&mut ledger, 9, lease_request(0, 0, 1, None));
-    let other = Command::Acquire(lease_request(1, 0, 2, None));
+    granted(&mut ledger, 9, acquire(0, 0, 1, None));
+    let other = Command::Acquire(acquire(1, 0, 2, None));
     let refused = refusal(&mut ledger, 10, other);
     assert!(matches!(refused, Refusal::Held { .. }));
     let upgraded = done(&mut ledger, 11, Command::Rules { version: RULES });
@@ -97,11 +97,11 @@ fn a_state_with_unknown_rules_is_rejected() {
 #[test]
 fn a_full_queue_does_not_block_a_free_scope() {
     let mut ledger = cluster();
-    granted(&mut ledger, 9, lease_request(0, 5, 1, None));
+    granted(&mut ledger, 9, acquire(0, 5, 1, None));
     let wait = |by, n: usize| {
         Command::Acquire(Acquire {
             execution: ExecutionId::new(format!("exe_w{n}")).unwrap(),
-            ..lease_request(by, 5, 2, None)
+            ..acquire(by, 5, 2, None)
         })
     };
     for n in 0..limits::MAX_WAITING_PER_NODE {
@@ -115,16 +115,16 @@ fn a_full_queue_does_not_block_a_free_scope() {
         is_held(&ledger.apply(13, wait(1, 0)).answer),
         "still queued"
     );
-    granted(&mut ledger, 14, lease_request(1, 1, 3, None));
+    granted(&mut ledger, 14, acquire(1, 1, 3, None));
 }
 
 #[test]
 fn a_position_belongs_to_one_node_and_ends_with_its_removal() {
     let mut ledger = cluster();
-    granted(&mut ledger, 9, lease_request(0, 0, 1, None));
+    granted(&mut ledger, 9, acquire(0, 0, 1, None));
     request(&mut ledger, 10, 2, 0, 2);
     request(&mut ledger, 11, 1, 0, 3);
-    let taken = Command::Acquire(lease_request(1, 0, 2, None));
+    let taken = Command::Acquire(acquire(1, 0, 2, None));
     let refused = refusal(&mut ledger, 12, taken);
     assert!(matches!(refused, Refusal::BadEntry(_)));
     let applied = done(&mut ledger, 13, remove(2, 0));
@@ -135,7 +135,7 @@ fn a_position_belongs_to_one_node_and_ends_with_its_removal() {
 #[test]
 fn changing_the_scope_loses_the_position() {
     let mut ledger = cluster();
-    granted(&mut ledger, 9, lease_request(0, 0, 1, None));
+    granted(&mut ledger, 9, acquire(0, 0, 1, None));
     request(&mut ledger, 10, 1, 0, 2);
     request(&mut ledger, 11, 2, 0, 3);
     request(&mut ledger, 12, 1, 2, 2);

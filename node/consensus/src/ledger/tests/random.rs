@@ -201,7 +201,7 @@ fn command(step: &Step, index: u64, fences: &[Fence], ledger: &Ledger) -> Comman
             approval,
         } => Command::Acquire(Acquire {
             service: service(run % 3),
-            ..lease_request(by, on, run, approval)
+            ..acquire(by, on, run, approval)
         }),
         Step::Renew { pick, by } => Command::Renew {
             fence: fence(pick),

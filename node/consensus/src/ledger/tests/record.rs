@@ -46,7 +46,7 @@ pub(super) fn resolved(by: u8) -> Command {
 /// Returns a ledger with 1 success, 1 self-resolved incident and 1 confirmed choice.
 fn with_history() -> Ledger {
     let mut ledger = with_latest_rules();
-    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
+    let fence = granted(&mut ledger, 9, acquire(0, 0, 1, None));
     done(&mut ledger, 10, close(fence, 0, "done"));
     done(&mut ledger, 10, resolved(0));
     done(&mut ledger, 11, seen(Sighting::WentAway));
@@ -124,7 +124,7 @@ fn invalid_reports_are_refused() {
 #[test]
 fn a_success_counts_only_when_its_incident_has_resolved() {
     let mut ledger = with_latest_rules();
-    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
+    let fence = granted(&mut ledger, 9, acquire(0, 0, 1, None));
     done(&mut ledger, 10, close(fence, 0, "done"));
     assert_eq!(ledger.history(&name(), None).succeeded, 0);
     done(&mut ledger, 11, resolved(0));
@@ -134,7 +134,7 @@ fn a_success_counts_only_when_its_incident_has_resolved() {
 #[test]
 fn rules_6_count_a_success_when_its_lease_is_closed() {
     let mut ledger = with_rules(RULES_WITH_LEVELS);
-    let fence = granted(&mut ledger, 9, lease_request(0, 0, 1, None));
+    let fence = granted(&mut ledger, 9, acquire(0, 0, 1, None));
     done(&mut ledger, 10, close(fence, 0, "done"));
     assert_eq!(ledger.history(&name(), None).succeeded, 1);
     assert_eq!(refusal(&mut ledger, 11, resolved(0)), upgrade_required());

@@ -11,14 +11,14 @@ fn append(by: u8, what: &str) -> Command {
 
 fn restored(by: u8) -> Ledger {
     let mut ledger = founded();
-    granted(&mut ledger, 10, lease_request(1, 0, 1, None));
+    granted(&mut ledger, 10, acquire(1, 0, 1, None));
     ledger.restored(key(by).node_id(), host(by)).unwrap()
 }
 
 #[test]
 fn recovery_removes_lost_nodes_and_orphans_their_grants() {
     let mut ledger = founded();
-    let fence = granted(&mut ledger, 10, lease_request(1, 0, 1, None));
+    let fence = granted(&mut ledger, 10, acquire(1, 0, 1, None));
     let command = recovered(0, Cause::QuorumLost, &[1, 2]);
     let applied = ledger.apply(20, command.clone());
     assert_eq!(applied.entries[0].kind, EntryKind::Recovery);

@@ -209,7 +209,7 @@ fn the_last_node_cannot_be_removed() {
 #[test]
 fn an_orphaned_grant_blocks_its_scope_until_it_is_closed() {
     let mut ledger = cluster();
-    let fence = granted(&mut ledger, 9, lease_request(2, 5, 1, None));
+    let fence = granted(&mut ledger, 9, acquire(2, 5, 1, None));
     done(
         &mut ledger,
         10,
@@ -230,7 +230,7 @@ fn an_orphaned_grant_blocks_its_scope_until_it_is_closed() {
     assert_eq!(refusal(&mut ledger, 12, renew), Refusal::StaleFence(fence));
     let own = refusal(&mut ledger, 13, close(fence, 2, "mine"));
     assert_eq!(own, Refusal::UnknownNode(key(2).node_id()));
-    let next = Command::Acquire(lease_request(0, 5, 2, None));
+    let next = Command::Acquire(acquire(0, 5, 2, None));
     let held = ledger.apply(14, next.clone()).answer;
     assert!(matches!(held, Answer::Refused(Refusal::Held { .. })));
     let lease = ledger.lease(fence).unwrap().clone();

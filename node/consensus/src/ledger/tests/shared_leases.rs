@@ -49,30 +49,26 @@ fn shared_leases_coexist_and_block_exclusive_ones() {
         "shared leases are not in the audit log"
     );
     // The service and its host are blocked; another service on the host is not.
-    let act = |on, run| Command::Acquire(lease_request(0, on, run, None));
+    let act = |on, run| Command::Acquire(acquire(0, on, run, None));
     for (on, run) in [(2, 1), (0, 2)] {
         let why = refused(&mut ledger, 12, act(on, run));
         assert!(matches!(why, Refusal::LookedAt { fence, .. } if fence == first));
     }
-    granted(&mut ledger, 13, lease_request(0, 4, 3, None));
+    granted(&mut ledger, 13, acquire(0, 4, 3, None));
     done(&mut ledger, 14, end(1, 0));
     let why = refused(&mut ledger, 15, act(2, 1));
     assert!(matches!(why, Refusal::LookedAt { fence, .. } if fence == second));
     done(&mut ledger, 16, end(2, 1));
-    granted(&mut ledger, 17, lease_request(0, 2, 1, None));
+    granted(&mut ledger, 17, acquire(0, 2, 1, None));
 }
 
 #[test]
 fn a_held_or_queued_exclusive_lease_blocks_shared_ones() {
     let mut ledger = cluster();
-    let fence = granted(&mut ledger, 10, lease_request(0, 2, 1, None));
+    let fence = granted(&mut ledger, 10, acquire(0, 2, 1, None));
     let why = refused(&mut ledger, 11, Command::Look(request(1, 0, 1)));
     assert!(matches!(why, Refusal::Held { fence: held, .. } if held == fence));
-    refused(
-        &mut ledger,
-        12,
-        Command::Acquire(lease_request(1, 2, 2, None)),
-    );
+    refused(&mut ledger, 12, Command::Acquire(acquire(1, 2, 2, None)));
     done(&mut ledger, 13, close(fence, 0, "done"));
     let why = refused(&mut ledger, 14, Command::Look(request(1, 2, 2)));
     assert!(matches!(why, Refusal::Queued { position: 2, .. }), "{why}");
@@ -92,26 +88,18 @@ fn waiting_for_a_budget_does_not_block_shared_leases() {
         entry: signed(EntryKind::Budget, 0, "one"),
     };
     done(&mut ledger, 10, set);
-    let elsewhere = granted(&mut ledger, 11, lease_request(0, 5, 1, None));
-    let why = refused(
-        &mut ledger,
-        12,
-        Command::Acquire(lease_request(1, 2, 2, None)),
-    );
+    let elsewhere = granted(&mut ledger, 11, acquire(0, 5, 1, None));
+    let why = refused(&mut ledger, 12, Command::Acquire(acquire(1, 2, 2, None)));
     assert!(matches!(why, Refusal::BudgetSpent { .. }), "{why}");
     acquire_shared(&mut ledger, 13, request(0, 2, 1));
     done(&mut ledger, 14, close(elsewhere, 0, "done"));
     // The execution now waits for the scope, which blocks new shared leases until it has run.
-    let why = refused(
-        &mut ledger,
-        15,
-        Command::Acquire(lease_request(1, 2, 2, None)),
-    );
+    let why = refused(&mut ledger, 15, Command::Acquire(acquire(1, 2, 2, None)));
     assert!(matches!(why, Refusal::LookedAt { .. }), "{why}");
     let why = refused(&mut ledger, 16, Command::Look(request(0, 2, 2)));
     assert!(matches!(why, Refusal::Queued { .. }), "{why}");
     done(&mut ledger, 17, end(1, 0));
-    granted(&mut ledger, 18, lease_request(1, 2, 2, None));
+    granted(&mut ledger, 18, acquire(1, 2, 2, None));
 }
 
 #[test]
@@ -164,7 +152,7 @@ fn ttl_and_count_per_node_are_limited() {
         refused(&mut ledger, 10, Command::Look(long)),
         Refusal::BadEntry(_)
     ));
-    for n in 0..limits::MAX_LOOKS_PER_NODE {
+    for n in 0..limits::MAX_SHARED_LEASES_PER_NODE {
         acquire_shared(&mut ledger, 11, request(0, 0, u8::try_from(n).unwrap()));
     }
     let why = refused(&mut ledger, 12, Command::Look(request(0, 0, 255)));
