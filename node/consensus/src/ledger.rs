@@ -172,6 +172,14 @@ pub(crate) fn upgrade_required() -> Refusal {
     Refusal::BadEntry(why.into())
 }
 
+/// Returns the refusal for a command that would exceed a size limit.
+fn full(what: &str, limit: usize) -> Refusal {
+    Refusal::Full {
+        what: what.into(),
+        limit: limit as u64,
+    }
+}
+
 /// The replicated state.
 #[derive(Debug, Clone, Default)]
 pub struct Ledger {
@@ -433,6 +441,13 @@ impl Ledger {
         entry_ref
     }
 
+    /// Appends an entry that belongs to no lease, and responds with its position.
+    fn finish(&mut self, entry: Signed, mut out: Applied) -> Applied {
+        let entry = Some(self.write(Fence(0), entry, &mut out));
+        out.answer = Answer::Done { entry };
+        out
+    }
+
     fn freeze(&mut self, frozen: bool, by: Freeze, entry: Signed) -> Result<Applied, Refusal> {
         check::text("the name", &by.by, limits::MAX_BY_BYTES)?;
         check::text("the reason", &by.reason, limits::MAX_TEXT_BYTES)?;
@@ -448,10 +463,6 @@ impl Ledger {
             by: by.by,
             reason: by.reason,
         });
-        let entry_ref = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done {
-            entry: Some(entry_ref),
-        };
-        Ok(out)
+        Ok(self.finish(entry, out))
     }
 }

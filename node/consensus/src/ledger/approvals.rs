@@ -1,10 +1,11 @@
 //! The lifecycle of approvals: requested, decided, and then used or expired.
 
 use super::{
-    Applied, Ledger, LedgerEvent, RULES_WITH_USERS, Row, StoredApproval, check, limits, permissions,
+    Applied, Ledger, LedgerEvent, RULES_WITH_USERS, Row, StoredApproval, check, full, limits,
+    permissions,
 };
 use hale_model::ledger::{Answer, Approval, ApprovalState, EntryKind, Refusal, Signed};
-use hale_model::{ApprovalId, Digest, Fence, NodeId};
+use hale_model::{ApprovalId, Digest, NodeId};
 
 /// Returns whether an approval is pending, or granted but unused.
 fn is_open(state: ApprovalState) -> bool {
@@ -60,11 +61,7 @@ impl Ledger {
             },
         );
         self.emit_approval(&id, &mut out);
-        let entry_ref = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done {
-            entry: Some(entry_ref),
-        };
-        Ok(out)
+        Ok(self.finish(entry, out))
     }
 
     /// Checks that `node` may open another approval request.
@@ -72,21 +69,18 @@ impl Ledger {
     /// # Errors
     /// Fails if the cluster or the node has reached its limit of open requests.
     pub fn check_room_to_ask(&self, node: &NodeId) -> Result<(), Refusal> {
-        let full = |what: &str, limit: usize| {
-            Err(Refusal::Full {
-                what: what.into(),
-                limit: limit as u64,
-            })
-        };
         let open = || self.approvals().filter(|a| is_open(a.state));
         if open().count() >= limits::MAX_OPEN_APPROVALS {
-            return full("open approvals in the cluster", limits::MAX_OPEN_APPROVALS);
+            return Err(full(
+                "open approvals in the cluster",
+                limits::MAX_OPEN_APPROVALS,
+            ));
         }
         if open().filter(|a| a.node == *node).count() >= limits::MAX_OPEN_APPROVALS_PER_NODE {
-            return full(
+            return Err(full(
                 "open approvals of one node",
                 limits::MAX_OPEN_APPROVALS_PER_NODE,
-            );
+            ));
         }
         Ok(())
     }
@@ -135,11 +129,7 @@ impl Ledger {
             stored.approval.answered_by = decided_by;
             self.transition(index, id, state, &mut out);
         }
-        let entry_ref = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done {
-            entry: Some(entry_ref),
-        };
-        Ok(out)
+        Ok(self.finish(entry, out))
     }
 
     pub(super) fn close_approval(
@@ -166,11 +156,7 @@ impl Ledger {
         }
         let mut out = Applied::done(Answer::Done { entry: None });
         self.transition(index, id, state, &mut out);
-        let entry_ref = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done {
-            entry: Some(entry_ref),
-        };
-        Ok(out)
+        Ok(self.finish(entry, out))
     }
 
     /// Changes an approval's state. Closing one drops its plan and evicts the oldest closed ones.

@@ -6,7 +6,7 @@ use hale_audit::claims::Claims;
 use hale_audit::enrolment;
 use hale_audit::note::{FormatError, Note};
 use hale_audit::voters::{self, Ending, Succession, VoterSet};
-use hale_model::ledger::{Answer, EntryKind, Receipt, Refusal, Signed};
+use hale_model::ledger::{EntryKind, Receipt, Refusal, Signed};
 use hale_model::planted::{self, Mistake};
 use hale_model::{Fence, HostName, NodeId};
 use serde::{Deserialize, Serialize};
@@ -120,12 +120,7 @@ impl Ledger {
 
     fn write_cosigning(&mut self, entry: Signed) -> Applied {
         self.touched.insert(Row::Cosigning);
-        let mut out = Applied::nothing();
-        let entry_ref = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done {
-            entry: Some(entry_ref),
-        };
-        out
+        self.finish(entry, Applied::nothing())
     }
 
     pub(super) fn publish_checkpoint(&mut self, text: String) -> Result<Applied, Refusal> {

@@ -1,10 +1,8 @@
 //! Budgets limit concurrent and hourly runs. The ledger counts them, so that the two sides of a
 //! partition cannot both spend one.
 
-use super::{Applied, Ledger, LedgerEvent, Row, check, limits};
-use hale_model::ledger::{
-    Answer, Budget, BudgetLimit, EntryKind, Lease, MAX_SERVICES, Refusal, Signed,
-};
+use super::{Applied, Ledger, LedgerEvent, Row, check, full, limits};
+use hale_model::ledger::{Budget, BudgetLimit, EntryKind, Lease, MAX_SERVICES, Refusal, Signed};
 use hale_model::{Fence, NodeId, ServiceName};
 
 impl Ledger {
@@ -119,10 +117,10 @@ impl Ledger {
             return Ok(Applied::nothing());
         }
         if known.is_none() && self.budgets.len() >= limits::MAX_BUDGETS {
-            return Err(Refusal::Full {
-                what: "budgets (remove one with `hale budget rm`)".into(),
-                limit: limits::MAX_BUDGETS as u64,
-            });
+            return Err(full(
+                "budgets (remove one with `hale budget rm`)",
+                limits::MAX_BUDGETS,
+            ));
         }
         let mut out = Applied::nothing();
         let name = budget.name.clone();
@@ -132,11 +130,7 @@ impl Ledger {
         self.budgets.insert(name.clone(), budget);
         self.touched.insert(Row::Budget(name.clone()));
         out.news.push(LedgerEvent::Budget { name, exists: true });
-        let entry_ref = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done {
-            entry: Some(entry_ref),
-        };
-        Ok(out)
+        Ok(self.finish(entry, out))
     }
 
     pub(super) fn drop_budget(
@@ -157,11 +151,7 @@ impl Ledger {
             name,
             exists: false,
         });
-        let entry_ref = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done {
-            entry: Some(entry_ref),
-        };
-        Ok(out)
+        Ok(self.finish(entry, out))
     }
 
     fn drop_charges(&mut self, name: &str, out: &mut Applied) {
@@ -203,10 +193,7 @@ impl Ledger {
             return Err(Refusal::UnknownNode(node));
         }
         if services.len() > MAX_SERVICES {
-            return Err(Refusal::Full {
-                what: "services of one node".into(),
-                limit: MAX_SERVICES as u64,
-            });
+            return Err(full("services of one node", MAX_SERVICES));
         }
         if !services.is_sorted_by(|a, b| a < b) {
             return Err(Refusal::BadEntry(

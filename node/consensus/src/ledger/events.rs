@@ -28,6 +28,11 @@ impl Applied {
         }
     }
 
+    /// Returns the result of a retry whose entry is already in the audit log.
+    pub(super) fn logged(entry: EntryRef) -> Self {
+        Self::done(Answer::Done { entry: Some(entry) })
+    }
+
     /// Returns the result of a command that changed nothing.
     pub(super) fn nothing() -> Self {
         Self::done(Answer::Done { entry: None })

@@ -2,7 +2,7 @@
 
 use super::queue::Blocked;
 use super::roster::signature_of;
-use super::{Applied, Ledger, LedgerEvent, Row, check, limits};
+use super::{Applied, Ledger, LedgerEvent, Row, check, full, limits};
 use hale_model::ledger::{
     Acquire, Answer, ApprovalState, Disposition, EntryKind, Lease, Refusal, Scope, Signed, WaitsFor,
 };
@@ -116,14 +116,8 @@ impl Ledger {
     }
 
     fn check_grant_limits(&self, request: &Acquire) -> Result<(), Refusal> {
-        let full = |what: &str, limit: usize| {
-            Err(Refusal::Full {
-                what: what.into(),
-                limit: limit as u64,
-            })
-        };
         if self.grants.len() >= limits::MAX_OPEN_GRANTS {
-            return full("open leases in the cluster", limits::MAX_OPEN_GRANTS);
+            return Err(full("open leases in the cluster", limits::MAX_OPEN_GRANTS));
         }
         let own = self
             .grants
@@ -131,7 +125,10 @@ impl Ledger {
             .filter(|l| l.holder == request.holder)
             .count();
         if own >= limits::MAX_OPEN_GRANTS_PER_NODE {
-            return full("open leases of one node", limits::MAX_OPEN_GRANTS_PER_NODE);
+            return Err(full(
+                "open leases of one node",
+                limits::MAX_OPEN_GRANTS_PER_NODE,
+            ));
         }
         Ok(())
     }
@@ -293,9 +290,7 @@ impl Ledger {
         if recent.signature != signature_of(entry) {
             return Err(Refusal::AlreadyClosed(fence));
         }
-        Ok(Applied::done(Answer::Done {
-            entry: Some(recent.entry.clone()),
-        }))
+        Ok(Applied::logged(recent.entry.clone()))
     }
 }
 

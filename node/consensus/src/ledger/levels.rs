@@ -2,10 +2,8 @@
 //! checks that the logged evidence matches its own counts.
 
 use super::record::HistoryKey;
-use super::{Applied, Ledger, RULES_WITH_LEVELS, Row, check, limits};
-use hale_model::ledger::{
-    Acquire, Answer, EntryKind, History, Level, LevelChange, Refusal, Signed,
-};
+use super::{Applied, Ledger, RULES_WITH_LEVELS, Row, check, full, limits};
+use hale_model::ledger::{Acquire, EntryKind, History, Level, LevelChange, Refusal, Signed};
 use hale_model::{Digest, Fence, NodeId, PlaybookName, ServiceName};
 use serde::{Deserialize, Serialize};
 
@@ -145,17 +143,10 @@ impl Ledger {
         }
         let key = (change.playbook, change.service);
         self.earned_at(&key, change.environment)?.level = Some(change.to);
-        let mut out = Applied::nothing();
-        let entry = Some(self.write(Fence(0), entry, &mut out));
-        out.answer = Answer::Done { entry };
-        Ok(out)
+        Ok(self.finish(entry, Applied::nothing()))
     }
 
     fn earned_at(&mut self, key: &HistoryKey, environment: String) -> Result<&mut Earned, Refusal> {
-        let full = |what: &str, limit: usize| Refusal::Full {
-            what: what.into(),
-            limit: limit as u64,
-        };
         if self.earned.len() >= limits::MAX_HISTORIES && !self.earned.contains_key(key) {
             return Err(full("playbooks on services", limits::MAX_HISTORIES));
         }

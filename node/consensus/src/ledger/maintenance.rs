@@ -1,8 +1,8 @@
 //! Maintenance windows. The ledger stores them; each host decides by its own clock whether one is active.
 
-use super::{Applied, Ledger, RULES_WITH_SAFETY, Row, check, limits};
-use hale_model::ledger::{Answer, EntryKind, MAX_WINDOW, Refusal, Signed, Window};
-use hale_model::{Fence, Timestamp};
+use super::{Applied, Ledger, RULES_WITH_SAFETY, Row, check, full, limits};
+use hale_model::Timestamp;
+use hale_model::ledger::{EntryKind, MAX_WINDOW, Refusal, Signed, Window};
 
 impl Ledger {
     /// Returns the windows that are in effect at `now`.
@@ -37,10 +37,7 @@ impl Ledger {
         }
         self.touched.insert(Row::Window(window.id.clone()));
         self.windows.insert(window.id.clone(), window);
-        let mut out = Applied::nothing();
-        let entry = Some(self.write(Fence(0), entry, &mut out));
-        out.answer = Answer::Done { entry };
-        Ok(out)
+        Ok(self.finish(entry, Applied::nothing()))
     }
 
     /// Checks a new window. At the limit it replaces the window that ended first. The signer's clock
@@ -56,10 +53,9 @@ impl Ledger {
         let over = self.windows.values();
         let over = over.filter(|known| !known.is_active(window.started_at));
         let first = over.min_by_key(|known| known.ended.as_ref().map_or(known.until, |end| end.at));
-        let id = first.map(|known| known.id.clone()).ok_or(Refusal::Full {
-            what: "active maintenance windows".into(),
-            limit: limits::MAX_WINDOWS as u64,
-        })?;
+        let id = first
+            .map(|known| known.id.clone())
+            .ok_or(full("active maintenance windows", limits::MAX_WINDOWS))?;
         self.windows.remove(&id);
         self.touched.insert(Row::Window(id));
         Ok(())

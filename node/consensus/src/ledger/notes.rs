@@ -1,8 +1,8 @@
 //! Root-cause notes. Each tracks one recurring fault on a host until an operator records its cause.
 
-use super::{Applied, Ledger, RULES_WITH_LEVELS, Row, check, limits};
-use hale_model::ledger::{Answer, EntryKind, Note, Refusal, Signed};
-use hale_model::{Fence, NodeId};
+use super::{Applied, Ledger, RULES_WITH_LEVELS, Row, check, full, limits};
+use hale_model::NodeId;
+use hale_model::ledger::{EntryKind, Note, Refusal, Signed};
 
 impl Ledger {
     /// Returns the open root-cause notes and the retained closed ones.
@@ -37,10 +37,7 @@ impl Ledger {
         }
         self.touched.insert(Row::Note(note.signature));
         self.notes.insert(note.signature, note);
-        let mut out = Applied::nothing();
-        let entry = Some(self.write(Fence(0), entry, &mut out));
-        out.answer = Answer::Done { entry };
-        Ok(out)
+        Ok(self.finish(entry, Applied::nothing()))
     }
 
     fn admit_note(&mut self, note: &Note, signer: &NodeId) -> Result<(), Refusal> {
@@ -49,18 +46,15 @@ impl Ledger {
                 "a node can only open notes for its own host".into(),
             ));
         }
-        let full = |limit: usize| Refusal::Full {
-            what: "open root-cause notes".into(),
-            limit: limit as u64,
-        };
         let is_open_on_host = |n: &&Note| n.host == note.host && n.closed.is_none();
         if self.notes().filter(is_open_on_host).count() >= limits::MAX_NOTES_PER_HOST {
-            return Err(full(limits::MAX_NOTES_PER_HOST));
+            return Err(full("open root-cause notes", limits::MAX_NOTES_PER_HOST));
         }
         if self.notes.len() >= limits::MAX_NOTES && !self.notes.contains_key(&note.signature) {
             let closed = |n: &Note| Some((n.closed.as_ref()?.at, n.signature));
             let oldest = self.notes().filter_map(closed).min();
-            let (_, signature) = oldest.ok_or_else(|| full(limits::MAX_NOTES))?;
+            let (_, signature) =
+                oldest.ok_or_else(|| full("open root-cause notes", limits::MAX_NOTES))?;
             self.notes.remove(&signature);
             self.touched.insert(Row::Note(signature));
         }

@@ -2,13 +2,13 @@
 //! operators do is written to the audit log; notices and deliveries are not.
 
 use super::outbox::Outbox;
-use super::{Applied, Ledger, LedgerEvent, RULES_WITH_USERS, Row, check, limits};
-use hale_model::ledger::{Answer, EntryKind, Refusal, Signed};
+use super::{Applied, Ledger, LedgerEvent, RULES_WITH_USERS, Row, check, full, limits};
+use hale_model::ledger::{EntryKind, Refusal, Signed};
 use hale_model::notify::{
     Acknowledgment, Delivered, MAX_SILENCE, NotificationAction, NotificationEntry, OutboxChange,
     Receiver, Silence,
 };
-use hale_model::{Fence, HostName, NodeId, ServiceName, Timestamp, wire};
+use hale_model::{HostName, NodeId, ServiceName, Timestamp, wire};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -26,10 +26,7 @@ fn check_receivers<'a>(
     mut receivers: impl ExactSizeIterator<Item = &'a Receiver>,
 ) -> Result<(), Refusal> {
     if receivers.len() > limits::MAX_RECEIVERS {
-        return Err(Refusal::Full {
-            what: "notifiers".into(),
-            limit: limits::MAX_RECEIVERS as u64,
-        });
+        return Err(full("notifiers", limits::MAX_RECEIVERS));
     }
     receivers.try_for_each(|r| check::text("a notifier's name", &r.0, limits::MAX_BY_BYTES))
 }
@@ -138,10 +135,8 @@ impl Ledger {
         if !is_changed {
             return Ok(Applied::nothing());
         }
-        let mut out = self.outbox_changed();
-        let entry = Some(self.write(Fence(0), entry, &mut out));
-        out.answer = Answer::Done { entry };
-        Ok(out)
+        let out = self.outbox_changed();
+        Ok(self.finish(entry, out))
     }
 
     fn add_silence(&mut self, body: NotificationEntry) -> Result<bool, Refusal> {
@@ -158,10 +153,9 @@ impl Ledger {
         if self.silences.len() >= limits::MAX_SILENCES {
             let first = self.silences.values().min_by_key(|known| known.until);
             let expired = first.filter(|known| known.until <= silence.started_at);
-            let id = expired.map(|known| known.id.clone()).ok_or(Refusal::Full {
-                what: "active silences".into(),
-                limit: limits::MAX_SILENCES as u64,
-            })?;
+            let id = expired
+                .map(|known| known.id.clone())
+                .ok_or(full("active silences", limits::MAX_SILENCES))?;
             self.remove_silence(&id);
         }
         self.touched.insert(Row::Silence(silence.id.clone()));

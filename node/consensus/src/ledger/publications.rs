@@ -3,10 +3,10 @@
 
 use super::{Applied, Ledger, RULES_WITH_USERS, Row, check, limits};
 use hale_model::ledger::{
-    Answer, EntryKind, MAX_PUBLICATIONS, MAX_PUBLISHED_BYTES, MAX_PUBLISHED_PLAYBOOKS,
-    PUBLICATION_SCHEMA, Publication, PublishedPlaybook, Refusal, Signed,
+    EntryKind, MAX_PUBLICATIONS, MAX_PUBLISHED_BYTES, MAX_PUBLISHED_PLAYBOOKS, PUBLICATION_SCHEMA,
+    Publication, PublishedPlaybook, Refusal, Signed,
 };
-use hale_model::{Digest, Fence, PlaybookName};
+use hale_model::{Digest, PlaybookName};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, Default)]
@@ -77,10 +77,7 @@ impl Ledger {
         self.touched.insert(Row::Publication(new.version));
         self.published.versions.insert(new.version, new);
         self.drop_old_publication();
-        let mut out = Applied::nothing();
-        let entry = Some(self.write(Fence(0), entry, &mut out));
-        out.answer = Answer::Done { entry };
-        Ok(out)
+        Ok(self.finish(entry, Applied::nothing()))
     }
 
     fn check_publication(&self, new: &Publication) -> Result<(), Refusal> {

@@ -1,7 +1,7 @@
 //! The FIFO queue of executions that wait for a lease. A queued execution must keep repeating its
 //! request, or the leader expires its position.
 
-use super::{Applied, Ledger, LedgerEvent, RULES_WITH_QUEUE, Row, limits};
+use super::{Applied, Ledger, LedgerEvent, RULES_WITH_QUEUE, Row, full, limits};
 use hale_model::ledger::{Acquire, Answer, Refusal, Waiting, WaitsFor};
 use hale_model::{ExecutionId, NodeId};
 
@@ -125,14 +125,8 @@ impl Ledger {
     }
 
     fn check_queue_limits(&self, holder: &NodeId) -> Result<(), Refusal> {
-        let full = |what: &str, limit: usize| {
-            Err(Refusal::Full {
-                what: what.into(),
-                limit: limit as u64,
-            })
-        };
         if self.waiting.len() >= limits::MAX_WAITING {
-            return full("executions waiting for a lease", limits::MAX_WAITING);
+            return Err(full("executions waiting for a lease", limits::MAX_WAITING));
         }
         let own = self
             .waiting
@@ -140,10 +134,10 @@ impl Ledger {
             .filter(|w| w.holder == *holder)
             .count();
         if own >= limits::MAX_WAITING_PER_NODE {
-            return full(
+            return Err(full(
                 "executions of one node waiting for a lease",
                 limits::MAX_WAITING_PER_NODE,
-            );
+            ));
         }
         Ok(())
     }

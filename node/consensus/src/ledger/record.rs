@@ -1,6 +1,6 @@
 //! Playbook histories: outcome counts per service, reset when the playbook's version changes.
 
-use super::{Applied, Ledger, RULES_WITH_EDITIONS, RULES_WITH_SAFETY, Row, limits};
+use super::{Applied, Ledger, RULES_WITH_EDITIONS, RULES_WITH_SAFETY, Row, full, limits};
 use hale_model::ledger::{History, Lease, MAX_EDITIONS, Refusal, Sighting};
 use hale_model::{Digest, NodeId, OutcomeStatus, PlaybookName, ServiceName};
 use serde::{Deserialize, Serialize};
@@ -165,10 +165,7 @@ impl Ledger {
     ) -> Result<Applied, Refusal> {
         self.check_sender(&node, RULES_WITH_EDITIONS)?;
         if editions.len() > MAX_EDITIONS {
-            return Err(Refusal::Full {
-                what: "playbook versions in one command".into(),
-                limit: MAX_EDITIONS as u64,
-            });
+            return Err(full("playbook versions in one command", MAX_EDITIONS));
         }
         if !editions.is_sorted_by(|a, b| a.0 < b.0) {
             return Err(Refusal::BadEntry(

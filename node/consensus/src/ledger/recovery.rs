@@ -1,6 +1,6 @@
 //! Resumes the ledger from one node's copy after the loss of its quorum or of all nodes.
 
-use super::{Applied, Ledger, LedgerEvent, Row, limits};
+use super::{Applied, Ledger, LedgerEvent, Row, full, limits};
 use hale_audit::recovery::Recovery;
 use hale_model::ledger::{Answer, EntryKind, Refusal, Signed};
 use hale_model::{Fence, HostName, NodeId};
@@ -20,17 +20,12 @@ impl Ledger {
             return Err(Refusal::UnknownNode(by));
         }
         if lost.len() > limits::MAX_NODES {
-            return Err(Refusal::Full {
-                what: "nodes in a recovery".into(),
-                limit: limits::MAX_NODES as u64,
-            });
+            return Err(full("nodes in a recovery", limits::MAX_NODES));
         }
         self.check_signed(&entry, EntryKind::Recovery)?;
         check_body(&entry, by, lost)?;
         if let Some(entry_ref) = self.find_duplicate(&entry) {
-            return Ok(Applied::done(Answer::Done {
-                entry: Some(entry_ref),
-            }));
+            return Ok(Applied::logged(entry_ref));
         }
         if let Some((_, host)) = &restored {
             let mut others = self.roster.iter().filter(|(n, _)| **n != by);

@@ -1,6 +1,6 @@
 //! Cluster membership, and records that need no lease.
 
-use super::{Applied, Ledger, LedgerEvent, Recent, Row, check, limits};
+use super::{Applied, Ledger, LedgerEvent, Recent, Row, check, full, limits};
 use hale_audit::{enrolment, removal};
 use hale_model::ledger::{Answer, EntryKind, EntryRef, Refusal, Signed};
 use hale_model::{Digest, ExecutionId, Fence, HostName, NodeId, TokenId};
@@ -61,10 +61,7 @@ impl Ledger {
             return Err(Refusal::HostTaken { host, node });
         }
         if self.roster.len() >= limits::MAX_NODES && !self.is_enrolled(node) {
-            return Err(Refusal::Full {
-                what: "registered nodes".into(),
-                limit: limits::MAX_NODES as u64,
-            });
+            return Err(full("registered nodes", limits::MAX_NODES));
         }
         Ok(())
     }
@@ -74,11 +71,7 @@ impl Ledger {
         self.roster.insert(node, host.clone());
         self.touched.insert(Row::Node(node));
         out.news.push(LedgerEvent::Enrolled { node, host });
-        let entry_ref = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done {
-            entry: Some(entry_ref),
-        };
-        out
+        self.finish(entry, out)
     }
 
     /// Returns whether a node is among the remembered removed nodes.
@@ -112,11 +105,7 @@ impl Ledger {
         }
         let mut out = Applied::nothing();
         self.unregister(index, node, host, &mut out);
-        let entry_ref = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done {
-            entry: Some(entry_ref),
-        };
-        Ok(out)
+        Ok(self.finish(entry, out))
     }
 
     pub(super) fn unregister(
@@ -164,9 +153,7 @@ impl Ledger {
     pub(super) fn append_record(&mut self, entry: Signed) -> Result<Applied, Refusal> {
         self.check(&entry, EntryKind::Record)?;
         if let Some(entry_ref) = self.find_duplicate(&entry) {
-            return Ok(Applied::done(Answer::Done {
-                entry: Some(entry_ref),
-            }));
+            return Ok(Applied::logged(entry_ref));
         }
         let mut out = Applied::done(Answer::Done { entry: None });
         let signature = signature_of(&entry);

@@ -2,7 +2,7 @@
 //! is itself refused while an exclusive lease is held or queued. Shared leases are not written to
 //! the audit log and permit no changes.
 
-use super::{Applied, Ledger, LedgerEvent, RULES_WITH_LOOKS, Row, check, limits};
+use super::{Applied, Ledger, LedgerEvent, RULES_WITH_LOOKS, Row, check, full, limits};
 use hale_model::ledger::{Acquire, Answer, Look, Refusal, Scope, SharedLease, Waiting, WaitsFor};
 use hale_model::planted::{self, Mistake};
 use hale_model::{ExecutionId, Fence, NodeId};
@@ -99,10 +99,7 @@ impl Ledger {
         } else {
             return Ok(());
         };
-        Err(Refusal::Full {
-            what: what.into(),
-            limit: limit as u64,
-        })
+        Err(full(what, limit))
     }
 
     /// Releases a shared lease for its holder. Releasing one that has ended succeeds.

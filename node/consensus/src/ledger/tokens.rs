@@ -1,8 +1,8 @@
 //! Creates, uses, revokes and expires join tokens.
 
-use super::{Applied, Ledger, LedgerEvent, Row, StoredToken, check, limits};
-use hale_model::ledger::{Answer, EntryKind, Refusal, Signed, Token};
-use hale_model::{Fence, TokenId};
+use super::{Applied, Ledger, LedgerEvent, Row, StoredToken, check, full, limits};
+use hale_model::TokenId;
+use hale_model::ledger::{EntryKind, Refusal, Signed, Token};
 
 impl Ledger {
     /// Returns the live tokens and the retained inactive ones.
@@ -45,11 +45,7 @@ impl Ledger {
         let since = index;
         self.tokens.insert(id.clone(), StoredToken { token, since });
         self.emit_token(&id, made_for_ms, &mut out);
-        let entry_ref = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done {
-            entry: Some(entry_ref),
-        };
-        Ok(out)
+        Ok(self.finish(entry, out))
     }
 
     /// Evicts the oldest inactive token if the table is full.
@@ -60,10 +56,10 @@ impl Ledger {
         let ended = self.tokens.values().filter(|stored| !stored.token.live);
         let oldest = ended.min_by_key(|stored| (stored.since, &stored.token.id));
         let Some(oldest) = oldest.map(|stored| stored.token.id.clone()) else {
-            return Err(Refusal::Full {
-                what: "active join tokens (revoke one with `hale token revoke`)".into(),
-                limit: limits::MAX_TOKENS as u64,
-            });
+            return Err(full(
+                "active join tokens (revoke one with `hale token revoke`)",
+                limits::MAX_TOKENS,
+            ));
         };
         self.tokens.remove(&oldest);
         self.touched.insert(Row::Token(oldest));
@@ -86,11 +82,7 @@ impl Ledger {
             return Ok(out);
         }
         self.end_token(id, &mut out);
-        let entry_ref = self.write(Fence(0), entry, &mut out);
-        out.answer = Answer::Done {
-            entry: Some(entry_ref),
-        };
-        Ok(out)
+        Ok(self.finish(entry, out))
     }
 
     pub(super) fn expire_token(&mut self, id: &TokenId) -> Result<Applied, Refusal> {

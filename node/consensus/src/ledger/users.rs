@@ -1,23 +1,16 @@
 //! Users, OIDC sessions, approval policies and the reach of local tokens.
 
 use super::access_state::{AccessRow, Confinement};
-use super::{Applied, Ledger, RULES_WITH_USERS, check, limits};
+use super::{Applied, Ledger, RULES_WITH_USERS, check, full, limits};
 use hale_model::access::{
     self, AccessChange, AccessEvent, LocalTokenScope, MAX_APPROVERS, Policy, Role, User,
 };
-use hale_model::ledger::{Answer, EntryKind, Refusal, Signed};
-use hale_model::{Digest, Fence, HostName, NodeId};
+use hale_model::ledger::{EntryKind, Refusal, Signed};
+use hale_model::{Digest, HostName, NodeId};
 use std::collections::BTreeMap;
 
 fn conflict<T>(why: String) -> Result<T, Refusal> {
     Err(Refusal::Conflict(why))
-}
-
-fn full<T>(what: &str, limit: usize) -> Result<T, Refusal> {
-    Err(Refusal::Full {
-        what: what.into(),
-        limit: limit as u64,
-    })
 }
 
 /// Returns whether a user can always undo the confinement of local tokens.
@@ -70,7 +63,7 @@ impl Ledger {
             .map(|(name, value)| name.len() + value.len() + 2)
             .sum();
         if bytes > limits::MAX_TAG_BYTES {
-            return full("bytes of a host's tags", limits::MAX_TAG_BYTES);
+            return Err(full("bytes of a host's tags", limits::MAX_TAG_BYTES));
         }
         self.forget_tags(&node);
         if !tags.is_empty() {
@@ -97,10 +90,10 @@ impl Ledger {
     pub(super) fn apply_access(&mut self, entry: Signed) -> Result<Applied, Refusal> {
         self.check_sender(&entry.signer, RULES_WITH_USERS)?;
         if entry.body.len() > limits::MAX_ACCESS_ENTRY_BYTES {
-            return full(
+            return Err(full(
                 "bytes of an entry about access",
                 limits::MAX_ACCESS_ENTRY_BYTES,
-            );
+            ));
         }
         match entry.kind {
             EntryKind::Access => {
@@ -110,10 +103,7 @@ impl Ledger {
             }
             _ => self.change_access(self.read(&entry, EntryKind::User)?)?,
         }
-        let mut out = Applied::nothing();
-        let entry = Some(self.write(Fence(0), entry, &mut out));
-        out.answer = Answer::Done { entry };
-        Ok(out)
+        Ok(self.finish(entry, Applied::nothing()))
     }
 
     fn change_access(&mut self, change: AccessChange) -> Result<(), Refusal> {
@@ -203,7 +193,7 @@ impl Ledger {
             return conflict(format!("user {} already exists", known.name));
         }
         if self.users().filter(|u| u.subject.is_none()).count() >= limits::MAX_USERS {
-            return full("users", limits::MAX_USERS);
+            return Err(full("users", limits::MAX_USERS));
         }
         self.insert_user(user);
         Ok(())
@@ -226,7 +216,7 @@ impl Ledger {
             self.remove_users(|u| Some(u.verifier) == oldest);
         }
         if self.users().filter(|u| u.subject.is_some()).count() >= limits::MAX_SESSIONS {
-            return full("sessions", limits::MAX_SESSIONS);
+            return Err(full("sessions", limits::MAX_SESSIONS));
         }
         self.insert_user(session);
         Ok(())
@@ -274,7 +264,7 @@ impl Ledger {
         }
         let policies = &self.access.policies;
         if policies.len() >= limits::MAX_POLICIES && !policies.contains_key(&policy.name) {
-            return full("approval policies", limits::MAX_POLICIES);
+            return Err(full("approval policies", limits::MAX_POLICIES));
         }
         self.touch(AccessRow::Policy(policy.name.clone()));
         self.access.policies.insert(policy.name.clone(), policy);
