@@ -44,6 +44,7 @@ const MAX_CONCURRENT_JOINS: usize = 8;
 
 /// An error in starting cluster networking.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum ClusterError {
     #[error(transparent)]
     Transport(#[from] TransportError),

@@ -38,6 +38,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// An error in starting the node.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum NodeError {
     #[error(transparent)]
     Config(#[from] ConfigError),
@@ -142,11 +143,17 @@ pub async fn run(mut source: ConfigSource, token: Option<JoinToken>) -> Result<(
 /// The result of `hale init`.
 #[derive(Clone, serde::Serialize)]
 pub struct InitResult {
+    /// The new cluster's ID.
     pub cluster: String,
+    /// The founding node's ID.
     pub node: hale_model::NodeId,
+    /// The founding node's host name.
     pub host: hale_model::HostName,
+    /// The data directory.
     pub data_dir: PathBuf,
+    /// The cluster port's local address.
     pub bind: SocketAddr,
+    /// The address that other nodes connect to.
     pub advertise: SocketAddr,
     /// Whether the directory held a standalone node, which opens its port at its next start.
     pub was_standalone: bool,

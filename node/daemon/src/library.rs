@@ -31,10 +31,13 @@ const BUILT_IN_HEADERS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/header
 /// A playbook with its source.
 #[derive(Debug, Clone)]
 pub struct LoadedPlaybook {
+    /// The playbook, parsed on first use.
     pub playbook: LazyPlaybook,
     /// `library`, `published` or a file path.
     pub source: String,
+    /// The version in its metadata.
     pub version: String,
+    /// Whether it is routine or a change.
     pub impact: Impact,
     declared_proof: Proof,
     /// What ranking needs, so that it parses no playbook.
@@ -316,6 +319,7 @@ impl Library {
         }
     }
 
+    /// Returns the problems found while loading.
     pub fn problems(&self) -> &[String] {
         &self.problems
     }
@@ -354,10 +358,12 @@ impl Library {
         &self.listing
     }
 
+    /// Returns the playbook with this name.
     pub fn get(&self, name: &PlaybookName) -> Option<&LoadedPlaybook> {
         self.active.get(name)
     }
 
+    /// Returns every playbook with its source.
     pub fn all(&self) -> impl ExactSizeIterator<Item = &LoadedPlaybook> {
         self.active.values()
     }
@@ -369,6 +375,7 @@ impl Library {
             .collect()
     }
 
+    /// Returns every playbook, for the executor.
     pub fn playbooks(&self) -> Vec<LazyPlaybook> {
         self.all().map(|k| k.playbook.clone()).collect()
     }

@@ -79,6 +79,7 @@ fn signed_bytes(digest: &Digest) -> Vec<u8> {
 
 /// An error in reading or verifying a backup.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum BackupError {
     #[error("cannot read the backup")]
     Io(#[source] std::io::Error),

@@ -32,12 +32,19 @@ pub struct AuditConfig {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct S3Config {
+    /// The bucket, which must have Object Lock.
     pub bucket: String,
+    /// The prefix of every object's key.
     pub prefix: String,
+    /// The bucket's region.
     pub region: Option<String>,
+    /// The URL of a server other than AWS.
     pub endpoint: Option<String>,
+    /// The AWS profile that has the credentials.
     pub profile: Option<String>,
+    /// How long each object is locked.
     pub retention: Age,
+    /// The age at which an object moves to Deep Archive.
     pub deep_archive_after: Age,
 }
 
@@ -59,6 +66,7 @@ impl Default for S3Config {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DirectoryConfig {
+    /// The directory that receives the copies.
     pub path: PathBuf,
 }
 
@@ -75,7 +83,7 @@ pub struct WitnessConfig {
 /// A duration, a number of years such as `6y`, or `never`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub struct Age(pub(crate) Option<Duration>);
+pub struct Age(pub Option<Duration>);
 
 /// Returns whole days that are at least as long as any `count` calendar years.
 fn years(count: u32) -> Duration {
@@ -100,6 +108,7 @@ impl TryFrom<String> for Age {
 }
 
 impl S3Config {
+    /// Returns the settings for the S3 client.
     pub fn settings(&self) -> S3Settings {
         S3Settings {
             bucket: self.bucket.clone(),
@@ -157,6 +166,7 @@ impl WitnessConfig {
 }
 
 impl AuditConfig {
+    /// Validates the section.
     pub fn check(&self) -> Result<(), ConfigError> {
         self.s3
             .iter()

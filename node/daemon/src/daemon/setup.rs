@@ -18,6 +18,7 @@ const MAX_STOPPED_UNITS: usize = 1024;
 
 /// Command-line options that override the configuration.
 #[derive(Debug, Default, Clone)]
+#[allow(missing_docs, reason = "each field is the flag of the same name")]
 pub struct Overrides {
     pub config: Option<PathBuf>,
     pub data_dir: Option<PathBuf>,
@@ -32,6 +33,7 @@ pub struct Overrides {
     pub token_file: Option<PathBuf>,
 }
 
+/// Returns the machine's host name.
 pub fn machine_name() -> String {
     rustix::system::uname()
         .nodename()
@@ -53,6 +55,7 @@ pub struct ConfigSource {
 }
 
 impl ConfigSource {
+    /// Creates a source that applies these flags to every load.
     pub fn new(overrides: Overrides) -> Self {
         Self {
             overrides,

@@ -25,6 +25,7 @@ pub struct PublishedFiles {
 }
 
 impl PublishedFiles {
+    /// Returns the files that the ledger currently publishes.
     pub fn of(ledger: &Ledger) -> Self {
         let listed = ledger.publication().into_iter().flat_map(|p| &p.playbooks);
         let texts = listed.filter_map(|p| Some((p.name.clone(), ledger.published_text(p)?.into())));

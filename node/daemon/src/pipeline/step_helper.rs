@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::process::ExitCode;
 
+/// The hidden subcommand that a transient unit runs.
 pub const SUBCOMMAND: &str = "step-helper";
 
 /// Returns the command line that starts the helper, or nothing if the binary's path is unknown.

@@ -27,6 +27,7 @@ pub(crate) fn discovers(path: &Path) -> bool {
 
 /// An error in using the data directory.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum DataDirError {
     #[error("cannot access {path}{}", advice(.source))]
     Io {
@@ -169,6 +170,7 @@ impl DataDir {
         write_private(&self.join("api.json"), contents.to_string().as_bytes())
     }
 
+    /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }

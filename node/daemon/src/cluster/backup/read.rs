@@ -16,11 +16,17 @@ use std::io::Read;
 /// The contents of a verified backup.
 #[derive(Debug)]
 pub struct Backup {
+    /// The signed header.
     pub header: Header,
+    /// The replicated state as it was stored.
     pub copy: Copy,
+    /// The decoded state.
     pub ledger: Ledger,
+    /// The result of verifying the audit log.
     pub report: Report,
+    /// The digest of the file.
     pub digest: Digest,
+    /// The size of the file.
     pub bytes: u64,
 }
 
@@ -36,7 +42,9 @@ impl Backup {
 
 /// A part of the audit log in a backup.
 pub enum Item {
+    /// An entry of the audit log.
     Entry(Entry),
+    /// The summary that replaces pruned entries.
     Pruned(Summary),
 }
 

@@ -17,6 +17,7 @@ const BATCH_BYTES: usize = 1 << 20;
 
 /// An error in restoring a backup.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum RestoreError {
     #[error("cannot restore {path}")]
     Backup {
@@ -67,6 +68,7 @@ fn read_file(
 #[derive(Debug)]
 pub struct NewNode {
     key: Option<Keypair>,
+    /// The name under which the node is enrolled.
     pub host: HostName,
 }
 
